@@ -66,7 +66,11 @@ func TestIncremental(t *testing.T) {
 			tree := NewTree(a)
 			for n := 0; n < len(data); {
 				k := min(len(data)-n, 1+r.IntN([]int{10, 1100, 9000, 80000}[r.IntN(4)]))
-				tree.Write(data[n : n+k])
+				if r.IntN(2) == 0 {
+					tree.Write(data[n : n+k])
+				} else {
+					tree.WriteSmall(data[n : n+k])
+				}
 				n += k
 				if r.IntN(4) > 0 {
 					continue
@@ -77,6 +81,17 @@ func TestIncremental(t *testing.T) {
 				}
 			}
 			checkTree(t, a, tree, data)
+		}
+	}
+}
+
+// TestWriteSmall compares the roots at each border of BLAKE3's chunks, and beside it.
+func TestWriteSmall(t *testing.T) {
+	data, tree := randomBytes(rand.New(rand.NewPCG(5, 6)), lcfs.LeafSize+2048), NewTree(BLAKE3)
+	for n := range len(data) {
+		tree.WriteSmall(data[n : n+1])
+		if (n+3)%1024 < 4 {
+			checkTree(t, BLAKE3, tree, data[:n+1])
 		}
 	}
 }

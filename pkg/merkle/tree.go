@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"hash"
+	"io"
 
 	"lukechampine.com/blake3"
 
@@ -110,22 +111,27 @@ func (s stack) root(a Algo, partial *lcfs.Hash) lcfs.Hash {
 	return acc
 }
 
+// leafHasher is what a Tree needs of a hash.Hash.
+type leafHasher interface {
+	io.Writer
+	Sum(b []byte) []byte
+	Reset()
+}
+
 // Tree is an append-only tree. It costs about 19 KiB, and 32 bytes for each leaf. Not safe for
 // concurrent use, not even by two readers.
 type Tree struct {
 	algo   Algo
-	leaves []lcfs.Hash // of the complete leaves
-	done   stack       // over leaves
-	last   hash.Hash   // 0x00 ‖ the bytes of the partial last leaf
-	fill   int         // bytes of the partial last leaf, below LeafSize
+	leaves []lcfs.Hash  // of the complete leaves
+	done   stack        // over leaves
+	last   leafHasher   // has 0x00 ‖ the bytes of the partial last leaf; large or small
+	fill   int          // bytes of the partial last leaf, below LeafSize
+	large  hash.Hash    // for leaves that Write begins
+	small  *smallHasher // for those that WriteSmall begins; nil before the first
 }
 
 // NewTree returns the tree of no bytes.
-func NewTree(a Algo) *Tree {
-	t := &Tree{algo: a, last: a.new()}
-	t.last.Write(leafPrefix)
-	return t
-}
+func NewTree(a Algo) *Tree { return &Tree{algo: a, large: a.new()} }
 
 var leafPrefix = []byte{0}
 
@@ -143,8 +149,31 @@ func Resume(a Algo, leaves []lcfs.Hash, tail []byte) *Tree {
 
 // Write appends p. It never fails and does not keep p.
 func (t *Tree) Write(p []byte) (int, error) {
-	n := len(p)
+	t.write(p, t.large)
+	return len(p), nil
+}
+
+// WriteSmall is Write for a few KiB on which a Root follows. It is faster for that, and several
+// times slower for much data.
+func (t *Tree) WriteSmall(p []byte) {
+	if t.algo != BLAKE3 {
+		t.write(p, t.large)
+		return
+	}
+	if t.small == nil {
+		t.small = &smallHasher{}
+	}
+	t.write(p, t.small)
+}
+
+// write appends p. Leaves that begin in p are hashed by h.
+func (t *Tree) write(p []byte, h leafHasher) {
 	for len(p) > 0 {
+		if t.fill == 0 {
+			t.last = h
+			h.Reset()
+			h.Write(leafPrefix)
+		}
 		k := min(len(p), lcfs.LeafSize-t.fill)
 		t.last.Write(p[:k])
 		t.fill += k
@@ -153,7 +182,6 @@ func (t *Tree) Write(p []byte) (int, error) {
 			t.endLeaf()
 		}
 	}
-	return n, nil
 }
 
 func (t *Tree) endLeaf() {
@@ -161,8 +189,6 @@ func (t *Tree) endLeaf() {
 	h := &t.leaves[len(t.leaves)-1]
 	t.last.Sum(h[:0])
 	t.done.push(t.algo, len(t.leaves)-1, *h)
-	t.last.Reset()
-	t.last.Write(leafPrefix)
 	t.fill = 0
 }
 
@@ -193,10 +219,13 @@ func (t *Tree) Leaves() []lcfs.Hash {
 
 // Clone returns an independent copy.
 func (t *Tree) Clone() *Tree {
-	c := &Tree{algo: t.algo, fill: t.fill}
+	c := &Tree{algo: t.algo, fill: t.fill, large: t.algo.new()}
 	c.leaves = append(c.leaves, t.leaves...)
 	c.done = append(c.done, t.done...)
 	switch h := t.last.(type) {
+	case *smallHasher:
+		same := *h
+		c.last = &same
 	case *blake3.Hasher:
 		same := *h
 		c.last = &same

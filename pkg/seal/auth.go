@@ -1,8 +1,6 @@
 package seal
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/binary"
 
@@ -121,12 +119,11 @@ func (k *Keys) VerifyDentryTag(parent lcfs.FID, row, tag []byte) error {
 // CommitMAC authenticates a chunk's committed length and root; header is the chunk's 64 byte
 // header.
 func (k *Keys) CommitMAC(header []byte, length int64, root lcfs.Hash) [16]byte {
-	h := hmac.New(sha256.New, k.commit)
-	h.Write([]byte(labelCommit))
-	h.Write(header)
-	h.Write(binary.BigEndian.AppendUint64(nil, uint64(length)))
-	h.Write(root[:])
-	return [16]byte(h.Sum(nil))
+	s := k.get()
+	defer k.put(s)
+	var n [8]byte
+	binary.BigEndian.PutUint64(n[:], uint64(length))
+	return [16]byte(s.mac(s.commit, labelCommit, header, n[:], root[:])[:])
 }
 
 // VerifyCommit checks a chunk's committed length and root. Kind Corrupt.

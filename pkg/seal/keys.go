@@ -18,12 +18,11 @@ type Keys struct {
 	vid  lcfs.VolumeID
 	d, e uint32
 
-	data   []byte       // HKDF: the keys of chunks
-	name   *siv         // names of dentries
-	attr   *siv         // names and values of extended attributes, symlink targets
-	wrap   *siv         // other keys
-	sums   cipher.Block // digests inside authenticators
-	commit []byte       // HMAC: a chunk's length and root
+	data []byte       // HKDF: the keys of chunks
+	name *siv         // names of dentries
+	attr *siv         // names and values of extended attributes, symlink targets
+	wrap *siv         // other keys
+	sums cipher.Block // digests inside authenticators
 
 	scratch sync.Pool // of *scratch
 }
@@ -31,11 +30,11 @@ type Keys struct {
 // scratch is what one call needs besides its arguments: prepared HMAC states, and memory that
 // interfaces would otherwise make the caller allocate.
 type scratch struct {
-	set, auth hash.Hash
-	buf       []byte // the message or associated data under construction
-	sum       [32]byte
-	x, ks     [16]byte
-	nonce     [12]byte
+	set, auth, commit hash.Hash
+	buf               []byte // the message or associated data under construction
+	sum               [32]byte
+	x, ks             [16]byte
+	nonce             [12]byte
 }
 
 // NewKeys derives the purpose keys under k, which it does not keep. The error is of the standard
@@ -53,16 +52,16 @@ func NewKeys(vid lcfs.VolumeID, d, e uint32, k *[32]byte) (*Keys, error) {
 	}
 	keys := &Keys{
 		vid: vid, d: d, e: e,
-		data:   derive("data", 32),
-		name:   newSIV(derive("name", 64)),
-		attr:   newSIV(derive("attr", 64)),
-		wrap:   newSIV(derive("wrap", 64)),
-		sums:   newAES(derive("seal", 32)),
-		commit: derive("commit", 32),
+		data: derive("data", 32),
+		name: newSIV(derive("name", 64)),
+		attr: newSIV(derive("attr", 64)),
+		wrap: newSIV(derive("wrap", 64)),
+		sums: newAES(derive("seal", 32)),
 	}
-	set, auth := derive("set", 32), derive("auth", 32)
+	set, auth, commit := derive("set", 32), derive("auth", 32), derive("commit", 32)
 	keys.scratch.New = func() any {
-		return &scratch{set: hmac.New(sha256.New, set), auth: hmac.New(sha256.New, auth), buf: make([]byte, 0, 512)}
+		return &scratch{set: hmac.New(sha256.New, set), auth: hmac.New(sha256.New, auth),
+			commit: hmac.New(sha256.New, commit), buf: make([]byte, 0, 512)}
 	}
 	if failed != nil {
 		return nil, lcfs.E("derive keys", lcfs.Other, failed)
