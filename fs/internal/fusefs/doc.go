@@ -64,7 +64,7 @@
 //
 //   - a request has to wait. An operation that is about to wait asks its context for Done
 //     (every select does), and with that its goroutine stops being a reader. If it was
-//     the last, a new one starts.
+//     the last, a new one starts as soon as the kernel has another request (standby.go).
 //   - requests keep coming faster than they are answered. Up to GOMAXPROCS goroutines read then,
 //     and leave when nothing is pending.
 //

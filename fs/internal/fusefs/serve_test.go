@@ -39,6 +39,9 @@ func newKernel(t *testing.T) *kernel {
 	}
 	k := &kernel{t: t, fd: pair[0], conn: newConn(pair[1], slog.New(slog.DiscardHandler), new(tally.Counter)),
 		end: make(chan struct{}), wait: make(chan struct{}, 100)}
+	if k.conn.standby, err = newStandby(pair[1]); err != nil {
+		t.Fatal(err)
+	}
 	k.conn.run(func(r *request) fuse.Status {
 		r.n = 0
 		switch args[fuse.InHeader](r).Opcode {
