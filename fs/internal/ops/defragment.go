@@ -15,12 +15,16 @@ import (
 )
 
 const (
-	// each time that a window of a file has so many extents more, it is looked at,
+	// Each time that a window of a file has manyRows extents more, it is looked at. It is
+	// defragmented once the file rests: a program that syncs each write should not wait for that.
 	manyRows = 256
-	// and defragmented while the file is written to if it has mostly times as many, else
-	mostly = 16
-	// after the last write: who syncs each one should not wait for this
-	resting     = 3 * time.Second
+	resting  = 3 * time.Second
+	// While the file is written to, a window with busyRows extents waits until a burst of writes
+	// would be over. One with more extents than writes of whole pages can make does not wait.
+	busyRows = 16 * manyRows
+	burst    = 30 * time.Second
+	pageRows = lcfs.WindowSize / 4096
+
 	smallExtent = 64 << 10 // bytes; shorter extents are small
 	fewSmall    = 16       // that follow one another: not worth it
 	// times as long as it took to seal some of it again, until the next: programs write too,
@@ -42,6 +46,7 @@ type window struct {
 	ino    lcfs.Ino
 	index  int64
 	chunks map[lcfs.ChunkID]bool // to be emptied; nil: small extents are to be joined
+	noted  time.Time             // when it was found to have many of these
 }
 
 // NewFragmented has room for some files; others are noted again when they have grown.
@@ -59,7 +64,7 @@ func (c Fragmented) note(p piece, before int) {
 	if rowsAt(p)/manyRows <= before/manyRows {
 		return
 	}
-	c.put(window{ino: p.n.Rec.Ino, index: p.extents[0].Off / lcfs.WindowSize})
+	c.put(window{ino: p.n.Rec.Ino, index: p.extents[0].Off / lcfs.WindowSize, noted: time.Now()})
 }
 
 func (c Fragmented) put(w window) {
@@ -110,7 +115,7 @@ func (d *defragmenter) defragmentOn(ctx context.Context) {
 			for _, w := range c.Windows {
 				turns <- struct{}{}
 				under.Go(func() {
-					one(window{lcfs.Ino(w.Ino), int64(w.Index), chunks})
+					one(window{ino: lcfs.Ino(w.Ino), index: int64(w.Index), chunks: chunks})
 					<-turns
 				})
 			}
@@ -192,12 +197,17 @@ func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (fid lcfs.FID,
 	if w.chunks != nil || err != nil {
 		return fid, leftovers(extents, w.chunks), false, err
 	}
-	quiet := time.Duration(d.names.Now() - rec.Mtime)
-	if many := len(extents) >= manyRows; many && len(extents) < mostly*manyRows && quiet < resting {
+	if waits(len(extents), time.Duration(d.names.Now()-rec.Mtime), time.Since(w.noted)) {
 		return fid, nil, true, nil
 	}
 	old, err := d.synced(ctx, extents)
 	return fid, fragments(old), len(extents) >= manyRows && len(old) < len(extents), err
+}
+
+// waits reports whether a window is left for later. Its file was last written to quiet ago, and it
+// has waited for so long.
+func waits(rows int, quiet, waited time.Duration) bool {
+	return rows >= manyRows && quiet < resting && (rows < busyRows || rows <= pageRows && waited < burst)
 }
 
 // synced leaves out small extents whose bytes the replicas may not have yet: the masters would
