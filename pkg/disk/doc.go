@@ -6,4 +6,6 @@
 // its directory has; before that either may survive in parts, torn at SectorSize. What a failed
 // Sync should have written can be read, and is never on the disk unless it is written again, as on
 // Linux. Errors are those of the operating system, not wrapped.
+//
+// Direct is OS for a log: it writes past the page cache where that is safe.
 package disk

@@ -37,11 +37,11 @@ func (c *Cluster) Up(t testing.TB, args ...string) {
 // UpLater prepares Up for a moment at which this process may have a file open in a mount: a new
 // process begins with closing such a file, and that waits for the servers which it is to bring
 // back. up may be called several times.
-func (c *Cluster) UpLater(t testing.TB) (up func() error) {
+func (c *Cluster) UpLater(t testing.TB, args ...string) (up func() error) {
 	t.Helper()
-	cmd := exec.Command("bash", "-c",
-		`while read -r; do said=$("$0" --dir "$1" 2>&1) && said=up; echo "${said##*$'\n'}"; done`,
-		filepath.Join(c.root, "scripts", "cluster-up"), c.Dir)
+	cmd := exec.Command("bash", append([]string{"-c",
+		`while read -r; do said=$("$0" --dir "$@" 2>&1) && said=up; echo "${said##*$'\n'}"; done`,
+		filepath.Join(c.root, "scripts", "cluster-up"), c.Dir}, args...)...)
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)

@@ -26,7 +26,7 @@ type point struct {
 	provoke func(r *rig, c *cluster.Cluster, up func() error)
 }
 
-// points are all that there are.
+// points are all that there are, but for lonePoints.
 var points = []point{
 	{"consensus.vote", 2, killLeader}, {"consensus.propose", 50, nil}, {"consensus.apply", 50, nil},
 	{"consensus.log.write", 50, nil}, {"consensus.log.sync", 50, nil}, {"consensus.log.extend", 0, nil},
@@ -44,6 +44,9 @@ var points = []point{
 	{"session.send", 50, nil}, {"session.receive", 50, nil}, {"names.current", 5, nil},
 	{"chunkio.open", 1, nil}, {"chunkio.append", 30, nil}, {"chunkio.commit", 30, nil}, {"chunkio.close", 1, nil},
 }
+
+// lonePoints are passed only by a master that is the only one; see TestSecondMaster.
+var lonePoints = []string{"consensus.lone.begin", "consensus.lone.catchup", "consensus.lone.end"}
 
 // few is how many points a test tries: all for a long one.
 func few() int {
@@ -77,7 +80,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var listed []string
+	listed := slices.Clone(lonePoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

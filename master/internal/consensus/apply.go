@@ -11,8 +11,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// applier is the raft.FSM of a Machine: it passes each command on once. Its methods are called by
-// raft from one goroutine, but for the atomic fields.
+// applier is the raft.FSM of a Machine: it passes each command on once. Raft calls its methods from
+// one goroutine. While raft has only placeholders to apply, lone calls apply beside that.
 type applier struct {
 	machine Machine
 	applied atomic.Uint64 // the machine's
@@ -39,11 +39,7 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	if len(a.entries) == 0 {
 		return make([]any, len(logs))
 	}
-	if err := a.fault.At("consensus.apply"); err != nil {
-		panic(err) // what is committed cannot be refused
-	}
-	answers := a.machine.Apply(a.entries)
-	a.applied.Store(a.entries[len(a.entries)-1].Index)
+	answers := a.apply(a.entries)
 	if len(answers) == len(logs) {
 		return answers
 	}
@@ -54,6 +50,16 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 		}
 	}
 	return all
+}
+
+// apply passes committed entries on, at least one.
+func (a *applier) apply(entries []Entry) []any {
+	if err := a.fault.At("consensus.apply"); err != nil {
+		panic(err) // what is committed cannot be refused
+	}
+	answers := a.machine.Apply(entries)
+	a.applied.Store(entries[len(entries)-1].Index)
+	return answers
 }
 
 // Snapshot implements raft.FSM.

@@ -7,7 +7,8 @@
 //
 // The way of a command: Node.Propose → raft's main loop → logStore.StoreLogs (one
 // write, one sync for all that wait) → a majority has it → applier → Machine.Apply →
-// the answer goes back to Propose.
+// the answer goes back to Propose. While there is no other member, the goroutine that waits in
+// Propose does all that itself (lone.go).
 //
 // Invariants:
 //   - Propose answers only what a majority has synced and this node has applied. An error says
@@ -48,12 +49,13 @@
 // masters what it may have forgotten (arrival.go).
 //
 // Goroutines, all ended by Close: raft's own; arrival.run and transport.admit; watch (follows the
-// leadership), watchDisk, watchReach, states.watch, compact (snapshots), streams.run and one for
-// each connection that greets; the making of a spare segment; verify while somebody waits in
-// Verify.
+// leadership), watchDisk, watchReach, states.watch, compact (snapshots), lone.run, streams.run and
+// one for each connection that greets; the making of a spare segment; verify while somebody waits
+// in Verify.
 //
 // Locks: Node.changing, held until a majority has a change of the members, or the lead is lost.
-// logStore.write → logStore.mu → spares.mu; write is held over syncs, see there.
+// Then lone.switching → lone.way → lone.turn → lone.applying, or logStore.write → logStore.mu →
+// spares.mu; those before logStore.mu are held over syncs.
 //
 // Sources: Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, section 7 for
 // snapshots; docs/adr/0001 for the log store.

@@ -55,14 +55,11 @@ func (n *Node) lead(gained bool) {
 	var term uint64
 	if gained {
 		err := n.ask("lead", func() error {
-			barrier := n.raft.Barrier(0)
-			if err := barrier.Error(); err != nil {
+			return n.lone.withRaft(func() error {
+				last, err := n.barrier()
+				term = last.term
 				return err
-			}
-			var e raft.Log // tells the term even if the lead is lost again by now
-			err := n.log.GetLog(barrier.(raft.IndexFuture).Index(), &e)
-			term = e.Term
-			return err
+			})
 		})
 		if err != nil {
 			n.cfg.Log.Info("elected but not leading", "err", err)
@@ -73,6 +70,19 @@ func (n *Node) lead(gained bool) {
 	if n.term.Swap(term) != term {
 		n.changed()
 	}
+	n.lone.poke()
+}
+
+// barrier has raft append an entry, and returns it when all before it are applied. The entry tells
+// the term even if the lead is lost again by then.
+func (n *Node) barrier() (entryID, error) {
+	f := n.raft.Barrier(0)
+	if err := f.Error(); err != nil {
+		return entryID{}, err
+	}
+	var e raft.Log
+	err := n.log.GetLog(f.(raft.IndexFuture).Index(), &e)
+	return entryID{e.Term, e.Index}, err
 }
 
 func (n *Node) changed() {
@@ -165,7 +175,8 @@ func (n *Node) compact() {
 // Snapshot writes the state to a file now and drops the log that is not needed any more: two
 // snapshots are kept, and the log from the older one on.
 func (n *Node) Snapshot() error {
-	if err := n.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+	err := n.lone.withRaft(func() error { return n.raft.Snapshot().Error() })
+	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return lcfs.E("snapshot", lcfs.KindOf(err), err)
 	}
 	return nil

@@ -21,7 +21,6 @@ import (
 const (
 	maxBatch    = 8 << 20 // bytes written and synced at once
 	recentBytes = 8 << 20 // data of the newest entries that is kept in memory
-	pageSize    = 4096    // of the system's memory, or of the disk's blocks where pages are larger
 )
 
 // logConfig configures a logStore.
@@ -48,12 +47,14 @@ type logStore struct {
 	spares *spares
 	room   copyRoom
 
-	// write is held over writes and syncs: only raft's main loop appends, and one order of changes
-	// on disk is the point. Lock order: write, mu, spares.mu.
+	// write is held over writes and syncs: one goroutine at a time appends, and one order of
+	// changes on disk is the point. Lock order: write, mu, spares.mu.
 	write sync.Mutex
 	buf   []byte // guarded by write
 
 	since atomic.Pointer[time.Time] // when the write that is under way began; nil if there is none
+	// lone writes the log: raft's commands are placeholders for entries that are there
+	bypassed atomic.Bool
 
 	// mu guards the rest. Readers hold it over a read from a segment, so that the file is not
 	// closed under them; nothing is written or synced under it.
@@ -238,6 +239,17 @@ func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{
 // kind is lcfs.NoSpace and the log can be used as before; it may have the first of the entries, but
 // not if they were to replace others.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
+	if !l.bypassed.Load() {
+		return store(l, entries)
+	}
+	if slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
+		return lcfs.Errorf("append to log", lcfs.Conflict, "raft has not caught up with the log")
+	}
+	return nil
+}
+
+// store is StoreLogs, also for lone.
+func store(l *logStore, entries []*raft.Log) error {
 	l.begin()
 	defer l.since.Store(nil)
 	l.write.Lock()
@@ -381,9 +393,9 @@ func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
 		n++
 	}
 	end := s.end + int64(len(l.buf))
-	// Zeros fill the last page, which the system would otherwise read from the disk first, unless
-	// it has it in memory. They replace no entry that is needed: those behind end are void.
-	l.buf = append(l.buf, make([]byte, min(-end&(pageSize-1), s.size-end))...)
+	// Zeros fill the last page: so the write can go past the page cache, and else the system need
+	// not read that page first. They replace no entry that is needed: those behind end are void.
+	l.buf = append(l.buf, make([]byte, min(-end&(disk.PageSize-1), s.size-end))...)
 	if err := l.put(s); err != nil {
 		return 0, err
 	}
@@ -400,9 +412,16 @@ func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
 // put writes buf to the end of head and syncs it. After an error nothing may be written behind what
 // may be there now.
 func (l *logStore) put(head *segment) error {
+	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
+		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
+			l.cfg.SyncTimeout))
+	})
+	defer late.Stop()
 	err := l.cfg.Fault.At("consensus.log.write")
 	if err == nil {
 		err = untilRoom(l.cfg.AwaitRoom, func() error {
+			late.Reset(l.cfg.SyncTimeout) // a write may include the sync; a wait for room does not count
+			defer late.Stop()
 			_, err := head.file.WriteAt(l.buf, head.end)
 			return err
 		})
@@ -413,11 +432,7 @@ func (l *logStore) put(head *segment) error {
 		l.mu.Unlock()
 		return lcfs.E("append to log", lcfs.KindOf(err), err)
 	}
-	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
-		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
-			l.cfg.SyncTimeout))
-	})
-	defer late.Stop()
+	late.Reset(l.cfg.SyncTimeout)
 	if err = l.cfg.Fault.At("consensus.log.sync"); err == nil {
 		err = head.file.Sync()
 	}

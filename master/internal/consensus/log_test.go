@@ -318,7 +318,7 @@ func TestTornBatchLeavesNothing(t *testing.T) {
 // TestLogWritesWholePages has a segment of two and a half pages in a file that had other content:
 // zeros follow the entries up to the end of a page or of the segment, and nothing else changes.
 func TestLogWritesWholePages(t *testing.T) {
-	const size = 5 * pageSize / 2
+	const size = 5 * disk.PageSize / 2
 	d := new(disk.Mem)
 	f, err := d.OpenFile(filepath.Join("log", spareName), os.O_CREATE, 0)
 	if err != nil {
@@ -333,10 +333,10 @@ func TestLogWritesWholePages(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, c := range []struct{ data, written int }{
-		{100, pageSize},
-		{pageSize - segmentHeader - 2*frameHeader - 104, pageSize}, // ends there
-		{1, 2 * pageSize},
-		{pageSize, size},
+		{100, disk.PageSize},
+		{disk.PageSize - segmentHeader - 2*frameHeader - 104, disk.PageSize}, // ends there
+		{1, 2 * disk.PageSize},
+		{disk.PageSize, size},
 	} {
 		mustStore(t, l, entry(uint64(i+1), 1, c.data))
 		got := make([]byte, size)

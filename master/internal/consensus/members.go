@@ -145,7 +145,7 @@ func (n *Node) change(op string, f func() raft.IndexFuture) error {
 		return n.notLeading(op, nil)
 	}
 	return n.ask(op, func() error {
-		err := f().Error()
+		err := n.lone.withRaft(func() error { return f().Error() })
 		switch err {
 		case nil:
 			return nil

@@ -27,6 +27,7 @@ type Node struct {
 	applier   *applier
 	arrival   *arrival
 	states    *states
+	lone      *lone
 	started   chan struct{} // closed once all that is above is there
 
 	gained chan bool // raft's word on this node's leadership
@@ -62,6 +63,7 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 	}()
 	n := &Node{cfg: cfg, gained: make(chan bool, 16), changes: make(chan struct{}, 1), started: make(chan struct{})}
 	n.states = &states{n: n, doubts: make(chan struct{}, 1)}
+	n.lone = newLone(n)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.applier = &applier{machine: machine, stop: n.ctx.Done(), fault: cfg.Fault}
 	n.applier.applied.Store(machine.Applied())
@@ -91,7 +93,7 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 
 func (n *Node) openLog() (*logStore, error) {
 	return openLog(logConfig{
-		FS: disk.OS{}, Dir: filepath.Join(n.cfg.Dir, "log"), FirstSize: n.cfg.SegmentSize / 8,
+		FS: disk.Direct{}, Dir: filepath.Join(n.cfg.Dir, "log"), FirstSize: n.cfg.SegmentSize / 8,
 		SegmentSize: n.cfg.SegmentSize,
 		SyncTimeout: n.cfg.SyncTimeout, Fault: n.cfg.Fault, Fatal: n.cfg.Fatal,
 		AwaitRoom: func() bool { <-n.started; return n.alone() && n.awaitRoom() },
@@ -221,6 +223,7 @@ func (n *Node) start() error {
 	n.ended.Go(n.watchReach)
 	n.ended.Go(n.states.watch)
 	n.ended.Go(n.compact)
+	n.ended.Go(n.lone.run)
 	if n.alone() {
 		return n.campaign()
 	}

@@ -58,9 +58,17 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 		n.gate.leave()
 		return refuse(lcfs.E("propose", lcfs.Unavailable, err))
 	}
-	f := n.raft.Apply(cmd, 0)
+	outcome := n.lone.submit(cmd)
 	return func() (any, error) {
 		defer n.gate.leave()
+		return outcome()
+	}
+}
+
+// replicate gives a command to raft.
+func replicate(n *Node, cmd []byte) (wait func() (any, error)) {
+	f := n.raft.Apply(cmd, 0)
+	return func() (any, error) {
 		switch err := f.Error(); {
 		case err == nil:
 			return f.Response(), nil

@@ -30,6 +30,7 @@ type copyRoom struct {
 	mu    sync.Mutex
 	until time.Time // how long short counts; guarded by mu
 	short bool      // guarded by mu
+	tight bool      // guarded by mu: others could make it short within a second
 	count time.Time // guarded by mu: when the filesystem last had to count its free blocks
 }
 
@@ -44,7 +45,8 @@ func (l *logStore) cramped() bool {
 	}
 	st := r.disk.Of(l.cfg.Dir)
 	left := int64(st.Bavail)*st.Bsize - leastRoom
-	r.short = st.Blocks > 0 && left < 0 && l.copies()
+	r.tight = st.Blocks > 0 && left < fastest && l.copies()
+	r.short = r.tight && left < 0
 	r.until = now.Add(roomPause)
 	if left > 0 && left < fastest/int64(time.Second/roomPause) { // others may take it sooner
 		r.until = now.Add(time.Duration(left) * time.Second / fastest)
@@ -54,6 +56,15 @@ func (l *logStore) cramped() bool {
 		go recount(l.cfg.Dir)
 	}
 	return r.short
+}
+
+// MayWaitForRoom reports whether a command that a node has just taken may have to wait until the
+// disk has room, for however long.
+func MayWaitForRoom(n *Node) bool {
+	r := &n.log.room
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.tight
 }
 
 // recount has a filesystem write what it has changed. Btrfs says only then that there is room where

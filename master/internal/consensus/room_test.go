@@ -25,18 +25,26 @@ func TestFullCopyingDisk(t *testing.T) {
 		propose(t, n, "in place")
 	}
 	free()
+	if MayWaitForRoom(n) {
+		t.Error("commands may wait for room although the log is written in place")
+	}
 
 	disktest.Run(t, "btrfs", "subvolume", "snapshot", dir, dir+"/snapshot")
+	eventually(t, "a warning", func() bool { return !n.log.cramped() && MayWaitForRoom(n) })
 	free = disktest.Fill(t, dir)
 	eventually(t, "no room", n.log.cramped)
 	if _, err := n.ProposeFreeing(t.Context(), []byte("refused")); !errors.Is(err, lcfs.NoSpace) {
 		t.Errorf("a command on a full disk: %v", err)
 	}
 	term := n.raft.CurrentTerm()
-	late := n.raft.Apply([]byte("taken before the disk was full"), 0)
+	wait, late := n.lone.submit([]byte("taken before the disk was full")), make(chan error)
+	go func() {
+		_, err := wait()
+		late <- err
+	}()
 	eventually(t, "a write that waits", func() bool { return n.log.waiting() > 0 })
 	free()
-	if err := late.Error(); err != nil || n.raft.CurrentTerm() != term {
+	if err := <-late; err != nil || n.raft.CurrentTerm() != term {
 		t.Errorf("the command that had to wait: %v, in term %d after %d", err, n.raft.CurrentTerm(), term)
 	}
 	eventually(t, "room", func() bool { return !n.log.cramped() })

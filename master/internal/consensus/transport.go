@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"lcfs/pkg/lcfs"
 )
 
 // maxAppend is about how many bytes of entries go to another master at once: raft counts entries
@@ -34,9 +36,7 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		select {
 		case <-t.arrival.follows:
-			if !t.arrival.refuse(rpc) {
-				f(rpc)
-			}
+			t.pass(rpc, f)
 		case <-t.streams.done:
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 		}
@@ -53,18 +53,31 @@ func (t *transport) admit() {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.arrival.refuse(rpc) {
-				continue
-			}
-			select {
-			case t.arrived <- rpc:
-			case <-t.streams.done:
-				return
-			}
+			t.pass(rpc, func(rpc raft.RPC) {
+				select {
+				case t.arrived <- rpc:
+				case <-t.streams.done:
+				}
+			})
 		case <-t.streams.done:
 			return
 		}
 	}
+}
+
+// pass gives a message to raft unless the arrival refuses it. Even a lone master gets some, from
+// masters that it does not know as members any more, or not yet.
+func (t *transport) pass(rpc raft.RPC, give func(raft.RPC)) {
+	if t.arrival.refuse(rpc) {
+		return
+	}
+	lone := t.arrival.n.lone
+	if err := lone.pause(); err != nil {
+		rpc.Respond(nil, err)
+		return
+	}
+	defer lone.resume()
+	give(rpc)
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -116,7 +129,8 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	}
 	if len(args.Entries) == 0 {
 		args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry)
-		return t.NetworkTransport.AppendEntries(id, address, args, resp)
+		err := t.NetworkTransport.AppendEntries(id, address, args, resp)
+		return t.heed(id, resp.Term > args.Term, err)
 	}
 	t.mu.Lock()
 	room := maxAppend
@@ -132,6 +146,7 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	}
 	args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.Entries[len(args.Entries)-1].Index)
 	err := t.NetworkTransport.AppendEntries(id, address, args, resp)
+	err = t.heed(id, resp.Term > args.Term, err)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.rejected[id] = err == nil && !resp.Success
@@ -143,6 +158,24 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		t.acked[string(id)] = newest(t.acked[string(id)], entryID{last.Term, last.Index})
 	}
 	return err
+}
+
+// heed returns the error of a call, or one for an answer with a later term if this node is the only
+// member by now. Raft goes on sending to a removed master for a while, and would give up the lead
+// for such an answer, which it must not while it lags behind the log (lone).
+func (t *transport) heed(from raft.ServerID, laterTerm bool, err error) error {
+	if err != nil || !laterTerm {
+		return err
+	}
+	n := t.arrival.n
+	select {
+	case <-n.started:
+		if members := n.Members(); len(members) == 1 && members[0].Peer == n.peer {
+			return lcfs.Errorf("replicate", lcfs.Stale, "%s is no master any more", from)
+		}
+	default:
+	}
+	return nil
 }
 
 // acknowledged returns the newest entry that a peer has acknowledged to this node as the leader of
@@ -176,5 +209,6 @@ func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress
 		*resp = raft.InstallSnapshotResponse{Term: args.Term, Success: true}
 		return nil
 	}
-	return t.NetworkTransport.InstallSnapshot(id, address, args, resp, data)
+	err = t.NetworkTransport.InstallSnapshot(id, address, args, resp, data)
+	return t.heed(id, resp.Term > args.Term, err)
 }
