@@ -130,7 +130,14 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 			return cfg.Keys.Sign(keys.Claim{CID: cfg.Identity.CID, Session: sid, Machine: cfg.Identity.ID})
 		},
 		Flush: v.flush, Tally: &v.tally,
-		Dial: cfg.Network.Master(cfg.Identity)})
+		RecallLocks: func(file locks.File) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			if v.joined {
+				v.ops.RecallLocks(file)
+			}
+		},
+		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)})
 	if err != nil {
 		v.servers.Close()
 		return nil, errors.Join(v.why(), err)

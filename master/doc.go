@@ -3,10 +3,11 @@
 //
 // Files in the order in which a cluster meets them: join.go and dir.go make a master, master.go
 // runs it, leader.go makes the parts of a term and joins them, services.go lets mounts and
-// chunkservers in. Who may come in: enrol.go, connections.go, renew.go (certificates), authority.go
-// (who makes them). People: admin.go, status.go, health.go, http.go, page.go, drain.go, remove.go,
-// backup.go, wentback.go (masters that have forgotten changes). The other masters: peers.go,
-// understood.go (which commands they know), parted.go (they have another state).
+// chunkservers in, lanes.go the second connections of mounts. Access: enrol.go, connections.go,
+// renew.go (certificates), authority.go (who makes them). People: admin.go, status.go, health.go,
+// http.go, page.go, drain.go, remove.go, backup.go, wentback.go (masters that have forgotten
+// changes). The other masters: peers.go, understood.go (which commands they know), parted.go (they
+// have another state).
 //
 // What a leader does is in packages of their own, below internal: mounts, chunkservers, replicas,
 // and term, which all of them use.

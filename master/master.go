@@ -131,9 +131,10 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	if m.addr, err = m.cfg.address(listener.Addr().String()); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	forGRPC, forRaft, forEnrol := pki.SplitEnrol(listener, m.dir.identity.ServerTLSEnrol())
+	forGRPC, forRaft, forEnrol, forLanes := pki.SplitLane(listener, m.dir.identity.ServerTLSEnrol())
 	defer forGRPC.Close()
 	defer forEnrol.Close()
+	defer forLanes.Close()
 	stop := func(err error) {
 		m.log.Error("this master cannot go on", "err", err)
 		fatal(lcfs.E("run master", lcfs.KindOf(err), err))
@@ -165,7 +166,7 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 			return err
 		}
 	}
-	if err := m.serve(ctx, forGRPC, forEnrol, ready); err != nil || !m.parting.kept.Load() {
+	if err := m.serve(ctx, forGRPC, forEnrol, forLanes, ready); err != nil || !m.parting.kept.Load() {
 		return err
 	}
 	return m.parting.leave()
@@ -197,7 +198,7 @@ func (m *Master) private() (err error) {
 }
 
 // serve runs the services and follows the lead until ctx ends.
-func (m *Master) serve(ctx context.Context, listener, forEnrol net.Listener, ready func(*Master)) error {
+func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Listener, ready func(*Master)) error {
 	server := grpc.NewServer(append(serverOptions(), grpc.Creds(wire.ServerCreds()),
 		grpc.UnaryInterceptor(m.callFromMember), grpc.StreamInterceptor(m.streamFromMember))...)
 	m.inside = inside.NewServer(inside.Config{TLS: m.dir.identity.ServerTLS(), Addr: listener.Addr(),
@@ -226,6 +227,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol net.Listener, rea
 	defer cancel()
 	running.Go(func() { _ = server.Serve(listener) })
 	running.Go(func() { _ = door.Serve(forEnrol) })
+	running.Go(func() { serveLanes(ctx, m, forLanes) })
 	if local != nil {
 		running.Go(func() { _ = console.Serve(local) })
 	}

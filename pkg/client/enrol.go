@@ -61,6 +61,28 @@ func (n Network) Master(id *pki.Identity) func(addr string) (Conn, error) {
 	}
 }
 
+// Lane returns a function that makes the connection of a lane (package lane) to a master. A master
+// in this process needs none: kind Unsupported.
+func (n Network) Lane(id *pki.Identity) func(ctx context.Context, addr string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		if n.Inside[addr] != nil {
+			return nil, lcfs.Errorf("open lane", lcfs.Unsupported, "the master is in this process")
+		}
+		raw, err := n.Dial(ctx, addr)
+		if err != nil {
+			return nil, lcfs.E("open lane", lcfs.Unavailable, err)
+		}
+		cfg := id.ClientTLS(lcfs.RoleMaster, "", pki.ProtoLane)
+		cfg.DynamicRecordSizingDisabled = true // else a commit takes several writes at first
+		conn := tls.Client(raw, cfg)
+		if err := conn.HandshakeContext(ctx); err != nil {
+			raw.Close()
+			return nil, lcfs.E("open lane", lcfs.Unavailable, err)
+		}
+		return conn, nil
+	}
+}
+
 func (n Network) dialMaster(addr string, id *pki.Identity, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	config := func() *tls.Config { return id.ClientTLS(lcfs.RoleMaster, "") }
 	opts := append(options(newTLS(config), n), more...)

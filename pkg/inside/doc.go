@@ -9,4 +9,7 @@
 // A stream is a queue in each direction, with room enough that senders seldom wait. Its handler has
 // a goroutine; messages need none: who sends wakes who receives. One goroutine at a time may send
 // at an end, and one receive.
+//
+// Hand is for a message whose sender waits for the answer: a receiver that waits in Each takes it
+// in the sender's goroutine, and gets the message itself, not its bytes.
 package inside

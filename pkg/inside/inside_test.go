@@ -6,6 +6,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -249,5 +251,51 @@ func TestStrangers(t *testing.T) {
 		if err := try.caller(); lcfs.KindOf(wire.FromStatus(err)) != try.want {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+// TestHand holds that a handed message is taken by its sender only if no earlier one waits, and
+// that the sender gets the rest of the work then.
+func TestHand(t *testing.T) {
+	c := newCluster(t)
+	var taken []uint64
+	goOn, ended, refusal := make(chan struct{}), make(chan error), errors.New("enough")
+	rests := 0
+	st := c.call(t.Context(), c.server(func(st stream) error {
+		ended <- inside.Each(st, func(up *wire.Up, handed bool) (func(), error) {
+			<-goOn
+			taken = append(taken, up.Id)
+			switch {
+			case up.After != 0:
+				return nil, refusal
+			case handed:
+				return func() { rests++ }, nil
+			}
+			return nil, nil
+		})
+		return nil
+	}))
+	id := uint64(1)
+	if err := st.Send(&wire.Up{Id: id}); err != nil {
+		t.Fatal(err)
+	}
+	for ; rests < 10; runtime.Gosched() {
+		id++
+		rest, err := inside.Hand(st, &wire.Up{Id: id})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if rest != nil {
+			rest()
+		}
+		if id == 2 {
+			close(goOn)
+		}
+	}
+	if _, err := inside.Hand(st, &wire.Up{Id: id + 1, After: 1}); err != nil || <-ended != refusal {
+		t.Errorf("the receiver's error does not end Each; the sender got %v", err)
+	}
+	if !slices.IsSorted(taken) || len(taken) != int(id)+1 {
+		t.Errorf("of %d messages these were taken: %v", id+1, taken)
 	}
 }

@@ -92,10 +92,10 @@ func (s *Server) NewStream(ctx context.Context, caller *tls.Config, name string)
 	s.running.Go(func() {
 		defer forget()
 		defer cancel()
-		down.end(outcome(s.cfg.Interceptor(m.service, &end{serving, up, down},
+		down.end(outcome(s.cfg.Interceptor(m.service, newEnd(serving, up, down),
 			&grpc.StreamServerInfo{FullMethod: name, IsClientStream: true, IsServerStream: true}, m.serve)))
 	})
-	return &end{ctx, down, up}, nil
+	return newEnd(ctx, down, up), nil
 }
 
 // outcome is what a caller reads at the end, after a handler has returned err.

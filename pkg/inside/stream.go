@@ -24,6 +24,9 @@ type queue struct {
 	waiting [][]byte
 	size    int   // of all that wait
 	err     error // why nothing comes after that
+	// takes a message in its sender's goroutine; nil unless the receiver waits in Each
+	direct   func(m any) (rest func(), err error)
+	handling bool // direct is running
 }
 
 func newQueue(most int) *queue {
@@ -52,11 +55,37 @@ func (q *queue) put(m any) error {
 	return q.err
 }
 
-func (q *queue) take(m any) error {
+// hand has the receiver take m in this goroutine. ok is false if the receiver does not wait for
+// that, or earlier messages come first.
+func (q *queue) hand(m any) (rest func(), ok bool) {
 	q.mu.Lock()
-	for q.err == nil && len(q.waiting) == 0 {
+	defer q.mu.Unlock()
+	direct := q.direct
+	if direct == nil || q.err != nil || len(q.waiting) > 0 {
+		return nil, false
+	}
+	q.handling = true
+	q.mu.Unlock()
+	rest, err := direct(m)
+	q.mu.Lock()
+	q.handling = false
+	if q.err == nil {
+		q.err = err
+	}
+	if q.err != nil {
+		q.changed.Broadcast()
+	}
+	return rest, true
+}
+
+// take waits for a message. Meanwhile direct, unless it is nil, gets those that are handed over.
+func (q *queue) take(m any, direct func(any) (func(), error)) error {
+	q.mu.Lock()
+	q.direct = direct
+	for q.handling || q.err == nil && len(q.waiting) == 0 {
 		q.changed.Wait()
 	}
+	q.direct = nil
 	if len(q.waiting) == 0 {
 		defer q.mu.Unlock()
 		return q.err
@@ -96,9 +125,15 @@ type end struct {
 	in, out *queue
 }
 
+func newEnd(ctx context.Context, in, out *queue) *end {
+	e := &end{in: in, out: out}
+	e.ctx = context.WithValue(ctx, endKey{}, e)
+	return e
+}
+
 func (e *end) Context() context.Context { return e.ctx }
 func (e *end) SendMsg(m any) error      { return e.out.put(m) }
-func (e *end) RecvMsg(m any) error      { return e.in.take(m) }
+func (e *end) RecvMsg(m any) error      { return e.in.take(m, nil) }
 
 func (e *end) CloseSend() error {
 	e.out.end(io.EOF)

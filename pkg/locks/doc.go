@@ -10,4 +10,14 @@
 //
 // A new leader does not know who holds what until every session has told it. So its Table begins
 // Closed: locks are noted, requests wait.
+//
+// # Leases
+//
+// A database takes and gives back several locks for each transaction. If only one session has locks
+// on a file, the leader may give it a lease on them: the mount then decides with its own Table. In
+// the leader's Table a lock to write on the whole file stands for the lease, so a silent holder is
+// waited for, noted in the log and ended as the holder of any lock is. Every request on the file
+// waits, also one that only tries or tests, and one of the holder. The leader recalls the lease,
+// and decides those requests once the mount has returned it with the locks that its programs have.
+// A hello lists all locks of a mount, and so ends its leases at both ends.
 package locks

@@ -40,6 +40,8 @@ type Request struct {
 	Lock
 	Number uint64 // names it among those of its session
 	Wait   bool
+	// Test asks for no lock, only for an answer of kind 0 once Table.Test knows the file's locks.
+	Test bool
 }
 
 // Answer is the answer to a Request.
@@ -57,41 +59,35 @@ type value struct {
 
 func (v value) Slice(int64, int64) value { return v }
 
-type fileID struct {
-	ino   lcfs.Ino
-	flock bool
-}
-
-func (l *Lock) file() fileID { return fileID{l.Ino, l.Flock} }
-
 // file has the locks and the waiting requests of one file.
 type file struct {
 	held  map[Owner]*ranges.Map[value]
 	waits []Request // in their order
+	lease *lease    // nil: the table decides
 }
 
 // Table holds the locks of any number of sessions. Not safe for concurrent use.
 type Table struct {
 	Closed bool // no request is decided; Open ends this
-	files  map[fileID]*file
+	files  map[File]*file
 	held   map[lcfs.SessionID]int
 	waits  map[lcfs.SessionID]int
 	// Files in which each session has owners with locks, or requests that wait, and how many of
 	// both: there may be thousands of sessions, and what one does must not cost a look at all.
-	in map[lcfs.SessionID]map[fileID]int
+	in map[lcfs.SessionID]map[File]int
 }
 
 // New makes an empty table.
 func New() *Table {
-	return &Table{files: map[fileID]*file{}, held: map[lcfs.SessionID]int{}, waits: map[lcfs.SessionID]int{},
-		in: map[lcfs.SessionID]map[fileID]int{}}
+	return &Table{files: map[File]*file{}, held: map[lcfs.SessionID]int{}, waits: map[lcfs.SessionID]int{},
+		in: map[lcfs.SessionID]map[File]int{}}
 }
 
 // count notes that a session has more or less in a file.
-func (t *Table) count(sid lcfs.SessionID, id fileID, more int) {
+func (t *Table) count(sid lcfs.SessionID, id File, more int) {
 	files := t.in[sid]
 	if files == nil {
-		files = map[fileID]int{}
+		files = map[File]int{}
 		t.in[sid] = files
 	}
 	if files[id] += more; files[id] == 0 {
@@ -102,7 +98,7 @@ func (t *Table) count(sid lcfs.SessionID, id fileID, more int) {
 	}
 }
 
-func (t *Table) of(id fileID) *file {
+func (t *Table) of(id File) *file {
 	f := t.files[id]
 	if f == nil {
 		f = &file{held: map[Owner]*ranges.Map[value]{}}
@@ -111,7 +107,7 @@ func (t *Table) of(id fileID) *file {
 	return f
 }
 
-func (t *Table) tidy(id fileID) {
+func (t *Table) tidy(id File) {
 	if f := t.files[id]; f != nil && len(f.held) == 0 && len(f.waits) == 0 {
 		delete(t.files, id)
 	}
@@ -119,10 +115,14 @@ func (t *Table) tidy(id fileID) {
 
 // Ask requests a lock. Its answer is among those returned, or will be later.
 func (t *Table) Ask(r Request) []Answer {
-	id, f := r.file(), t.of(r.file())
+	id, f := r.File(), t.of(r.File())
 	defer t.tidy(id)
 	var others []Answer
-	if r.Flock && !t.Closed && f.held[r.Owner] != nil {
+	decides := !t.Closed && f.lease == nil
+	if r.Test && f.lease == nil {
+		return []Answer{{r.SID, r.Number, 0}}
+	}
+	if r.Flock && decides && f.held[r.Owner] != nil {
 		if f.held[r.Owner].All()[0].Value.write == r.Write {
 			return []Answer{{r.SID, r.Number, 0}}
 		}
@@ -134,13 +134,13 @@ func (t *Table) Ask(r Request) []Answer {
 	switch {
 	case t.held[r.SID] >= MaxHeld || t.waits[r.SID] >= MaxWaits:
 		return answer(lcfs.NoLocks)
-	case !t.Closed && len(f.conflicts(&r.Lock)) == 0:
+	case decides && len(f.conflicts(&r.Lock)) == 0:
 		t.Put(r.Lock)
 		// a weaker lock than before may let others in
 		return append(answer(0), t.grantWaiting(id)...)
-	case !t.Closed && !r.Wait:
+	case decides && !r.Wait:
 		return answer(lcfs.Locked)
-	case !t.Closed && !r.Flock && t.isDeadlock(&r):
+	case decides && !r.Flock && t.isDeadlock(&r):
 		return answer(lcfs.Deadlock)
 	}
 	f.waits = append(f.waits, r)
@@ -151,12 +151,12 @@ func (t *Table) Ask(r Request) []Answer {
 
 // Put records a lock that its owner has already, whatever others have.
 func (t *Table) Put(l Lock) {
-	f := t.of(l.file())
+	f := t.of(l.File())
 	m := f.held[l.Owner]
 	if m == nil {
 		m = &ranges.Map[value]{}
 		f.held[l.Owner] = m
-		t.count(l.SID, l.file(), 1)
+		t.count(l.SID, l.File(), 1)
 	}
 	before, v := m.Len(), value{l.Write, l.PID}
 	r := l.Range
@@ -172,9 +172,9 @@ func (t *Table) Put(l Lock) {
 
 // Unlock removes a range from an owner's locks.
 func (t *Table) Unlock(l Lock) []Answer {
-	id := l.file()
+	id := l.File()
 	f := t.files[id]
-	if f == nil || f.held[l.Owner] == nil {
+	if f == nil || f.lease != nil || f.held[l.Owner] == nil {
 		return nil
 	}
 	m := f.held[l.Owner]
@@ -207,19 +207,22 @@ func (t *Table) Cancel(sid lcfs.SessionID, number uint64) []Answer {
 	return nil
 }
 
-func (t *Table) waited(sid lcfs.SessionID, id fileID) {
+func (t *Table) waited(sid lcfs.SessionID, id File) {
 	t.count(sid, id, -1)
 	if t.waits[sid]--; t.waits[sid] == 0 {
 		delete(t.waits, sid)
 	}
 }
 
-// Replace sets all locks of a session, and drops its waiting requests: those that have no answer
-// come again.
+// Replace sets all locks of a session, ends its leases, and drops its waiting requests: those that
+// have no answer come again.
 func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
-	before := t.in[sid]
+	before, leased := t.in[sid], map[File]bool{}
 	for id := range before {
 		f := t.files[id]
+		if f.lease != nil && f.lease.sid == sid {
+			f.lease, leased[id] = nil, true
+		}
 		maps.DeleteFunc(f.held, func(o Owner, _ *ranges.Map[value]) bool { return o.SID == sid })
 		f.waits = slices.DeleteFunc(f.waits, func(r Request) bool { return r.SID == sid })
 	}
@@ -230,6 +233,9 @@ func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 		t.Put(l)
 	}
 	for id := range before {
+		if leased[id] {
+			answers = append(answers, t.askAgain(id)...)
+		}
 		answers = append(answers, t.grantWaiting(id)...)
 		t.tidy(id)
 	}
@@ -239,22 +245,29 @@ func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 // Open begins to grant locks: all that are held are known now.
 func (t *Table) Open() (answers []Answer) {
 	t.Closed = false
-	for id, f := range t.files {
-		early := f.waits
-		f.waits = nil
-		for _, r := range early {
-			t.waited(r.SID, id)
-			answers = append(answers, t.Ask(r)...)
-		}
-		t.tidy(id)
+	for id := range t.files {
+		answers = append(answers, t.askAgain(id)...)
 	}
 	return answers
 }
 
-// grantWaiting grants those of a file's waiting requests that conflict with nothing any more.
-func (t *Table) grantWaiting(id fileID) (answers []Answer) {
+// askAgain decides the requests that have waited while a file's locks were not known.
+func (t *Table) askAgain(id File) (answers []Answer) {
 	f := t.files[id]
-	if t.Closed || f == nil {
+	early := f.waits
+	f.waits = nil
+	for _, r := range early {
+		t.waited(r.SID, id)
+		answers = append(answers, t.Ask(r)...)
+	}
+	t.tidy(id)
+	return answers
+}
+
+// grantWaiting grants those of a file's waiting requests that conflict with nothing any more.
+func (t *Table) grantWaiting(id File) (answers []Answer) {
+	f := t.files[id]
+	if t.Closed || f == nil || f.lease != nil {
 		return nil
 	}
 	for i := 0; i < len(f.waits); {
@@ -290,7 +303,7 @@ func (f *file) conflicts(l *Lock) (list []Lock) {
 
 // Test returns the first lock that conflicts with l.
 func (t *Table) Test(l Lock) (other Lock, found bool) {
-	f := t.files[l.file()]
+	f := t.files[l.File()]
 	if f == nil {
 		return other, false
 	}
@@ -309,7 +322,7 @@ func (t *Table) isDeadlock(r *Request) bool {
 	for len(todo) > 0 {
 		w := todo[0]
 		todo = todo[1:]
-		for _, l := range t.files[w.file()].conflicts(&w.Lock) {
+		for _, l := range t.files[w.File()].conflicts(&w.Lock) {
 			if l.Owner == r.Owner {
 				return true
 			}
@@ -329,7 +342,7 @@ func (t *Table) waitsOf(o Owner) (list []*Request) {
 	for id := range t.in[o.SID] {
 		f := t.files[id]
 		for i := range f.waits {
-			if !id.flock && f.waits[i].Owner == o {
+			if !id.Flock && f.waits[i].Owner == o {
 				list = append(list, &f.waits[i])
 			}
 		}
@@ -349,27 +362,31 @@ func (t *Table) Held() (list []Lock) {
 func (t *Table) HeldBy(sid lcfs.SessionID) (list []Lock) {
 	for id := range t.in[sid] {
 		for o, m := range t.files[id].held {
-			if o.SID != sid {
-				continue
-			}
-			for _, it := range m.All() {
-				list = append(list, Lock{Ino: id.ino, Flock: id.flock, Owner: o, PID: it.Value.pid, Range: it.Range,
-					Write: it.Value.write})
+			if o.SID == sid {
+				list = appendLocks(list, id, o, m)
 			}
 		}
 	}
 	return list
 }
 
+func appendLocks(list []Lock, id File, o Owner, m *ranges.Map[value]) []Lock {
+	for _, it := range m.All() {
+		list = append(list, Lock{Ino: id.Ino, Flock: id.Flock, Owner: o, PID: it.Value.pid, Range: it.Range,
+			Write: it.Value.write})
+	}
+	return list
+}
+
 // Has reports whether the owner of l has any lock in its range.
 func (t *Table) Has(l Lock) bool {
-	f := t.files[l.file()]
+	f := t.files[l.File()]
 	return f != nil && f.held[l.Owner] != nil && len(f.held[l.Owner].Touching(l.Range)) > 0
 }
 
 // Any reports whether anybody has a lock of fcntl(2) or flock(2) on an inode.
 func (t *Table) Any(ino lcfs.Ino) bool {
-	return t.files[fileID{ino, false}] != nil || t.files[fileID{ino, true}] != nil
+	return t.files[File{ino, false}] != nil || t.files[File{ino, true}] != nil
 }
 
 // Waiting reports whether anybody waits.
@@ -377,7 +394,7 @@ func (t *Table) Waiting() bool { return len(t.waits) > 0 }
 
 // Awaited lists the sessions that have what somebody waits for.
 func (t *Table) Awaited() (list []lcfs.SessionID) {
-	files := map[fileID]bool{}
+	files := map[File]bool{}
 	for sid := range t.waits {
 		for id := range t.in[sid] {
 			files[id] = true

@@ -33,10 +33,10 @@ func script(t *testing.T, tab *Table, text string) {
 		var answers []Answer
 		var got []string
 		switch f[0] {
-		case "try", "wait":
+		case "try", "wait", "ask":
 			n := uint64(len(owners) + 1)
 			owners[fmt.Sprint(l.SID, n)] = f[1]
-			answers = tab.Ask(Request{Lock: l, Number: n, Wait: f[0] == "wait"})
+			answers = tab.Ask(Request{Lock: l, Number: n, Wait: f[0] == "wait", Test: f[0] == "ask"})
 		case "unlock":
 			answers = tab.Unlock(l)
 		case "cancel":
@@ -45,6 +45,17 @@ func script(t *testing.T, tab *Table, text string) {
 			answers = tab.Replace(l.SID, nil)
 		case "open":
 			answers = tab.Open()
+		case "lease":
+			got = append(got, fmt.Sprint(tab.Lease(l.SID, l.File())))
+		case "recall":
+			if sid, ask := tab.Recall(l.File()); ask {
+				got = append(got, string(sid[0]))
+			}
+		case "return":
+			var err error
+			if answers, err = tab.Return(l.SID, l.File(), []Lock{l}); err != nil {
+				t.Fatal(err)
+			}
 		case "claim":
 			tab.Put(l)
 		case "test":
@@ -180,6 +191,66 @@ func TestNewLeader(t *testing.T) {
 		open               -> b1:locked b2 b3`)
 }
 
+func TestLease(t *testing.T) {
+	tab := New()
+	script(t, tab, `
+		try a1 r 5 0-10    -> a1
+		try b1 r 5 0-10    -> b1
+		lease a w 5        -> false
+		unlock b1 r 5 0-10 ->
+		lease a w 5        -> true
+		lease b w 5        -> false
+		recall a w 5       ->
+		try b1 wflock 5    -> b1
+		try b1 w 5 20-30   ->
+		try b2 w 5 0-10    ->
+		ask b3 w 5 0-10    ->
+		try a2 w 5 25-26   ->
+		wait c1 w 5 0-1    ->
+		try c2 w 5 20-30   ->
+		cancel c 9         -> c2:interrupted
+		awaited            -> a
+		recall a w 5       -> a
+		recall a w 5       ->
+		return b1 w 5 0-99 ->
+		return a1 w 5 20-22 -> a2 b1:locked b2 b3
+		return a1 w 5 0-99 ->
+		unlock b2 w 5 0-10 -> c1
+		end b              ->
+		end c              ->
+		lease a w 5        -> true
+		try b1 w 5 0-99    ->
+		end a              -> b1
+		end b              ->`)
+	if len(tab.files)+len(tab.held)+len(tab.waits)+len(tab.in) != 0 {
+		t.Errorf("left behind: %+v", tab)
+	}
+	tab.Closed = true
+	script(t, tab, `lease a w 5 -> false`)
+}
+
+// TestLeaseOfSilentSession holds that the note of a session that has a lease keeps all others
+// from the file: nobody knows which locks its programs have.
+func TestLeaseOfSilentSession(t *testing.T) {
+	tab, next := New(), New()
+	script(t, tab, `lease a w 5 -> true`)
+	next.Replace(owner("a").SID, tab.HeldBy(owner("a").SID))
+	script(t, next, `try b1 r 5 1000-1001 -> b1:locked`)
+}
+
+func TestReturnOfOtherLocks(t *testing.T) {
+	tab, a := New(), owner("a1")
+	script(t, tab, `lease a w 5 -> true`)
+	one := Lock{Ino: 5, Owner: a, Range: lcfs.Range{Len: 1}}
+	elsewhere := one
+	elsewhere.Ino = 6
+	for _, held := range [][]Lock{{elsewhere}, slices.Repeat([]Lock{one}, 2*MaxHeld)} {
+		if _, err := tab.Return(a.SID, one.File(), held); lcfs.KindOf(err) != lcfs.Invalid {
+			t.Errorf("%d locks on inode %d: %v", len(held), held[0].Ino, err)
+		}
+	}
+}
+
 func TestLimits(t *testing.T) {
 	tab := New()
 	for i := range int64(MaxHeld) {
@@ -214,10 +285,10 @@ func TestNothingIsMiscounted(t *testing.T) {
 			tab.Ask(Request{Lock: l, Number: n, Wait: true})
 			tab.Open()
 		}
-		there := map[lcfs.SessionID]map[fileID]int{}
-		add := func(sid lcfs.SessionID, id fileID) {
+		there := map[lcfs.SessionID]map[File]int{}
+		add := func(sid lcfs.SessionID, id File) {
 			if there[sid] == nil {
-				there[sid] = map[fileID]int{}
+				there[sid] = map[File]int{}
 			}
 			there[sid][id]++
 		}

@@ -54,6 +54,15 @@ func SplitEnrol(l net.Listener, cfg *tls.Config) (grpc, raft, enrol net.Listener
 	return s.grpc, s.raft, s.strange
 }
 
+// SplitLane is SplitEnrol with a listener for ProtoLane, which takes only clients that have shown
+// a certificate.
+func SplitLane(l net.Listener, cfg *tls.Config) (grpc, raft, enrol, lane net.Listener) {
+	s := newSplitter(l, cfg)
+	s.strange, s.lane = s.part(), s.part()
+	s.running.Go(s.accept)
+	return s.grpc, s.raft, s.strange, s.lane
+}
+
 func newSplitter(l net.Listener, cfg *tls.Config) *splitter {
 	s := &splitter{l: l, cfg: cfg.Clone(), strangers: NewStrangers(strangerPlaces, strangerLife),
 		line: line{make(chan struct{}, handshakes)}, raftLine: line{make(chan struct{}, raftHandshakes)}}
@@ -83,6 +92,7 @@ type splitter struct {
 	grpc      *part
 	raft      *part
 	strange   *part // for gRPC without a certificate
+	lane      *part // nil: such connections are closed
 	mu        sync.Mutex
 	open      int   // parts; guarded by mu
 	failure   error // of l; guarded by mu
@@ -144,6 +154,8 @@ func (s *splitter) serve(raw *visitor) {
 		to = s.strange
 	case state.NegotiatedProtocol == ProtoRaft && known:
 		to = s.raft
+	case state.NegotiatedProtocol == ProtoLane && known && s.lane != nil:
+		to = s.lane
 	default: // none at all, which the handshake lets pass, or raft with somebody who is nobody
 		raw.Close()
 		return
@@ -206,6 +218,9 @@ func (v *visitor) Read(b []byte) (int, error) {
 	v.spent += int64(n)
 	return n, err
 }
+
+// NetConn returns the connection that v wraps, as tls.Conn does.
+func (v *visitor) NetConn() net.Conn { return v.Conn }
 
 func (v *visitor) Close() error {
 	v.place.Leave()

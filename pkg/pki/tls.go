@@ -16,12 +16,13 @@ import (
 const (
 	ProtoGRPC = "h2"
 	ProtoRaft = "lcfs-raft"
+	ProtoLane = "lcfs-lane"
 )
 
 // Sessions are not resumed: each connection shows the certificate that its end has now.
 
 // ServerTLS returns the configuration of a listener that demands a certificate of this cluster with
-// one of the roles (none given: any role). TLS 1.3 only; speaks ProtoGRPC and ProtoRaft.
+// one of the roles (none given: any role). TLS 1.3 only; speaks the protocols above.
 func (i *Identity) ServerTLS(roles ...lcfs.Role) *tls.Config {
 	return i.serverTLS(tls.RequireAnyClientCert, roles)
 }
@@ -40,7 +41,7 @@ func (i *Identity) serverTLS(auth tls.ClientAuthType, roles []lcfs.Role) *tls.Co
 			return i.Current().shownTo(h.ServerName), nil
 		},
 		SessionTicketsDisabled: true,
-		NextProtos:             []string{ProtoGRPC, ProtoRaft},
+		NextProtos:             []string{ProtoGRPC, ProtoRaft, ProtoLane},
 		ClientAuth:             auth,
 		VerifyConnection: func(s tls.ConnectionState) error {
 			// the standard check knows one set of authorities for ever

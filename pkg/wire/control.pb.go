@@ -353,6 +353,7 @@ func (x *RenewReply) GetCa() []byte {
 type Up struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	After uint64                 `protobuf:"varint,29,opt,name=after,proto3" json:"after,omitempty"` // messages that were sent before on the other connection; see package lane
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Up_Hello
@@ -366,6 +367,8 @@ type Up struct {
 	//	*Up_Older
 	//	*Up_SetLock
 	//	*Up_CancelLock
+	//	*Up_LeaseLocks
+	//	*Up_ReturnLocks
 	//	*Up_Members
 	//	*Up_ListSnapshots
 	//	*Up_Flushed
@@ -408,6 +411,13 @@ func (*Up) Descriptor() ([]byte, []int) {
 func (x *Up) GetId() uint64 {
 	if x != nil {
 		return x.Id
+	}
+	return 0
+}
+
+func (x *Up) GetAfter() uint64 {
+	if x != nil {
+		return x.After
 	}
 	return 0
 }
@@ -518,6 +528,24 @@ func (x *Up) GetCancelLock() *CancelLock {
 	return nil
 }
 
+func (x *Up) GetLeaseLocks() *LockLease {
+	if x != nil {
+		if x, ok := x.Body.(*Up_LeaseLocks); ok {
+			return x.LeaseLocks
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetReturnLocks() *LockLease {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ReturnLocks); ok {
+			return x.ReturnLocks
+		}
+	}
+	return nil
+}
+
 func (x *Up) GetMembers() *Members {
 	if x != nil {
 		if x, ok := x.Body.(*Up_Members); ok {
@@ -602,6 +630,14 @@ type Up_CancelLock struct {
 	CancelLock *CancelLock `protobuf:"bytes,21,opt,name=cancel_lock,json=cancelLock,proto3,oneof"`
 }
 
+type Up_LeaseLocks struct {
+	LeaseLocks *LockLease `protobuf:"bytes,22,opt,name=lease_locks,json=leaseLocks,proto3,oneof"` // answered at once. Down.kind: Locked; older masters: Unsupported
+}
+
+type Up_ReturnLocks struct {
+	ReturnLocks *LockLease `protobuf:"bytes,23,opt,name=return_locks,json=returnLocks,proto3,oneof"` // no answer
+}
+
 type Up_Members struct {
 	Members *Members `protobuf:"bytes,24,opt,name=members,proto3,oneof"`
 }
@@ -640,6 +676,10 @@ func (*Up_SetLock) isUp_Body() {}
 
 func (*Up_CancelLock) isUp_Body() {}
 
+func (*Up_LeaseLocks) isUp_Body() {}
+
+func (*Up_ReturnLocks) isUp_Body() {}
+
 func (*Up_Members) isUp_Body() {}
 
 func (*Up_ListSnapshots) isUp_Body() {}
@@ -654,6 +694,7 @@ type Down struct {
 	Kind     uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"` // lcfs.Kind, if the request failed; 0 with an empty error = success
 	Error    string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	Position *LogPosition           `protobuf:"bytes,28,opt,name=position,proto3" json:"position,omitempty"` // the body says nothing of later commands; missing: as in the message before
+	After    uint64                 `protobuf:"varint,29,opt,name=after,proto3" json:"after,omitempty"`      // as in Up
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Down_Welcome
@@ -672,6 +713,7 @@ type Down struct {
 	//	*Down_Flush
 	//	*Down_Changes
 	//	*Down_Lock
+	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -733,6 +775,13 @@ func (x *Down) GetPosition() *LogPosition {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *Down) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
 }
 
 func (x *Down) GetBody() isDown_Body {
@@ -886,6 +935,15 @@ func (x *Down) GetLock() *Lock {
 	return nil
 }
 
+func (x *Down) GetRecallLocks() *LockLease {
+	if x != nil {
+		if x, ok := x.Body.(*Down_RecallLocks); ok {
+			return x.RecallLocks
+		}
+	}
+	return nil
+}
+
 type isDown_Body interface {
 	isDown_Body()
 }
@@ -954,6 +1012,10 @@ type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: what stands in the way, if anything does
 }
 
+type Down_RecallLocks struct {
+	RecallLocks *LockLease `protobuf:"bytes,22,opt,name=recall_locks,json=recallLocks,proto3,oneof"` // unasked
+}
+
 func (*Down_Welcome) isDown_Body() {}
 
 func (*Down_Alive) isDown_Body() {}
@@ -985,6 +1047,8 @@ func (*Down_Flush) isDown_Body() {}
 func (*Down_Changes) isDown_Body() {}
 
 func (*Down_Lock) isDown_Body() {}
+
+func (*Down_RecallLocks) isDown_Body() {}
 
 type Hello struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1265,6 +1329,7 @@ type Welcome struct {
 	Lease         bool                   `protobuf:"varint,7,opt,name=lease,proto3" json:"lease,omitempty"`       // the lease of the hello still stands
 	Slept         bool                   `protobuf:"varint,8,opt,name=slept,proto3" json:"slept,omitempty"`       // the session was silent for long: leases on directories to read are over
 	Members       bool                   `protobuf:"varint,9,opt,name=members,proto3" json:"members,omitempty"`   // this master sends new keyrings to mounts, and ends the sessions of those who are not in them
+	Lane          []byte                 `protobuf:"bytes,10,opt,name=lane,proto3" json:"lane,omitempty"`         // token with which the mount may open a lane for this stream; empty: it may not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1360,6 +1425,13 @@ func (x *Welcome) GetMembers() bool {
 		return x.Members
 	}
 	return false
+}
+
+func (x *Welcome) GetLane() []byte {
+	if x != nil {
+		return x.Lane
+	}
+	return nil
 }
 
 type KeepAlive struct {
@@ -4077,7 +4149,7 @@ func (x *Returned) GetDirs() []uint64 {
 	return nil
 }
 
-// Locks of fcntl(2) and flock(2). The leader decides about them, whoever has a lease. They are over with their session.
+// Locks of fcntl(2) and flock(2). The leader decides about them, whoever has a lease on directories. They are over with their session.
 type Lock struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
@@ -4275,6 +4347,67 @@ func (x *CancelLock) GetNumber() uint64 {
 	return 0
 }
 
+// LockLease is a mount's right to decide about the locks of one kind on one file; see package locks. A hello ends all of them.
+type LockLease struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ino           uint64                 `protobuf:"varint,1,opt,name=ino,proto3" json:"ino,omitempty"`
+	Flock         bool                   `protobuf:"varint,2,opt,name=flock,proto3" json:"flock,omitempty"`
+	Held          []*Lock                `protobuf:"bytes,3,rep,name=held,proto3" json:"held,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LockLease) Reset() {
+	*x = LockLease{}
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LockLease) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LockLease) ProtoMessage() {}
+
+func (x *LockLease) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
+func (*LockLease) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *LockLease) GetIno() uint64 {
+	if x != nil {
+		return x.Ino
+	}
+	return 0
+}
+
+func (x *LockLease) GetFlock() bool {
+	if x != nil {
+		return x.Flock
+	}
+	return false
+}
+
+func (x *LockLease) GetHeld() []*Lock {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
 type Report struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Id    uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"` // of the order that this answers, 0 = unasked
@@ -4296,7 +4429,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4308,7 +4441,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4321,7 +4454,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Report) GetId() uint64 {
@@ -4481,7 +4614,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4626,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4639,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -4603,7 +4736,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4615,7 +4748,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4628,7 +4761,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -4659,7 +4792,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4671,7 +4804,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4684,7 +4817,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -4729,7 +4862,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4741,7 +4874,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4754,7 +4887,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -4815,7 +4948,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4827,7 +4960,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4840,7 +4973,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -4910,7 +5043,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4922,7 +5055,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4935,7 +5068,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -4971,7 +5104,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4983,7 +5116,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4996,7 +5129,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -5037,7 +5170,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5049,7 +5182,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5062,7 +5195,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -5091,7 +5224,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5103,7 +5236,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5116,7 +5249,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -5166,7 +5299,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5178,7 +5311,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5324,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Order) GetId() uint64 {
@@ -5395,7 +5528,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5540,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5553,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -5468,7 +5601,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5480,7 +5613,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5493,7 +5626,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -5515,7 +5648,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5527,7 +5660,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5540,7 +5673,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -5574,7 +5707,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5586,7 +5719,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5599,7 +5732,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -5631,7 +5764,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5776,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5789,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -5719,7 +5852,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5731,7 +5864,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5744,7 +5877,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -5779,7 +5912,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5791,7 +5924,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5804,7 +5937,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -5830,7 +5963,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5842,7 +5975,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5855,7 +5988,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 // Copy makes a replica of a closed chunk from others and from what is left of an earlier one, each leaf checked against the root.
@@ -5873,7 +6006,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5885,7 +6018,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5898,7 +6031,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -5951,7 +6084,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5963,7 +6096,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5976,7 +6109,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 type ListSnapshotsReply struct {
@@ -5989,7 +6122,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6001,7 +6134,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6014,7 +6147,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -6040,7 +6173,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6052,7 +6185,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6065,7 +6198,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -6085,7 +6218,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +6230,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +6243,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -6136,7 +6269,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6148,7 +6281,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6161,7 +6294,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -6179,7 +6312,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6191,7 +6324,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6204,7 +6337,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -6216,7 +6349,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6228,7 +6361,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6241,7 +6374,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -6259,7 +6392,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6271,7 +6404,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6284,7 +6417,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 type UnderstandsRequest struct {
@@ -6295,7 +6428,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6307,7 +6440,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6320,7 +6453,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 type UnderstandsReply struct {
@@ -6337,7 +6470,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6349,7 +6482,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6362,7 +6495,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -6416,7 +6549,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6428,7 +6561,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6441,7 +6574,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -6460,7 +6593,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6472,7 +6605,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6485,7 +6618,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -6505,7 +6638,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6650,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6663,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -6556,7 +6689,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6568,7 +6701,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6581,7 +6714,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -6600,7 +6733,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6612,7 +6745,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6625,7 +6758,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -6644,7 +6777,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +6789,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +6802,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -6687,7 +6820,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6699,7 +6832,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6712,7 +6845,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 type BackupPart struct {
@@ -6724,7 +6857,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6736,7 +6869,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6749,7 +6882,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -6768,7 +6901,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6780,7 +6913,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6793,7 +6926,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -6813,7 +6946,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6825,7 +6958,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6838,7 +6971,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -6865,7 +6998,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7010,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7023,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -6919,7 +7052,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6931,7 +7064,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6944,7 +7077,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -6985,7 +7118,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6997,7 +7130,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7010,7 +7143,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7037,7 +7170,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7049,7 +7182,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7062,7 +7195,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -7087,7 +7220,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7099,7 +7232,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7112,7 +7245,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -7130,7 +7263,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7142,7 +7275,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7155,7 +7288,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -7213,7 +7346,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7225,7 +7358,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7238,7 +7371,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -7280,7 +7413,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7292,7 +7425,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7305,7 +7438,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -7340,7 +7473,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7352,7 +7485,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7365,7 +7498,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -7399,7 +7532,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7411,7 +7544,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7424,7 +7557,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -7455,7 +7588,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7467,7 +7600,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7480,7 +7613,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -7533,7 +7666,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7545,7 +7678,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7558,7 +7691,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 type DashboardReply struct {
@@ -7573,7 +7706,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7585,7 +7718,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7598,7 +7731,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -7655,9 +7788,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xdd\x05\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xe3\x06\n" +
 	"\x02Up\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\x04R\x02id\x12&\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
 	"\x05hello\x18\x02 \x01(\v2\x0e.lcfs.v1.HelloH\x00R\x05hello\x123\n" +
 	"\n" +
 	"keep_alive\x18\x03 \x01(\v2\x12.lcfs.v1.KeepAliveH\x00R\tkeepAlive\x12 \n" +
@@ -7671,17 +7805,21 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	" \x01(\v2\x0e.lcfs.v1.OlderH\x00R\x05older\x12-\n" +
 	"\bset_lock\x18\x14 \x01(\v2\x10.lcfs.v1.SetLockH\x00R\asetLock\x126\n" +
 	"\vcancel_lock\x18\x15 \x01(\v2\x13.lcfs.v1.CancelLockH\x00R\n" +
-	"cancelLock\x12,\n" +
+	"cancelLock\x125\n" +
+	"\vlease_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\n" +
+	"leaseLocks\x127\n" +
+	"\freturn_locks\x18\x17 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vreturnLocks\x12,\n" +
 	"\amembers\x18\x18 \x01(\v2\x10.lcfs.v1.MembersH\x00R\amembers\x12?\n" +
 	"\x0elist_snapshots\x18\x19 \x01(\v2\x16.lcfs.v1.ListSnapshotsH\x00R\rlistSnapshots\x12,\n" +
 	"\aflushed\x18\x1a \x01(\v2\x10.lcfs.v1.FlushedH\x00R\aflushed\x12,\n" +
 	"\achanges\x18\x1b \x01(\v2\x10.lcfs.v1.ChangesH\x00R\achangesB\x06\n" +
-	"\x04body\"\xb9\x06\n" +
+	"\x04body\"\x88\a\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x120\n" +
-	"\bposition\x18\x1c \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12,\n" +
+	"\bposition\x18\x1c \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x14\n" +
+	"\x05after\x18\x1d \x01(\x04R\x05after\x12,\n" +
 	"\awelcome\x18\x04 \x01(\v2\x10.lcfs.v1.WelcomeH\x00R\awelcome\x12&\n" +
 	"\x05alive\x18\x05 \x01(\v2\x0e.lcfs.v1.AliveH\x00R\x05alive\x12#\n" +
 	"\x04rows\x18\x06 \x01(\v2\r.lcfs.v1.RowsH\x00R\x04rows\x12)\n" +
@@ -7698,7 +7836,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\tsnapshots\x18\x19 \x01(\v2\x12.lcfs.v1.SnapshotsH\x00R\tsnapshots\x12&\n" +
 	"\x05flush\x18\x1a \x01(\v2\x0e.lcfs.v1.FlushH\x00R\x05flush\x121\n" +
 	"\achanges\x18\x1b \x01(\v2\x15.lcfs.v1.ChangesReplyH\x00R\achanges\x12#\n" +
-	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lockB\x06\n" +
+	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
+	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
 	"\x04body\"\x93\x04\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
@@ -7727,7 +7866,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04time\x18\x03 \x01(\x03R\x04time\x12\x14\n" +
-	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xd7\x01\n" +
+	"\x05proof\x18\x04 \x01(\fR\x05proof\"\xeb\x01\n" +
 	"\aWelcome\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x18\n" +
@@ -7737,7 +7876,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\breplicas\x18\x06 \x01(\rR\breplicas\x12\x14\n" +
 	"\x05lease\x18\a \x01(\bR\x05lease\x12\x14\n" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
-	"\amembers\x18\t \x01(\bR\amembers\"\xc5\x01\n" +
+	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
+	"\x04lane\x18\n" +
+	" \x01(\fR\x04lane\"\xc5\x01\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -7954,7 +8095,11 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04TEST\x10\x03\"$\n" +
 	"\n" +
 	"CancelLock\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\"\x96\x03\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\"V\n" +
+	"\tLockLease\x12\x10\n" +
+	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x14\n" +
+	"\x05flock\x18\x02 \x01(\bR\x05flock\x12!\n" +
+	"\x04held\x18\x03 \x03(\v2\r.lcfs.v1.LockR\x04held\"\x96\x03\n" +
 	"\x06Report\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -8235,7 +8380,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 111)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -8292,63 +8437,64 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Lock)(nil),                     // 52: lcfs.v1.Lock
 	(*SetLock)(nil),                  // 53: lcfs.v1.SetLock
 	(*CancelLock)(nil),               // 54: lcfs.v1.CancelLock
-	(*Report)(nil),                   // 55: lcfs.v1.Report
-	(*Attach)(nil),                   // 56: lcfs.v1.Attach
-	(*Inventory)(nil),                // 57: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 58: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 59: lcfs.v1.Held
-	(*Usage)(nil),                    // 60: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 61: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 62: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 63: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 64: lcfs.v1.Damaged
-	(*Order)(nil),                    // 65: lcfs.v1.Order
-	(*Attached)(nil),                 // 66: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 67: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 68: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 69: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 70: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 71: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 72: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 73: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 74: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 75: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 76: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 77: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 78: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 79: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 80: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 81: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 82: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 83: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 84: lcfs.v1.UnderstandsReply
-	(*StatusRequest)(nil),            // 85: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 86: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 87: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 88: lcfs.v1.CreateTokenReply
-	(*SetRequest)(nil),               // 89: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 90: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 91: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 92: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 93: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 94: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 95: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 96: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 97: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 98: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 99: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 100: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 101: lcfs.v1.Tally
-	(*Operations)(nil),               // 102: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 103: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 104: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 105: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 106: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 107: lcfs.v1.DashboardReply
-	nil,                              // 108: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 109: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 110: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 111: lcfs.v1.SetReply.ValuesEntry
+	(*LockLease)(nil),                // 55: lcfs.v1.LockLease
+	(*Report)(nil),                   // 56: lcfs.v1.Report
+	(*Attach)(nil),                   // 57: lcfs.v1.Attach
+	(*Inventory)(nil),                // 58: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 59: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 60: lcfs.v1.Held
+	(*Usage)(nil),                    // 61: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 62: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 63: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 64: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 65: lcfs.v1.Damaged
+	(*Order)(nil),                    // 66: lcfs.v1.Order
+	(*Attached)(nil),                 // 67: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 68: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 69: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 70: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 71: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 72: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 73: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 74: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 75: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 76: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 77: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 78: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 79: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 80: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 81: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 82: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 83: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 84: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 85: lcfs.v1.UnderstandsReply
+	(*StatusRequest)(nil),            // 86: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 87: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 88: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 89: lcfs.v1.CreateTokenReply
+	(*SetRequest)(nil),               // 90: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 91: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 92: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 93: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 94: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 95: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 96: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 97: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 98: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 99: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 100: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 101: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 102: lcfs.v1.Tally
+	(*Operations)(nil),               // 103: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 104: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 105: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 106: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 107: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 108: lcfs.v1.DashboardReply
+	nil,                              // 109: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 110: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 111: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 112: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	7,   // 0: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
@@ -8362,127 +8508,131 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	31,  // 8: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
 	53,  // 9: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
 	54,  // 10: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	33,  // 11: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	38,  // 12: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	37,  // 13: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	39,  // 14: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
-	8,   // 15: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	9,   // 16: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	11,  // 17: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	16,  // 18: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	27,  // 19: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	30,  // 20: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	45,  // 21: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	49,  // 22: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	50,  // 23: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	44,  // 24: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	22,  // 25: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	32,  // 26: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	34,  // 27: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	41,  // 28: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	36,  // 29: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	40,  // 30: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	52,  // 31: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	52,  // 32: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	46,  // 33: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	8,   // 34: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	101, // 35: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	13,  // 36: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	14,  // 37: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	15,  // 38: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	15,  // 39: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	17,  // 40: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	18,  // 41: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	19,  // 42: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	21,  // 43: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	23,  // 44: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	24,  // 45: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	25,  // 46: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	26,  // 47: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	15,  // 48: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	16,  // 49: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	35,  // 50: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	42,  // 51: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	48,  // 52: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	46,  // 53: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	48,  // 54: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 55: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	52,  // 56: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	56,  // 57: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	57,  // 58: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	60,  // 59: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	62,  // 60: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	63,  // 61: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	64,  // 62: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	58,  // 63: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	60,  // 64: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	46,  // 65: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	8,   // 66: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	59,  // 67: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	61,  // 68: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	8,   // 69: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	66,  // 70: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	68,  // 71: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	70,  // 72: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	71,  // 73: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	45,  // 74: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	74,  // 75: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	72,  // 76: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	73,  // 77: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	67,  // 78: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	69,  // 79: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	19,  // 80: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	41,  // 81: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	108, // 82: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	42,  // 83: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	109, // 84: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	110, // 85: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	111, // 86: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	102, // 87: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	105, // 88: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 89: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	3,   // 90: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	5,   // 91: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	55,  // 92: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	85,  // 93: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	87,  // 94: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	89,  // 95: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	91,  // 96: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	93,  // 97: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	95,  // 98: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	99,  // 99: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	97,  // 100: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	75,  // 101: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	77,  // 102: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	79,  // 103: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	81,  // 104: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	106, // 105: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	83,  // 106: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	103, // 107: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	2,   // 108: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	4,   // 109: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	6,   // 110: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	65,  // 111: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	86,  // 112: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	88,  // 113: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	90,  // 114: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	92,  // 115: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	94,  // 116: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	96,  // 117: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	100, // 118: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	98,  // 119: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	76,  // 120: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	78,  // 121: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	80,  // 122: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	82,  // 123: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	107, // 124: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	84,  // 125: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	104, // 126: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	108, // [108:127] is the sub-list for method output_type
-	89,  // [89:108] is the sub-list for method input_type
-	89,  // [89:89] is the sub-list for extension type_name
-	89,  // [89:89] is the sub-list for extension extendee
-	0,   // [0:89] is the sub-list for field type_name
+	55,  // 11: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	55,  // 12: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	33,  // 13: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	38,  // 14: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	37,  // 15: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	39,  // 16: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	8,   // 17: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	9,   // 18: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	11,  // 19: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	16,  // 20: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	27,  // 21: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	30,  // 22: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	45,  // 23: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	49,  // 24: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	50,  // 25: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	44,  // 26: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	22,  // 27: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	32,  // 28: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	34,  // 29: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	41,  // 30: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	36,  // 31: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	40,  // 32: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	52,  // 33: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	55,  // 34: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	52,  // 35: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	46,  // 36: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	8,   // 37: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	102, // 38: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	13,  // 39: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	14,  // 40: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	15,  // 41: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	15,  // 42: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	17,  // 43: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	18,  // 44: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	19,  // 45: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	21,  // 46: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	23,  // 47: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	24,  // 48: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	25,  // 49: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	26,  // 50: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	15,  // 51: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	16,  // 52: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	35,  // 53: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	42,  // 54: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	48,  // 55: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	46,  // 56: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	48,  // 57: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 58: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	52,  // 59: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	52,  // 60: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	57,  // 61: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	58,  // 62: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	61,  // 63: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	63,  // 64: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	64,  // 65: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	65,  // 66: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	59,  // 67: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	61,  // 68: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	46,  // 69: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	8,   // 70: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	60,  // 71: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	62,  // 72: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	8,   // 73: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	67,  // 74: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	69,  // 75: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	71,  // 76: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	72,  // 77: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	45,  // 78: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	75,  // 79: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	73,  // 80: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	74,  // 81: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	68,  // 82: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	70,  // 83: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	19,  // 84: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	41,  // 85: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	109, // 86: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	42,  // 87: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	110, // 88: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	111, // 89: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	112, // 90: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	103, // 91: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	106, // 92: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 93: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	3,   // 94: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	5,   // 95: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	56,  // 96: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	86,  // 97: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	88,  // 98: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	90,  // 99: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	92,  // 100: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	94,  // 101: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	96,  // 102: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	100, // 103: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	98,  // 104: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	76,  // 105: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	78,  // 106: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	80,  // 107: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	82,  // 108: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	107, // 109: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	84,  // 110: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	104, // 111: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	2,   // 112: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	4,   // 113: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	6,   // 114: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	66,  // 115: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	87,  // 116: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	89,  // 117: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	91,  // 118: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	93,  // 119: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	95,  // 120: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	97,  // 121: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	101, // 122: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	99,  // 123: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	77,  // 124: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	79,  // 125: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	81,  // 126: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	83,  // 127: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	108, // 128: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	85,  // 129: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	105, // 130: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	112, // [112:131] is the sub-list for method output_type
+	93,  // [93:112] is the sub-list for method input_type
+	93,  // [93:93] is the sub-list for extension type_name
+	93,  // [93:93] is the sub-list for extension extendee
+	0,   // [0:93] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -8502,6 +8652,8 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_Older)(nil),
 		(*Up_SetLock)(nil),
 		(*Up_CancelLock)(nil),
+		(*Up_LeaseLocks)(nil),
+		(*Up_ReturnLocks)(nil),
 		(*Up_Members)(nil),
 		(*Up_ListSnapshots)(nil),
 		(*Up_Flushed)(nil),
@@ -8524,6 +8676,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Flush)(nil),
 		(*Down_Changes)(nil),
 		(*Down_Lock)(nil),
+		(*Down_RecallLocks)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[19].OneofWrappers = []any{
 		(*Command_Commit)(nil),
@@ -8533,7 +8686,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_PutKeyring)(nil),
 		(*Command_EndSession)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[54].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[55].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -8542,7 +8695,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[64].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[65].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -8559,7 +8712,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   111,
+			NumMessages:   112,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -19,3 +19,17 @@ func (l *Lock) Of(sid lcfs.SessionID) (out locks.Lock, err error) {
 	return locks.Lock{Ino: lcfs.Ino(l.Ino), Flock: l.Flock, Owner: locks.Owner{SID: sid, ID: l.Owner}, PID: l.Pid,
 		Range: lcfs.Range{Off: l.Offset, Len: l.Length}, Write: l.Write}, nil
 }
+
+// NewLockLease returns a lease in its form on the wire.
+func NewLockLease(f locks.File, held []locks.Lock) *LockLease {
+	out := &LockLease{Ino: uint64(f.Ino), Flock: f.Flock}
+	for _, l := range held {
+		out.Held = append(out.Held, NewLock(l))
+	}
+	return out
+}
+
+// File returns what the lease is on.
+func (l *LockLease) File() locks.File {
+	return locks.File{Ino: lcfs.Ino(l.GetIno()), Flock: l.GetFlock()}
+}

@@ -28,7 +28,7 @@ var layers = []struct {
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
-	{folders: []string{"pkg/client"}},
+	{folders: []string{"pkg/client", "pkg/lane"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
 	{folders: []string{"pkg/keys"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks"}},

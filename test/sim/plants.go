@@ -35,6 +35,12 @@ var elsewhere = map[string][2]string{
 	"a master without committed changes may lead": {"master/internal/consensus", "TestOldCopyElectsNobodyBehind"},
 	// Only if no other master has the newest entry in its state, and all have just started.
 	"the newest log may lose after a power cut": {"master/internal/consensus", "TestArrivalRefuses"},
+	// They take a full disk, a second master or a lock at the right moment.
+	"a lone master's command overtakes one that was refused": {"master/internal/consensus", "TestLoneMasterWithoutRoom"},
+	"raft takes over from a lone master without catching up": {"master/internal/consensus", "TestLoneMaster"},
+	"messages of a lane overtake those of its stream":        {"pkg/lane", "TestOneOrder"},
+	"a lease on locks is given while another mount has some": {"pkg/locks", "TestLease"},
+	"a mount keeps its leases on locks over a hello":         {"fs/internal/ops", "TestLockLeaseGoesBack"},
 	// Reads find it, and repair.
 	"what a chunkserver has lost is not missed": {"master/internal/chunkservers", "TestRangesFindAll"},
 	// The leader knows of the end too, and does not even propose such commands.
@@ -75,6 +81,16 @@ var plants = []plant{
 		"err == nil && !PLANTED && Standing(s.standing.Swap(int32(now))) != now {"},
 	{"the masters' log is not synced", consensus + "log.go",
 		"err = head.file.Sync()", "if !PLANTED { err = head.file.Sync() }"},
+	{"a lone master's command overtakes one that was refused", consensus + "lone.go",
+		"if l.failed.Load() == l.term {", "if !PLANTED && l.failed.Load() == l.term {"},
+	{"raft takes over from a lone master without catching up", consensus + "lone.go",
+		"if err := l.catchUp(); err != nil {", "if PLANTED {} else if err := l.catchUp(); err != nil {"},
+	{"messages of a lane overtake those of its stream", "pkg/lane/order.go",
+		"o.taken[by.other()] < after {", "!PLANTED && o.taken[by.other()] < after {"},
+	{"a lease on locks is given while another mount has some", "pkg/locks/lease.go",
+		"if o.SID != sid {", "if !PLANTED && o.SID != sid {"},
+	{"a mount keeps its leases on locks over a hello", "fs/internal/ops/lock.go",
+		"for file := range h.uses {", "for file := range h.uses { if PLANTED { break }"},
 	{"the state is not synced", state + "store.go",
 		"FreelistType:    bbolt.FreelistMapType,", "FreelistType: bbolt.FreelistMapType, NoSync: PLANTED,"},
 	{"a master votes before it has asked the others", consensus + "arrival.go",

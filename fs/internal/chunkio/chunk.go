@@ -17,8 +17,12 @@ const (
 	// estimated bytes of one commit, redo included; a command may have lcfs.MaxCommand
 	maxCost = 180 << 10
 	// What a commit has carried as redo goes to the replicas when there is more of it, or nothing
-	// else to do for this long.
+	// else to do for this long. While commits follow one another, the goroutine looks less and less
+	// often whether that is so: each look wakes a thread.
 	sendAfter = 2 * time.Millisecond
+	maxLook   = 32 * time.Millisecond
+	// bytes; merkle.Tree.WriteSmall is faster up to here
+	smallWrite = 17 << 10
 )
 
 // chunk is an open chunk. Whoever has the turn seals, appends and starts one commit at a time: its
@@ -45,24 +49,27 @@ type chunk struct {
 	last     time.Time // of a commit
 
 	// Guarded by turn.
-	header   []byte // nil: none was opened
-	id       lcfs.ChunkID
-	keys     *seal.Keys
-	blocks   *seal.Chunk
-	chain    Chain
-	tree     *merkle.Tree
-	out      []byte    // sealed and not sent
-	hashed   int       // bytes of out that are in the tree
-	tail     uint32    // offset behind out
-	length   uint32    // committed
-	root     lcfs.Hash // over length
-	syncedTo uint32    // synced on all replicas, as far as the masters know
-	synced   *synced   // not told to the masters yet
-	batch    batch     // appended since the last commit began
-	busy     bool      // a commit is under way
-	syncing  bool      // a sync for redo is under way
-	used     time.Time // when there was last something to do
-	looks    time.Time // when the goroutine is woken to see how long ago that is
+	header    []byte // nil: none was opened
+	id        lcfs.ChunkID
+	keys      *seal.Keys
+	blocks    *seal.Chunk
+	chain     Chain
+	tree      *merkle.Tree
+	out       []byte            // sealed and not sent
+	hashed    int               // bytes of out that are in the tree
+	tail      uint32            // offset behind out
+	length    uint32            // committed
+	root      lcfs.Hash         // over length
+	syncedTo  uint32            // synced on all replicas, as far as the masters know
+	synced    *synced           // not told to the masters yet
+	batch     batch             // appended since the last commit began
+	busy      bool              // a commit is under way
+	unsent    func(attend bool) // sends that commit; taken before the turn ends
+	syncing   bool              // a sync for redo is under way
+	used      time.Time         // when there was last something to do
+	looks     time.Time         // when the goroutine is woken to see how long ago that is
+	lookIn    time.Duration     // how long before that it was asked to; 0 after a rest
+	spareRedo []byte            // memory of a batch that is committed
 }
 
 // batch is what one commit takes.
@@ -99,6 +106,7 @@ func (c *chunk) run() {
 	f := c.open()
 	for f == nil && !c.over() {
 		f = c.step()
+		c.takeUnsent()(false)
 	}
 	c.end(f)
 }
@@ -164,6 +172,7 @@ func (c *chunk) step() *failure {
 		return f
 	}
 	if len(c.out) > 0 && !c.busy && time.Since(c.used) >= sendAfter {
+		c.lookIn = 0
 		return c.send()
 	}
 	c.look()
@@ -193,7 +202,9 @@ func (c *chunk) attend() {
 	for did := true; did; {
 		did, _ = c.act(true)
 	}
+	send := c.takeUnsent()
 	c.leave()
+	send(true) // without the turn: other jobs are sealed meanwhile, and the answer needs it
 }
 
 // leave ends a turn of somebody else than the goroutine, and wakes that if there is more to do.
@@ -212,8 +223,9 @@ func (c *chunk) leave() {
 // look has the goroutine see in a moment whether there was nothing to do since.
 func (c *chunk) look() {
 	if now := time.Now(); len(c.out) > 0 && !c.busy && !now.Before(c.looks) {
-		c.looks = now.Add(sendAfter)
-		time.AfterFunc(sendAfter, c.poke)
+		c.lookIn = min(max(2*c.lookIn, sendAfter), maxLook)
+		c.looks = now.Add(c.lookIn)
+		time.AfterFunc(c.lookIn, c.poke)
 	}
 }
 
@@ -327,8 +339,15 @@ func (c *chunk) sealRun(fid lcfs.FID, r Run, n int) *failure {
 // little.
 func (c *chunk) hash() {
 	p := c.out[c.hashed:]
-	c.tree.Write(p)
+	if len(p) <= smallWrite {
+		c.tree.WriteSmall(p)
+	} else {
+		c.tree.Write(p)
+	}
 	if c.batch.size <= lcfs.MaxRedoCommand {
+		if c.batch.redo == nil {
+			c.batch.redo, c.spareRedo = c.spareRedo[:0], nil
+		}
 		c.batch.redo = append(c.batch.redo, p...)
 	}
 	c.hashed = len(c.out)

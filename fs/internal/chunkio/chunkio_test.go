@@ -252,15 +252,22 @@ func TestSyncRedo(t *testing.T) {
 	})
 }
 
-// counting counts the commits that were begun.
+// counting counts the commits that were sent by the goroutine which waits for them.
 type counting struct {
 	*chunktest.Cluster
-	begun atomic.Int32
+	attended atomic.Int32
 }
 
-func (c *counting) Start(ctx context.Context, cuts []chunkio.Cut, chunks []meta.ChunkCommit, done func(error)) {
-	c.begun.Add(1)
-	go func() { done(c.Commit(ctx, cuts, chunks)) }()
+func (c *counting) Start(ctx context.Context, cuts []chunkio.Cut, chunks []meta.ChunkCommit,
+	done func(error)) (send func(bool)) {
+	return func(attend bool) {
+		if attend {
+			c.attended.Add(1)
+			done(c.Commit(ctx, cuts, chunks))
+		} else {
+			go func() { done(c.Commit(ctx, cuts, chunks)) }()
+		}
+	}
 }
 
 // TestAttend has whoever waits for little data send the commit himself, and leave to the chunk's
@@ -279,9 +286,10 @@ func TestAttend(t *testing.T) {
 			// the first opens the chunk
 			j := job(1, int64(i)*lcfs.MaxRedoCommand, try.size, done)
 			j.Wait, j.Attend = true, true
+			before := c.attended.Load()
 			w.Write(j)
 			w.Attend()
-			if try.self && c.begun.Load() != int32(i+1) {
+			if try.self && (c.attended.Load() != before+1 || len(done) == 0) {
 				t.Errorf("commit %d waits for another goroutine", i)
 			}
 			if err := <-done; err != nil {

@@ -10,6 +10,13 @@ import (
 	"lcfs/pkg/meta"
 )
 
+// Bytes that the masters keep of a chunk as redo. Each sync of the replicas delays the commits
+// beside it, so it comes late, but leaves room for those commits.
+const (
+	syncRedoAt = lcfs.MaxRedoChunk * 7 / 16
+	mostRedo   = lcfs.MaxRedoChunk * 15 / 16
+)
+
 // synced says that all replicas have the first length bytes.
 type synced struct {
 	length   uint32
@@ -25,7 +32,7 @@ func (c *chunk) redoIsDue() bool {
 	}
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
-	return c.syncRedo || c.length-max(c.syncedTo, lcfs.ChunkHeaderSize) > lcfs.MaxRedoChunk/4
+	return c.syncRedo || c.length-max(c.syncedTo, lcfs.ChunkHeaderSize) > syncRedoAt
 }
 
 // startSync has the replicas sync what is committed, beside further commits; the next one tells the
@@ -65,7 +72,7 @@ func (c *chunk) carries() bool {
 	}
 	b := &c.batch
 	return b.wait && b.size <= lcfs.MaxRedoCommand && b.cost+int(b.size) <= maxCost+lcfs.MaxRedoCommand/2 &&
-		c.tail-synced <= lcfs.MaxRedoChunk*3/4
+		c.tail-synced <= mostRedo
 }
 
 // startCommit commits all that was sealed, beside further jobs.
@@ -96,7 +103,7 @@ func (c *chunk) start(b batch, commit *meta.ChunkCommit) {
 		return
 	}
 	if commit.Redo != nil || commit.Length == commit.Old {
-		c.commit(b, commit)
+		c.unsent = c.commit(b, commit)
 		return
 	}
 	go func() {
@@ -106,11 +113,12 @@ func (c *chunk) start(b batch, commit *meta.ChunkCommit) {
 			return
 		}
 		commit.Synced, commit.SyncedRoot, commit.Receipts = commit.Length, commit.Root, receipts
-		c.commit(b, commit)
+		c.commit(b, commit)(false)
 	}()
 }
 
-func (c *chunk) commit(b batch, commit *meta.ChunkCommit) {
+// commit gives a batch to the Committer. send is that of Starter.
+func (c *chunk) commit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
 	cuts, chunks := b.cuts(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
 	done := func(err error) {
 		if err != nil {
@@ -120,10 +128,18 @@ func (c *chunk) commit(b batch, commit *meta.ChunkCommit) {
 		}
 	}
 	if s, ok := c.w.cfg.Commits.(Starter); ok {
-		s.Start(c.w.ctx, cuts, chunks, done)
-	} else {
-		go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, cuts, chunks)) }()
+		return s.Start(c.w.ctx, cuts, chunks, done)
 	}
+	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, cuts, chunks)) }() }
+}
+
+// takeUnsent returns the function that sends the commit which was started in this turn, if any.
+func (c *chunk) takeUnsent() (send func(attend bool)) {
+	send, c.unsent = c.unsent, nil
+	if send == nil {
+		return func(bool) {}
+	}
+	return send
 }
 
 // committed takes the outcome of a commit. Only if it failed, or somebody else has the turn, it is
@@ -196,7 +212,7 @@ func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 		return f
 	}
 	c.length, c.root, c.used = commit.Length, commit.Root, time.Now()
-	c.syncedTo = max(c.syncedTo, commit.Synced)
+	c.syncedTo, c.spareRedo = max(c.syncedTo, commit.Synced), b.redo
 	if c.synced != nil && c.synced.length <= c.syncedTo { // overtaken by this commit's own
 		c.synced = nil
 	}
@@ -233,6 +249,7 @@ func (c *chunk) end(f *failure) {
 		if again := (<-c.results)(); f == nil {
 			f = again
 		}
+		c.takeUnsent()(false)
 	}
 	c.w.mu.Lock()
 	c.w.retire(c)

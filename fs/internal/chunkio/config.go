@@ -46,9 +46,10 @@ type Committer interface {
 
 // Starter is a Committer that no goroutine has to wait for.
 type Starter interface {
-	// Start begins a Commit. done is called once with its outcome, by somebody whom it must not
-	// hold up.
-	Start(ctx context.Context, cuts []Cut, chunks []meta.ChunkCommit, done func(error))
+	// Start makes a Commit, which leaves when the caller calls send. done is called once with its
+	// outcome, and must not block. attend says that the caller has no lock and waits for the
+	// outcome next: send may then do the masters' work, and call done.
+	Start(ctx context.Context, cuts []Cut, chunks []meta.ChunkCommit, done func(error)) (send func(attend bool))
 }
 
 // Master opens and closes chunks.

@@ -32,10 +32,10 @@
 // # Goroutines and locks
 //
 // One goroutine for each open chunk, and one while replicas sync; Close ends them. To wake one
-// takes longer than to seal and hash a little data. So whoever waits for such data
-// (Writer.Attend) takes the chunk's turn, if it is free, and sends the commit himself, and
-// whoever brings the masters' answer calls Done. The goroutine has the rest: what can fail,
-// and what waits for a server.
+// takes longer than to seal and hash a little data. So the caller that waits for such data
+// (Writer.Attend) takes the chunk's turn, if it is free, makes the commit, and sends it once it has
+// left the turn. The goroutine that brings the masters' answer calls Done; mostly that is the same
+// one. The chunk's goroutine has the rest: what can fail, and what waits for a chunkserver.
 //
 // Writer.mu guards which chunk takes which job; it is held for moments, never over a call to the
 // masters, servers or Done. Callers of Write may hold locks that Done takes, those of Attend not.

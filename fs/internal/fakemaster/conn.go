@@ -134,6 +134,9 @@ func (c *Conn) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func
 // Send has nothing to do.
 func (c *Conn) Send() {}
 
+// Attend is Send.
+func (c *Conn) Attend() {}
+
 // Do is Submit that waits.
 func (c *Conn) Do(_ context.Context, k *wire.Command) (r *wire.Result, err error) {
 	done := make(chan struct{})

@@ -120,6 +120,7 @@ func (f *file) under(jobs []*job, from int64) []*job {
 // await waits for the outcome of jobs.
 func (d *Data) await(ctx context.Context, jobs []*job) error {
 	if len(jobs) > 0 {
+		ctx.Done() // tells package fusefs that this waits, which Attend may do
 		d.writer.Attend()
 	}
 	for _, j := range jobs {
@@ -249,6 +250,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 			done <- err
 		},
 	})
+	ctx.Done() // as in await
 	d.writer.Attend()
 	select {
 	case err := <-done:

@@ -34,6 +34,7 @@ type Master interface {
 	Submit(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error))
 	Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error))
 	Send()
+	Attend()
 	Do(context.Context, *wire.Command) (*wire.Result, error)
 	Release(...lcfs.Ino)
 	Trust() time.Duration
@@ -141,10 +142,11 @@ func (v *Volume) Apply(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, writes: true, alone: true}, fn)
 }
 
-// Start is Apply that does not wait for the masters: done is called once with the outcome, by
-// whoever brings their answer, and must not hold him up. Only if anything else has to be waited
-// for, a goroutine does that.
-func (v *Volume) Start(ctx context.Context, fn func(*Tx) error, done func(error)) {
+// Start is Apply that does not wait for the masters: done is called once with the outcome, by the
+// goroutine that brings their answer, and must not block. If the change needs anything else first,
+// a new goroutine waits for that. The change leaves when the caller calls send; see
+// chunkio.Starter.
+func (v *Volume) Start(ctx context.Context, fn func(*Tx) error, done func(error)) (send func(attend bool)) {
 	tx := &Tx{v: v, writes: true, alone: true, bytes: true}
 	goOn := func() { done(v.run(ctx, tx, fn)) }
 	sent := v.submit(tx, fn, func(err error) {
@@ -154,10 +156,15 @@ func (v *Volume) Start(ctx context.Context, fn func(*Tx) error, done func(error)
 			done(err)
 		}
 	})
-	if sent {
-		v.master.Send()
-	} else {
+	if !sent {
 		go goOn()
+	}
+	return func(attend bool) {
+		if attend {
+			v.master.Attend()
+		} else {
+			v.master.Send()
+		}
 	}
 }
 

@@ -56,15 +56,16 @@ func (s Store) Session() uint64 { return s.Names.Session() }
 // Commit makes cuts and chunk lengths part of the volume; see chunkio.Committer.
 func (s Store) Commit(ctx context.Context, cuts []filedata.Cut, chunks []meta.ChunkCommit) error {
 	done := make(chan error, 1)
-	s.Start(ctx, cuts, chunks, func(err error) { done <- err })
+	s.Start(ctx, cuts, chunks, func(err error) { done <- err })(false)
 	return <-done
 }
 
 // Start is Commit for those who do not wait; see chunkio.Starter. Only a cut that goes over very
 // many old extents takes more than one command.
-func (s Store) Start(ctx context.Context, cuts []filedata.Cut, chunks []meta.ChunkCommit, done func(error)) {
+func (s Store) Start(ctx context.Context, cuts []filedata.Cut, chunks []meta.ChunkCommit,
+	done func(error)) (send func(attend bool)) {
 	var rest []filedata.Cut
-	s.Names.Start(ctx, func(tx *names.Tx) error {
+	return s.Names.Start(ctx, func(tx *names.Tx) error {
 		plan, left, err := s.plan(tx, cuts)
 		if err != nil {
 			return err
@@ -81,7 +82,7 @@ func (s Store) Start(ctx context.Context, cuts []filedata.Cut, chunks []meta.Chu
 		if err != nil || len(rest) == 0 {
 			done(err)
 		} else {
-			go s.Start(ctx, rest, nil, done)
+			go func() { s.Start(ctx, rest, nil, done)(false) }()
 		}
 	})
 }

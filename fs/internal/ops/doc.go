@@ -5,6 +5,9 @@
 // Volume joins its parts: inodes (what there is), xattrs, openFiles (content, and when it is
 // committed), heldLocks and defragmenter. What changes names, attributes and sizes is its own.
 //
+// The masters decide about locks. For a file whose locks programs use often, and no other mount
+// does, heldLocks gets a lease and decides itself (locklease.go; package locks has the rules).
+//
 // The kernel checks permissions (default_permissions) and holds the locks of a directory or file
 // that an operation changes, so the functions here check only what depends on the volume: what
 // exists, of which type, what a name may be.

@@ -1,9 +1,11 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
@@ -14,6 +16,14 @@ type Locker interface {
 	Lock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error
 	Unlock(context.Context, locks.Lock) error
 	TestLock(context.Context, locks.Lock) (*locks.Lock, error)
+	LockLeaser
+}
+
+// LockLeaser lets a mount decide about the locks of a file itself. No method blocks.
+type LockLeaser interface {
+	LeaseLocks(file locks.File, answered func(granted bool))
+	ReturnLocks(file locks.File, held []locks.Lock)
+	Trust() time.Duration
 }
 
 // heldLocks are the locks that the masters have given to programs of this mount. A new leader
@@ -27,7 +37,9 @@ type heldLocks struct {
 	// those without an answer; of one that was interrupted it may come late, or never
 	asked map[*request]struct{}
 	// closed once the locks of a closed file have been given back
-	dropping map[lcfs.Ino][]<-chan struct{}
+	dropping  map[lcfs.Ino][]<-chan struct{}
+	uses      map[locks.File]*lockUse
+	unlocking map[locks.File]int // calls of Unlock that ask the masters
 }
 
 // request is a lock that a program wants.
@@ -38,7 +50,8 @@ type request struct {
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 	return &heldLocks{master: m, files: files, table: locks.New(), asked: map[*request]struct{}{},
-		dropping: map[lcfs.Ino][]<-chan struct{}{}}
+		dropping: map[lcfs.Ino][]<-chan struct{}{}, uses: map[locks.File]*lockUse{},
+		unlocking: map[locks.File]int{}}
 }
 
 // Lock gets a lock of fcntl(2) or flock(2), for this mount's programs and all others. What
@@ -83,11 +96,24 @@ func ended(ctx context.Context, dropping []<-chan struct{}) bool {
 }
 
 func (h *heldLocks) lock(ctx context.Context, l locks.Lock, wait bool) error {
-	r := &request{l, ctx}
+	err := h.ask(ctx, l, wait)
+	if err == nil { // read the attributes again: they show the changes of the lock's previous holder
+		_, err = h.files.inodes.GetAttr(ctx, l.Ino)
+	}
+	return err
+}
+
+// ask has a request decided, here under a lease or by the masters.
+func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 	h.mu.Lock()
+	if h.leased(ctx, &l, wait) {
+		defer h.mu.Unlock()
+		return h.decide(l)
+	}
+	r := &request{l, ctx}
 	h.asked[r] = struct{}{}
 	h.mu.Unlock()
-	err := h.master.Lock(ctx, l, wait, func(err error) {
+	return h.master.Lock(ctx, l, wait, func(err error) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		_, wanted := h.asked[r]
@@ -100,20 +126,32 @@ func (h *heldLocks) lock(ctx context.Context, l locks.Lock, wait bool) error {
 			h.table.Unlock(l)
 		}
 	})
-	if err == nil { // what the last one who had it has changed is seen from now on
-		_, err = h.files.inodes.GetAttr(ctx, l.Ino)
-	}
-	return err
 }
 
 // Unlock gives locks back. What was written under them can be read by others who get them.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	err := h.files.commit(ctx, l.Ino)
 	h.mu.Lock()
-	h.table.Unlock(l)
+	defer h.mu.Unlock()
+	leased := h.leased(ctx, &l, false)
+	if h.table.Unlock(l); leased {
+		return err
+	}
+	return cmp.Or(err, h.unlockThere(ctx, l))
+}
+
+// unlockThere gives locks back to the masters. mu is held, but not while it waits.
+func (h *heldLocks) unlockThere(ctx context.Context, l locks.Lock) error {
+	file := l.File()
+	h.unlocking[file]++
 	h.mu.Unlock()
-	if e := h.master.Unlock(ctx, l); err == nil {
-		err = e
+	err := h.master.Unlock(ctx, l)
+	h.mu.Lock()
+	if h.unlocking[file]--; h.unlocking[file] == 0 {
+		delete(h.unlocking, file)
+	}
+	if use := h.uses[file]; err != nil && use != nil {
+		use.overtaken = true
 	}
 	return err
 }
@@ -164,7 +202,9 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 		if h.abandoned(l) {
 			now, cancel := context.WithCancel(ctx)
 			cancel() // a program that was killed must not wait for masters that are away
-			_ = h.master.Unlock(now, l)
+			h.mu.Lock()
+			_ = h.unlockThere(now, l)
+			h.mu.Unlock()
 		}
 		h.mu.Lock()
 		has := h.table.Has(l)
@@ -182,7 +222,17 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 // the file does not count.
 func (h *heldLocks) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
 	ended(ctx, h.drops(l.Ino))
-	return h.master.TestLock(ctx, l)
+	h.mu.Lock()
+	leased := h.leased(ctx, &l, false)
+	other, found := h.table.Test(l)
+	h.mu.Unlock()
+	switch {
+	case !leased:
+		return h.master.TestLock(ctx, l)
+	case found:
+		return &other, nil
+	}
+	return nil, nil
 }
 
 // OwnLock reports whether a program of this mount has a lock that conflicts with l.
@@ -200,10 +250,14 @@ func (h *heldLocks) Locked(ino lcfs.Ino) bool {
 	return h.table.Any(ino)
 }
 
-// Locks lists what programs of this mount have.
+// Locks lists what programs of this mount have, for a hello. It returns all leases: the masters
+// would not hear of locks that were taken under them afterwards.
 func (h *heldLocks) Locks() []locks.Lock {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	for file := range h.uses {
+		h.returnLease(file)
+	}
 	return h.table.Held()
 }
 
@@ -212,4 +266,7 @@ func (h *heldLocks) LoseLocks() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.table = locks.New()
+	for _, use := range h.uses {
+		use.leased = false
+	}
 }

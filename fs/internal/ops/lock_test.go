@@ -1,16 +1,28 @@
 package ops_test
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
 
+// noLeases are masters that give no leases on locks.
+type noLeases struct{}
+
+func (noLeases) LeaseLocks(_ locks.File, answered func(bool)) { go answered(false) }
+func (noLeases) ReturnLocks(locks.File, []locks.Lock)         {}
+func (noLeases) Trust() time.Duration                         { return time.Second }
+
 // lateLocker has given out a lock. The first to ask for another is refused; only then
 // does it take the lock back.
 type lateLocker struct {
+	noLeases
 	returning, refused chan struct{}
 	free               bool
 }
@@ -93,6 +105,7 @@ func TestKilledWhileItWantsALock(t *testing.T) {
 
 // countingLocker decides as the masters do, and counts what it is asked.
 type countingLocker struct {
+	noLeases
 	table *locks.Table
 	asked int
 }
@@ -147,4 +160,115 @@ func TestRefusedHere(t *testing.T) {
 	must(t, m.Lock(bg, lock(2, true, false), false))
 	wantKind(t, "lock", m.Lock(bg, lock(1, true, true), false), lcfs.Locked)
 	must(t, m.Lock(bg, lock(2, true, true), false))
+}
+
+// leasingLocker gives leases as the masters do. Its unlocks can be left on their way.
+type leasingLocker struct {
+	mu sync.Mutex
+	countingLocker
+	leased bool
+	silent bool // the mount has no trust
+}
+
+func (l *leasingLocker) LeaseLocks(_ locks.File, answered func(bool)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leased = true
+	go answered(true)
+}
+
+func (l *leasingLocker) ReturnLocks(_ locks.File, held []locks.Lock) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.leased = false
+	l.table.Replace(lcfs.SessionID{}, held)
+}
+
+func (l *leasingLocker) Lock(ctx context.Context, k locks.Lock, _ bool, took func(error)) (err error) {
+	l.mu.Lock()
+	err = l.countingLocker.Lock(ctx, k, false, func(error) {})
+	l.mu.Unlock()
+	took(err)
+	return err
+}
+
+func (l *leasingLocker) Unlock(ctx context.Context, k locks.Lock) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return cmp.Or(ctx.Err(), l.countingLocker.Unlock(ctx, k))
+}
+
+func (l *leasingLocker) Trust() time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.silent {
+		return 0
+	}
+	return time.Second
+}
+
+func (l *leasingLocker) look() (leased bool, asked, held int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.leased, l.asked, len(l.table.Held())
+}
+
+// TestLockLeaseGoesBack has a mount take a lock under a lease. Whatever ends the lease, the masters
+// hear of that lock.
+func TestLockLeaseGoesBack(t *testing.T) {
+	lock := func(owner uint64, off int64) locks.Lock {
+		return locks.Lock{Ino: root, Write: true, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Off: off, Len: 1}}
+	}
+	interrupted, cancel := context.WithCancel(bg)
+	cancel()
+	for name, end := range map[string]func(*mount, *leasingLocker){
+		"recall":   func(m *mount, _ *leasingLocker) { m.RecallLocks(locks.File{Ino: root}) },
+		"hello":    func(m *mount, _ *leasingLocker) { m.Locks() },
+		"conflict": func(m *mount, _ *leasingLocker) { _ = m.Lock(bg, lock(2, 0), true) },
+		"no trust": func(m *mount, l *leasingLocker) {
+			l.mu.Lock()
+			l.silent = true
+			l.mu.Unlock()
+			_, _ = m.TestLock(bg, lock(1, 0))
+		},
+		"idle": func(*mount, *leasingLocker) { time.Sleep(3 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w, masters := newWorld(t), &leasingLocker{countingLocker: countingLocker{table: locks.New()}}
+				w.locker = masters
+				m := w.mount(t, false)
+				for range 50 {
+					must(t, m.Lock(bg, lock(1, 0), false))
+					must(t, m.Unlock(bg, lock(1, 0)))
+				}
+				must(t, m.Lock(bg, lock(1, 0), true))
+				if other, err := m.TestLock(bg, lock(2, 0)); other == nil || err != nil {
+					t.Errorf("the lock is not in the way: %v", err)
+				}
+				if leased, asked, _ := masters.look(); !leased || asked > 10 {
+					t.Fatalf("leased: %v; the masters were asked %d times", leased, asked)
+				}
+				masters.table.Replace(lcfs.SessionID{}, nil) // a lease has them forget
+				end(m, masters)
+				if leased, _, held := masters.look(); leased || held != 1 {
+					t.Errorf("still leased: %v; the masters know of %d locks", leased, held)
+				}
+			})
+		})
+	}
+	t.Run("unlock on its way", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			w, masters := newWorld(t), &leasingLocker{countingLocker: countingLocker{table: locks.New()}}
+			w.locker = masters
+			m := w.mount(t, false)
+			_ = m.Unlock(interrupted, lock(1, 5))
+			for range 50 {
+				must(t, m.Lock(bg, lock(1, 5), false))
+			}
+			if _, asked, _ := masters.look(); asked != 51 {
+				t.Errorf("the masters got %d of 51 requests: the unlock could remove a lock that they do not know", asked)
+			}
+		})
+	})
 }

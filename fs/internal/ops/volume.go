@@ -60,8 +60,8 @@ func New(n *names.Volume, d *filedata.Data, m Master, written *Written, fragment
 	}
 }
 
-// Run keeps an eye on the free space, lets go of replaced files, and defragments others, until ctx
-// ends.
+// Run keeps an eye on the free space, returns idle leases on locks, lets go of replaced files, and
+// defragments others, until ctx ends.
 func (v *Volume) Run(ctx context.Context) error {
 	defer v.stop()
 	var defragmenting sync.WaitGroup
@@ -76,6 +76,7 @@ func (v *Volume) Run(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
+		v.returnIdle()
 		for _, ino := range v.replaced.next() {
 			v.letGo(ino)
 		}

@@ -32,7 +32,8 @@ func (r rows) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func(
 	r.Submit(build, done)
 }
 
-func (rows) Send() {}
+func (rows) Send()   {}
+func (rows) Attend() {}
 
 func (rows) Do(context.Context, *wire.Command) (*wire.Result, error) { return nil, errReadOnly }
 

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -221,6 +223,9 @@ func (cs *calls) answered(c *call) {
 // unsend puts what was sent and not answered in front of the queue again. mu is held.
 func (cs *calls) unsend() {
 	again := slices.SortedFunc(maps.Values(cs.asked), func(a, b *call) int { return cmp.Compare(a.up.Id, b.up.Id) })
+	for _, c := range again {
+		c.up = proto.CloneOf(c.up) // it gets another id, and a master in this process may still read it
+	}
 	cs.queue = append(again, cs.queue...)
 	clear(cs.asked)
 }

@@ -48,7 +48,8 @@
 // lock, so that no goroutine has to be woken for it. Package names submits under its own lock,
 // which the reader needs to deliver answers, and sends once it has given that up. Who cannot
 // wait for the master has another goroutine send. What has no answer when a stream ends goes
-// to the front of the queue.
+// to the front of the queue. Attend also brings the result of a command in the caller's goroutine
+// (package lane); for that moment the caller is the reader.
 //
 // The queue has no limit of its own: its users bound what they have under way.
 //

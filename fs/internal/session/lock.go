@@ -70,6 +70,27 @@ func (cs *calls) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error
 	return &other, err
 }
 
+// LeaseLocks asks for the right to decide about a file's locks, and returns at once. answered
+// is called once: behind the answers to earlier requests, before a recall.
+func (cs *calls) LeaseLocks(file locks.File, answered func(granted bool)) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.closed || cs.barred != nil {
+		go answered(false)
+		return
+	}
+	cs.send(&call{up: &wire.Up{Body: &wire.Up_LeaseLocks{LeaseLocks: wire.NewLockLease(file, nil)}},
+		done: func(_ *wire.Down, err error) { answered(err == nil) }})
+}
+
+// ReturnLocks gives that right back, with the locks that programs have on the file. It returns at
+// once.
+func (cs *calls) ReturnLocks(file locks.File, held []locks.Lock) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.send(&call{up: &wire.Up{Body: &wire.Up_ReturnLocks{ReturnLocks: wire.NewLockLease(file, held)}}})
+}
+
 func setLock(what wire.SetLock_What, l locks.Lock, number uint64) *wire.Up {
 	return &wire.Up{Body: &wire.Up_SetLock{SetLock: &wire.SetLock{What: what, Lock: wire.NewLock(l), Number: number}}}
 }

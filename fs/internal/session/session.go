@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,7 +47,7 @@ type Events interface {
 	// Compact asks for files' bytes to be sealed again elsewhere, so that chunks with little else
 	// can go. Must return soon.
 	Compact(*wire.Compact)
-	// Locks lists the locks that programs hold.
+	// Locks lists the locks that programs hold, and returns all leases on locks.
 	Locks() []locks.Lock
 	// Slept: the masters have not heard of this mount for so long that its leases on directories to
 	// read are over. Must return soon.
@@ -70,11 +71,16 @@ type Conn = client.Conn
 type Config struct {
 	Masters []string // HOST:PORT; any of them
 	Dial    func(addr string) (Conn, error)
-	Mount   string // mount point, for `lcfs status`
-	Host    string
+	// DialLane makes the second connection of a busy stream (package lane); nil: there is none.
+	DialLane func(ctx context.Context, addr string) (net.Conn, error)
+	Mount    string // mount point, for `lcfs status`
+	Host     string
 	// ReadOnly mounts are asked for nothing that changes the volume.
 	ReadOnly bool
 	Events   Events
+	// RecallLocks is called when another mount wants the lease on a file's locks. It must return
+	// soon, and may come for a lease that this mount does not have. Needed for LeaseLocks.
+	RecallLocks func(locks.File)
 	// Claim gives the member key and a signature for a session, by which the masters see whose it
 	// is.
 	Claim func(lcfs.SessionID) (member, proof []byte)

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -53,8 +54,9 @@ func newCommands(t *mount) *commands {
 
 // propose gives a command its place in the log. Its result is sent by answerResults. Opening a
 // chunk may take time and has no place that it must keep, so that one that needs a look at
-// chunkservers goes its own way.
-func (q *commands) propose(id uint64, c *wire.Command) {
+// chunkservers goes its own way. If the command was handed over, its sender runs rest, which
+// spares it the wait for another goroutine.
+func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()) {
 	p := &proposal{id: id, size: kept(c), began: time.Now(), command: c}
 	q.proposed.reserve(p.size)
 	if len(c.GetOpenChunk().GetAvoid()) > 0 {
@@ -64,11 +66,23 @@ func (q *commands) propose(id uint64, c *wire.Command) {
 			q.complete(p)
 			<-q.aside
 		})
-		return
+		return nil
 	}
 	q.many.reserve(1)
 	q.submit(p)
-	q.results.add(p)
+	if !handed || consensus.MayWaitForRoom(q.term.Node) { // a signal has to end such a wait
+		q.results.add(p)
+		return nil
+	}
+	work := q.results.lend(p)
+	if work == nil {
+		return nil
+	}
+	q.term.Streams.Add(1) // the master must not end while the sender uses its state
+	return func() {
+		defer q.term.Streams.Done()
+		work()
+	}
 }
 
 func (q *commands) submit(p *proposal) {

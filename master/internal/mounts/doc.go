@@ -36,10 +36,12 @@
 //
 // Start lets time pass for the sessions, until the term ends. A stream has a reader, and as long as
 // there is something to do (line.go) a goroutine that works on what has to wait and one that sends
-// results, which stays for a moment longer; they end with it. One answers the keep-alives of all
-// mounts (alive.go): thousands that do nothing cost next to nothing. Nothing waits for a slow mount
-// but its own stream, whose queues are bounded (budget.go): who asks for more waits, or loses the
-// stream.
+// results, which stays for a moment longer; they end with it. The commit of an fsync may come in
+// another goroutine, that of a lane or of a mount in this process (package lane), which then sends
+// the result itself if no earlier one is due. One goroutine answers the keep-alives of all mounts
+// (alive.go): thousands that do nothing cost next to nothing. Nothing waits for a slow mount but
+// its own stream, whose queues are bounded (budget.go): a mount that asks for more waits, or loses
+// the stream.
 //
 // One lock guards the tables of sessions, opens and locks and which streams there are. It is held
 // for a few map operations, never while something is sent, the state is read or one of the

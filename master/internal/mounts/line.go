@@ -17,45 +17,75 @@ type line[T any] struct {
 	// next one would have to let its stack grow again. nil: it ends at once.
 	done <-chan struct{}
 
-	mu   sync.Mutex
-	todo []T
-	busy bool
-	more chan struct{} // something was added; has room for one
+	mu      sync.Mutex
+	todo    []T
+	there   bool          // the line's goroutine
+	working bool          // work is running, or is lent
+	more    chan struct{} // something was added; has room for one
 }
 
 func (l *line[T]) add(v T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.todo = append(l.todo, v)
-	if !l.busy {
-		l.busy, l.more = true, make(chan struct{}, 1)
-		l.run(l.all)
-		return
+	l.wake()
+}
+
+// lend is add, but if the line is idle the work on v is left to the caller, who has to run rest.
+// Later work waits for that.
+func (l *line[T]) lend(v T) (rest func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.working || len(l.todo) > 0 {
+		l.todo = append(l.todo, v)
+		return nil
 	}
-	select {
-	case l.more <- struct{}{}:
-	default:
+	l.working = true
+	return func() {
+		l.work([]T{v})
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.working = false
+		l.wake()
 	}
 }
+
+// wake has the goroutine work if there is work that nobody else will look at. mu is held.
+func (l *line[T]) wake() {
+	switch {
+	case !l.due():
+	case !l.there:
+		l.there, l.more = true, make(chan struct{}, 1)
+		l.run(l.all)
+	default:
+		select {
+		case l.more <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (l *line[T]) due() bool { return len(l.todo) > 0 && !l.working }
 
 func (l *line[T]) all() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for len(l.todo) > 0 || l.done != nil && l.await() {
+	for l.due() || l.done != nil && l.await() {
 		todo := l.todo
-		l.todo = nil
+		l.todo, l.working = nil, true
 		l.mu.Unlock()
 		l.work(todo)
 		l.mu.Lock()
+		l.working = false
 	}
-	l.busy = false
+	l.there = false
 }
 
 // await reports whether there is more work within a moment. mu is held, but not while it waits.
 func (l *line[T]) await() bool {
 	late := time.NewTimer(stays)
 	defer late.Stop()
-	for wait := true; wait && len(l.todo) == 0; {
+	for wait := true; wait && !l.due(); {
 		l.mu.Unlock()
 		select {
 		case <-l.more:
@@ -66,5 +96,5 @@ func (l *line[T]) await() bool {
 		}
 		l.mu.Lock()
 	}
-	return len(l.todo) > 0
+	return l.due()
 }

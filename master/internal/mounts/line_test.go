@@ -42,3 +42,24 @@ func TestLine(t *testing.T) {
 		}
 	})
 }
+
+// TestLineLends holds that work which is lent keeps its place: later work waits for it, and is not
+// lent itself.
+func TestLineLends(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var did []int
+		l := &line[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
+		rest := l.lend(1)
+		l.add(2)
+		if l.lend(3) != nil {
+			t.Error("work is lent behind other work")
+		}
+		if synctest.Wait(); len(did) > 0 {
+			t.Errorf("%v came before the work that is lent", did)
+		}
+		rest()
+		if synctest.Wait(); !slices.Equal(did, []int{1, 2, 3}) {
+			t.Errorf("did %v", did)
+		}
+	})
+}

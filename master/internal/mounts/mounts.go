@@ -88,6 +88,7 @@ type Mounts struct {
 	table   *sessions.Table
 	opens   *sessions.Opens
 	locks   *locks.Table
+	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mount
 	tallies tallies
 	news    News
@@ -98,8 +99,9 @@ type Mounts struct {
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mount{}, tallies: tallies{of: map[lcfs.SessionID]*Tally{}},
-		news: News{Ended: map[string]string{}, Undone: map[string]Undone{}},
-		gate: make(chan struct{}), turns: turns{of: map[lcfs.Ino]*turn{}}, hellos: make(chan func())}
+		news:    News{Ended: map[string]string{}, Undone: map[string]Undone{}},
+		recalls: map[locks.File]lockRecall{},
+		gate:    make(chan struct{}), turns: turns{of: map[lcfs.Ino]*turn{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -195,6 +197,7 @@ func (all *Mounts) decideOn() {
 			all.term.View(func(v *state.View) { notes = v.Understood(&state.Sleep{}) })
 			all.update(func(t *sessions.Table) {
 				t.Notes = notes
+				endLateLeases(all, time.Now())
 				for _, sid := range all.locks.Awaited() {
 					t.Locked(time.Now(), sid)
 				}

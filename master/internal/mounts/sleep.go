@@ -43,10 +43,7 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	if !ok {
 		return nil
 	}
-	if t := all.byID[sid]; t != nil {
-		t.cancel()
-		delete(all.byID, sid)
-	}
+	held := dropStream(all, sid)
 	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: numbers(all.opens.All(sid))}
 	for _, lease := range had.Leases {
 		if lease.Write {
@@ -55,7 +52,6 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 			h.Read = append(h.Read, uint64(lease.Dir))
 		}
 	}
-	held := all.locks.HeldBy(sid)
 	for _, lock := range held {
 		h.Locks = append(h.Locks, wire.NewLock(lock))
 	}
@@ -63,7 +59,6 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	if err != nil {
 		panic(err) // it has no text
 	}
-	all.tellLocks(all.locks.Replace(sid, held))
 	return has
 }
 

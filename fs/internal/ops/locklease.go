@@ -1,0 +1,107 @@
+package ops
+
+import (
+	"context"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/locks"
+)
+
+const (
+	leaseAt   = 8    // requests for locks on a file within a second, at which the mount asks for a lease
+	maxLeases = 1024 // files whose requests are counted
+)
+
+// lockUse is how programs have used the locks of a file since the last call of returnIdle.
+type lockUse struct {
+	requests int
+	leased   bool          // this mount decides about the file's locks; see package locks
+	asked    chan struct{} // closed when the masters have answered about a lease; nil if they have
+	// an interrupted unlock may reach the masters behind the request for the lease
+	overtaken bool
+}
+
+// leased counts a request, and reports whether this mount may decide about it. Otherwise the
+// request goes to the masters, and a lease goes back first. mu is held, but not while the mount
+// waits for a lease: a request that the masters got behind the lease would have it recalled.
+func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
+	file := l.File()
+	use := h.uses[file]
+	if use == nil && len(h.uses) >= maxLeases {
+		return false
+	}
+	if use == nil {
+		use = &lockUse{}
+		h.uses[file] = use
+	}
+	if use.requests++; use.requests == leaseAt && !use.leased {
+		use.asked = make(chan struct{})
+		h.master.LeaseLocks(file, func(granted bool) { h.answered(use, granted) })
+	}
+	if asked := use.asked; asked != nil {
+		h.mu.Unlock()
+		ended(ctx, []<-chan struct{}{asked})
+		h.mu.Lock()
+	}
+	if !use.leased {
+		return false
+	}
+	// An unlock on its way to the masters would remove what is locked here meanwhile. Requests wait
+	// at the masters, which see deadlocks with the programs of other mounts, too.
+	ours := h.unlocking[file] == 0 && !use.overtaken && h.master.Trust() > 0
+	if ours && wait {
+		_, conflict := h.table.Test(*l)
+		ours = !conflict
+	}
+	if !ours {
+		h.returnLease(file)
+	}
+	return ours
+}
+
+// decide answers a request under a lease. mu is held.
+func (h *heldLocks) decide(l locks.Lock) error {
+	if kind := h.table.Ask(locks.Request{Lock: l})[0].Kind; kind != 0 {
+		return lcfs.E("lock", kind, nil)
+	}
+	return nil
+}
+
+func (h *heldLocks) answered(use *lockUse, granted bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	close(use.asked)
+	use.asked, use.leased = nil, granted
+}
+
+// RecallLocks gives the lease on a file's locks back, if this mount has it.
+func (h *heldLocks) RecallLocks(file locks.File) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.returnLease(file)
+}
+
+// returnLease is RecallLocks with mu held.
+func (h *heldLocks) returnLease(file locks.File) {
+	if use := h.uses[file]; use != nil && use.leased {
+		use.leased, use.requests = false, leaseAt // it is asked for once a second at most
+		h.master.ReturnLocks(file, h.table.HeldOn(file))
+	}
+}
+
+// returnIdle gives back the leases that no program has used since its last call, a second ago: a
+// mount that falls silent with a lease keeps other mounts waiting.
+func (h *heldLocks) returnIdle() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for file, use := range h.uses {
+		switch {
+		case use.asked != nil:
+		case use.leased && use.requests > 0:
+			use.requests = 0
+		default:
+			h.returnLease(file)
+			delete(h.uses, file)
+		}
+	}
+}

@@ -1,0 +1,111 @@
+package lane
+
+import (
+	"crypto/tls"
+	"encoding/binary"
+	"io"
+	"net"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	maxMessage = 16 << 20  // bytes, as on the stream
+	keptBuffer = 128 << 10 // bytes; a larger buffer is dropped after its message
+	// for the handshake and the greeting
+	openWithin = 5 * time.Second
+	// a goroutine waits this long for the next message in a system call; see conn.await
+	soon = 2 * time.Millisecond
+)
+
+// conn carries the messages of a lane. One goroutine may read while another one writes.
+type conn struct {
+	net.Conn
+	socket  syscall.RawConn // nil if the network is not the kernel's
+	in, out []byte
+}
+
+func newConn(c net.Conn) *conn {
+	return &conn{Conn: c, socket: socketOf(c)}
+}
+
+// socketOf looks for the socket below TLS and whatever else wraps it.
+func socketOf(c net.Conn) syscall.RawConn {
+	for {
+		switch outer := c.(type) {
+		case syscall.Conn:
+			socket, _ := outer.SyscallConn() // nil after an error
+			return socket
+		case interface{ NetConn() net.Conn }:
+			c = outer.NetConn()
+		default:
+			return nil
+		}
+	}
+}
+
+// abort closes the connection without a word: that of TLS may wait for the peer.
+func abort(c net.Conn) {
+	if t, ok := c.(*tls.Conn); ok {
+		c = t.NetConn()
+	}
+	c.Close()
+}
+
+func (c *conn) write(m proto.Message) error {
+	b, err := proto.MarshalOptions{}.MarshalAppend(append(c.out[:0], 0, 0, 0, 0), m)
+	if err == nil {
+		binary.BigEndian.PutUint32(b, uint32(len(b)-4))
+		_, err = c.Write(b)
+	}
+	if cap(b) <= keptBuffer {
+		c.out = b
+	}
+	if err != nil {
+		return lcfs.E("send on lane", lcfs.Unavailable, err)
+	}
+	return nil
+}
+
+// await waits a moment for a message, and reports whether one has begun to arrive. It waits in a
+// system call, so the kernel wakes this very thread. A goroutine that waits for Go's network poller
+// is woken by way of other threads, and each time the idle runtime starts its monitor anew.
+func (c *conn) await() (ready bool) {
+	if c.socket == nil {
+		return false
+	}
+	_ = c.socket.Control(func(fd uintptr) { // the read finds out what is wrong
+		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(soon.Milliseconds()))
+		ready = n > 0
+	})
+	return ready
+}
+
+func (c *conn) read(m proto.Message) error {
+	const op = "read from lane"
+	var head [4]byte
+	if _, err := io.ReadFull(c, head[:]); err != nil {
+		return lcfs.E(op, lcfs.Unavailable, err)
+	}
+	n := binary.BigEndian.Uint32(head[:])
+	if n > maxMessage {
+		return lcfs.Errorf(op, lcfs.Limit, "a message of %d bytes, of at most %d", n, maxMessage)
+	}
+	b := slices.Grow(c.in[:0], int(n))[:n]
+	if cap(b) <= keptBuffer {
+		c.in = b
+	}
+	if _, err := io.ReadFull(c, b); err != nil {
+		return lcfs.E(op, lcfs.Unavailable, err)
+	}
+	if err := proto.Unmarshal(b, m); err != nil {
+		return lcfs.E(op, lcfs.Corrupt, err)
+	}
+	return nil
+}

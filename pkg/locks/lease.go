@@ -1,0 +1,104 @@
+package locks
+
+import (
+	"math"
+
+	"lcfs/pkg/lcfs"
+)
+
+// File names the locks of one kind on one inode: what a lease is on.
+type File struct {
+	Ino   lcfs.Ino
+	Flock bool
+}
+
+// File returns the file that a lock is on.
+func (l *Lock) File() File { return File{l.Ino, l.Flock} }
+
+// lease is a session's right to decide about the locks of a file itself.
+type lease struct {
+	sid      lcfs.SessionID
+	recalled bool
+}
+
+// leaseOwner has the lock that stands for a lease: one to write, on all of the file.
+const leaseOwner = math.MaxUint64
+
+// Lease gives a session the lease on a file, unless another session has locks there or a request
+// waits. The table forgets which locks the session has on the file, until Return.
+func (t *Table) Lease(sid lcfs.SessionID, id File) (granted bool) {
+	f := t.of(id)
+	defer t.tidy(id)
+	if t.Closed || f.lease != nil || len(f.waits) > 0 || t.held[sid] >= MaxHeld {
+		return false
+	}
+	for o := range f.held {
+		if o.SID != sid {
+			return false
+		}
+	}
+	t.clear(id)
+	t.Put(Lock{Ino: id.Ino, Flock: id.Flock, Owner: Owner{sid, leaseOwner}, Range: lcfs.Range{Len: End}, Write: true})
+	t.files[id].lease = &lease{sid: sid}
+	return true
+}
+
+// clear removes all locks of a file.
+func (t *Table) clear(id File) {
+	f := t.files[id]
+	for o, m := range f.held {
+		if t.held[o.SID] -= m.Len(); t.held[o.SID] == 0 {
+			delete(t.held, o.SID)
+		}
+		t.count(o.SID, id, -1)
+	}
+	clear(f.held)
+}
+
+// Recall returns the session that has to be asked for its lease on a file, as requests wait for
+// that. It does so once for each lease.
+func (t *Table) Recall(id File) (sid lcfs.SessionID, ask bool) {
+	f := t.files[id]
+	if f == nil || f.lease == nil || f.lease.recalled || len(f.waits) == 0 {
+		return sid, false
+	}
+	f.lease.recalled = true
+	return f.lease.sid, true
+}
+
+// Recalled reports whether a file has a lease that Recall has named.
+func (t *Table) Recalled(id File) bool {
+	f := t.files[id]
+	return f != nil && f.lease != nil && f.lease.recalled
+}
+
+// Return ends a session's lease on a file, where it has these locks now, and decides the requests
+// that have waited. Without such a lease it does nothing. Kind Invalid: a lock is on another file,
+// or the session would have too many.
+func (t *Table) Return(sid lcfs.SessionID, id File, held []Lock) ([]Answer, error) {
+	f := t.files[id]
+	if f == nil || f.lease == nil || f.lease.sid != sid {
+		return nil, nil
+	}
+	for i := range held {
+		if held[i].File() != id || held[i].SID != sid || t.held[sid]+len(held) > 2*MaxHeld {
+			return nil, lcfs.Errorf("return lease", lcfs.Invalid, "%d locks do not fit the lease", len(held))
+		}
+	}
+	t.clear(id)
+	f.lease = nil
+	for _, l := range held {
+		t.Put(l)
+	}
+	return t.askAgain(id), nil
+}
+
+// HeldOn returns the locks on a file.
+func (t *Table) HeldOn(id File) (list []Lock) {
+	if f := t.files[id]; f != nil {
+		for o, m := range f.held {
+			list = appendLocks(list, id, o, m)
+		}
+	}
+	return list
+}
