@@ -121,6 +121,25 @@ func TestWaitingRequestsKeepNobodyFromBeingServed(t *testing.T) {
 	k.close() // ends those that wait
 }
 
+// TestWaitStartsNoReader holds that a program which waits for each answer has the same reader all
+// the time, and that its requests wake no other thread.
+func TestWaitStartsNoReader(t *testing.T) {
+	k := newKernel(t)
+	defer k.close()
+	for range 10 {
+		n := k.send(opWaits, 0)
+		<-k.wait
+		k.end <- struct{}{}
+		k.want(n, fuse.OK)
+		if readers := k.conn.readers.Load(); readers != 1 {
+			t.Fatalf("%d readers", readers)
+		}
+		if err := k.conn.standby.watch(unix.EPOLL_CTL_DEL, k.conn.fd, 0); err != unix.ENOENT {
+			t.Fatalf("the standby still watches for requests: %v", err)
+		}
+	}
+}
+
 func TestOperationThatDoesNotSayThatItWaits(t *testing.T) {
 	k := newKernel(t)
 	defer k.close()

@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"errors"
 	"fmt"
 
 	"golang.org/x/sys/unix"
@@ -23,8 +22,7 @@ func newStandby(fuse int) (s standby, err error) {
 		s.stop, err = unix.Eventfd(0, unix.EFD_CLOEXEC)
 	}
 	if err == nil {
-		err = errors.Join(s.watch(unix.EPOLL_CTL_ADD, s.stop, unix.EPOLLIN),
-			s.watch(unix.EPOLL_CTL_ADD, fuse, unix.EPOLLONESHOT))
+		err = s.watch(unix.EPOLL_CTL_ADD, s.stop, unix.EPOLLIN)
 	}
 	if err != nil {
 		s.close()
@@ -33,12 +31,19 @@ func newStandby(fuse int) (s standby, err error) {
 	return s, nil
 }
 
-// arm has wait return once, as soon as the kernel has a request, or has ended the connection. A
-// change allocates nothing, so it cannot fail.
-func (s standby) arm() { _ = s.watch(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT) }
+// arm has wait return once, as soon as the kernel has a request, or has ended the connection. It
+// fails if the system has no room for that.
+func (s standby) arm() error {
+	err := s.watch(unix.EPOLL_CTL_ADD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
+	if err == unix.EEXIST { // it has fired, and was not disarmed
+		err = s.watch(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
+	}
+	return err
+}
 
-// disarm takes that back.
-func (s standby) disarm() { _ = s.watch(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLONESHOT) }
+// disarm takes that back. It is not enough to ask for no events: FUSE does not say which event it
+// has, so each request would wake the thread in wait, which then finds none.
+func (s standby) disarm() { _ = s.watch(unix.EPOLL_CTL_DEL, s.fuse, 0) }
 
 func (s standby) watch(op, fd int, events uint32) error {
 	return unix.EpollCtl(s.epoll, op, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
