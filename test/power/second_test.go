@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"lcfs/test/cluster"
@@ -77,6 +78,12 @@ func (r *rig) join(c *cluster.Cluster, step string) {
 	}
 	r.disk.Lose(r.loss())
 	r.Logf("%s died at %s, after %d fsyncs", victim, step, r.syncs())
+	// scripts/cluster-up notes a join only once the master serves
+	if _, err := os.Stat(filepath.Join(r.disk.Dir, "data", "master-2", "id")); err == nil {
+		if err := os.WriteFile(filepath.Join(c.Dir, "run", "master-2.joined"), nil, 0o600); err != nil {
+			r.Fatal(err)
+		}
+	}
 	c.Up(r, "--masters", "2")
 	if err := r.check(); err != nil {
 		r.Fatal(err)

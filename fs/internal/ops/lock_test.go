@@ -213,7 +213,7 @@ func (l *leasingLocker) look() (leased bool, asked, held int) {
 	return l.leased, l.asked, len(l.table.Held())
 }
 
-// TestLockLeaseGoesBack has a mount take a lock under a lease. Whatever ends the lease, the masters
+// TestLockLeaseGoesBack has a mount take a lock under a lease. However the lease ends, the masters
 // hear of that lock.
 func TestLockLeaseGoesBack(t *testing.T) {
 	lock := func(owner uint64, off int64) locks.Lock {
