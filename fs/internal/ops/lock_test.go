@@ -249,7 +249,9 @@ func TestLockLeaseGoesBack(t *testing.T) {
 				if leased, asked, _ := masters.look(); !leased || asked > 10 {
 					t.Fatalf("leased: %v; the masters were asked %d times", leased, asked)
 				}
+				masters.mu.Lock()
 				masters.table.Replace(lcfs.SessionID{}, nil) // a lease has them forget
+				masters.mu.Unlock()
 				end(m, masters)
 				if leased, _, held := masters.look(); leased || held != 1 {
 					t.Errorf("still leased: %v; the masters know of %d locks", leased, held)
