@@ -39,8 +39,8 @@ func (s *Server) control(ctx context.Context) (err error) {
 	if len(s.masters.Addrs()) == 0 {
 		s.log.Error("no master is known: give the address of one")
 	}
-	var rival rivalry
-	var leave farewell
+	var rival duplicateDetector
+	var leave removalNotices
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
 		c := &controlStream{s: s, reports: make(chan *wire.Report, 16), orders: make(chan *wire.Order, maxOrders),
 			copies: make(chan *wire.Order, maxOrders)}

@@ -15,15 +15,15 @@ const (
 
 // farewell is what leaders say of a server that has left the cluster. One may be wrong for a
 // moment, as where masters were restored while an old one still ran.
-type farewell struct {
+type removalNotices struct {
 	times int
 	first time.Time
 }
 
 // certain takes the end of a stream into account, and reports whether this server has left.
-func (f *farewell) certain(c *controlStream, now time.Time) bool {
+func (f *removalNotices) certain(c *controlStream, now time.Time) bool {
 	if c.term != 0 { // a leader has taken it
-		*f = farewell{}
+		*f = removalNotices{}
 	}
 	if !c.left {
 		return false

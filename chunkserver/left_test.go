@@ -8,7 +8,7 @@ import (
 // TestFarewell: a server has left once leaders have said so for a while, and none has taken it.
 func TestFarewell(t *testing.T) {
 	t.Parallel()
-	var f farewell
+	var f removalNotices
 	now := time.Now()
 	hears := func(after time.Duration, c controlStream, want bool) {
 		t.Helper()

@@ -13,14 +13,14 @@ const (
 
 // rivalry detects that a server's disk has been copied and that both servers run: the leader then
 // refuses one of them, or ends the stream of one for that of the other, again and again.
-type rivalry struct {
+type duplicateDetector struct {
 	term uint64 // of the leader that took this server last
 	lost int    // how often in a row it gave the place to another one
 }
 
 // pause takes the end of a stream into account, and returns how long to leave the place to the
 // other server; 0: there is none.
-func (r *rivalry) pause(c *controlStream, err error) time.Duration {
+func (r *duplicateDetector) pause(c *controlStream, err error) time.Duration {
 	switch {
 	case c.term == 0 && !c.refused: // no leader: it says nothing about another server
 		return 0

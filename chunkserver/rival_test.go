@@ -53,7 +53,7 @@ func TestCopiedDisk(t *testing.T) {
 // TestRivalry: the pause grows while there is another server, and nothing else is taken for one.
 func TestRivalry(t *testing.T) {
 	t.Parallel()
-	var r rivalry
+	var r duplicateDetector
 	taken := func(term uint64) *controlStream { return &controlStream{term: term, since: time.Now()} }
 	for i := range uint64(10) {
 		if r.pause(taken(i+1), io.EOF) != 0 {
@@ -78,6 +78,6 @@ func TestRivalry(t *testing.T) {
 		if last != longestRivalPause {
 			t.Errorf("the last pause is %v", last)
 		}
-		r = rivalry{}
+		r = duplicateDetector{}
 	}
 }

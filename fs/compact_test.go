@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -68,7 +68,7 @@ func TestCompaction(t *testing.T) {
 
 func chunksOf(t *testing.T, v *Volume, files map[int]lcfs.Ino) map[lcfs.ChunkID]bool {
 	found := map[lcfs.ChunkID]bool{}
-	must(t, v.names.View(bg, func(tx *names.Tx) error {
+	must(t, v.names.View(bg, func(tx *metadata.Tx) error {
 		clear(found)
 		for _, ino := range files {
 			n, err := tx.Inode(ino)

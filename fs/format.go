@@ -5,7 +5,7 @@ import (
 	"errors"
 	"os"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -76,7 +76,7 @@ func (v *Volume) format(ctx context.Context, save func(*keys.Identity) error) (e
 }
 
 func (v *Volume) makeRoot(ctx context.Context) error {
-	return v.names.Apply(ctx, func(tx *names.Tx) error {
+	return v.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		now := v.names.Now()
 		tx.NewRoot(meta.Inode{Mode: meta.TypeDir | 0o755, UID: uint32(os.Getuid()), GID: uint32(os.Getgid()),
 			Atime: now, Mtime: now, Ctime: now, Btime: now})

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -58,8 +58,8 @@ var types = map[uint32]string{meta.TypeFIFO: "pipe", meta.TypeChar: "character d
 // of them. Its fields are set once, before there is a Volume to use.
 type inspector struct {
 	ops     *ops.Volume
-	names   *names.Volume
-	past    *past.Snapshots
+	names   *metadata.DB
+	past    *snapshotfs.Snapshots
 	chunks  chunks
 	servers *client.Data
 	keys    func(domain, epoch uint32) (*seal.Keys, error) // with which a chunk is sealed
@@ -69,13 +69,13 @@ type inspector struct {
 // tree is the volume as it is, or a snapshot of it.
 type tree struct {
 	lister
-	rows *names.Volume
+	rows *metadata.DB
 }
 
 type lister interface {
 	finder
 	GetAttr(context.Context, lcfs.Ino) (ops.Attr, error)
-	List(context.Context, lcfs.Ino) ([]names.Entry, lcfs.Ino, error)
+	List(context.Context, lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error)
 }
 
 // find walks down from the root, also into the snapshots of a directory. Symbolic links are not
@@ -91,7 +91,7 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 			if parts = parts[1:]; len(parts) == 0 {
 				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "it has all snapshots; name one of them")
 			}
-			var s *past.Snapshot
+			var s *snapshotfs.Snapshot
 			if s, err = in.Snapshot(ctx, parts[0]); err != nil {
 				break
 			}
@@ -153,7 +153,7 @@ func (in *inspector) layout(ctx context.Context, path string) (*Info, []*wire.Ch
 	}
 	info := &Info{Ino: ino}
 	var extents []meta.Extent
-	err = at.rows.View(ctx, func(tx *names.Tx) error {
+	err = at.rows.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -225,7 +225,7 @@ func (in *inspector) walk(ctx context.Context, path string, c *Contents,
 		p := todo[len(todo)-1]
 		todo = todo[:len(todo)-1]
 		a, err := at.GetAttr(ctx, p.ino)
-		var list []names.Entry
+		var list []metadata.Entry
 		if err == nil && a.IsDir() {
 			list, _, err = at.List(ctx, p.ino)
 		} else if err == nil && a.IsFile() {
@@ -251,7 +251,7 @@ func (t *tree) eachExtent(ctx context.Context, ino lcfs.Ino, do func(meta.Extent
 	for off, size := int64(0), int64(1); off < size; {
 		var extents []meta.Extent
 		next := off
-		err := t.rows.View(ctx, func(tx *names.Tx) error {
+		err := t.rows.View(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err

@@ -59,7 +59,7 @@ func (v *Volume) Slept() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
-		v.names.Slept()
+		v.names.EndReadLeases()
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/fusefs"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -38,7 +38,7 @@ func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
 	if v.cfg.ReadOnly {
 		options = append(options, "ro")
 	}
-	srv, err := fusefs.Mount(v.ops, past.NewTree(v.past, v.ops), dir, fusefs.Config{
+	srv, err := fusefs.Mount(v.ops, snapshotfs.NewTree(v.past, v.ops), dir, fusefs.Config{
 		Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options, Debug: o.Debug,
 		Tally: &v.tally, Log: v.cfg.Log, CutOff: func() bool { return v.session.Trust() < -cutOffAfter }})
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/renewal"
+	"lcfs/fs/internal/keyrenewal"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -26,7 +26,7 @@ func (v *Volume) renewOn(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
 	}
-	w := renewal.New(renewal.Config{Older: v.session.Older, Renew: v.names.Renew, Small: v.names.RenewSmall,
+	w := keyrenewal.New(keyrenewal.Config{Older: v.session.Older, Renew: v.names.ResealInode, Small: v.names.RenewSmall,
 		Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
 	for {
 		if write, oldest := v.Keyring().Epochs(); write != oldest {
@@ -44,7 +44,7 @@ func (v *Volume) renewOn(ctx context.Context) {
 }
 
 // renew does it once, unless another mount of this machine is at it.
-func (v *Volume) renew(ctx context.Context, w *renewal.Worker) error {
+func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 	if v.cfg.LastKeyring != "" {
 		f, err := os.OpenFile(v.cfg.LastKeyring+".renewal", os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -56,7 +56,7 @@ func load(v *Volume, name string) (string, error) {
 
 func epochOf(t *testing.T, v *Volume, ino lcfs.Ino) (e uint32) {
 	t.Helper()
-	must(t, v.names.View(bg, func(tx *names.Tx) error {
+	must(t, v.names.View(bg, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			e = n.Rec.E

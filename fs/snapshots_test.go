@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops/opstest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -20,7 +20,7 @@ import (
 type reads interface {
 	GetAttr(context.Context, lcfs.Ino) (Attr, error)
 	Lookup(context.Context, lcfs.Ino, string) (Attr, error)
-	List(context.Context, lcfs.Ino) ([]names.Entry, lcfs.Ino, error)
+	List(context.Context, lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error)
 	Readlink(context.Context, lcfs.Ino) ([]byte, error)
 	ListXattr(context.Context, lcfs.Ino) ([]string, error)
 	GetXattr(context.Context, lcfs.Ino, string) ([]byte, error)

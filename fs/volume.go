@@ -13,11 +13,11 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/fusefs"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -65,10 +65,10 @@ type Volume struct {
 	session *session.Session
 	servers *client.Data
 	chunks  chunks
-	names   *names.Volume
+	names   *metadata.DB
 	data    *filedata.Data
 	ops     *ops.Volume
-	keeper  *salvage.Keeper
+	keeper  *salvage.Salvager
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	kernel  atomic.Pointer[fusefs.Server] // nil: not mounted
@@ -155,14 +155,15 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	lost := losses.New()
 	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: uint32(os.Getuid()),
 		GID: uint32(os.Getgid()), Told: v.session.Undid, Log: v.cfg.Log})
-	v.names = names.New(names.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
+	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
 		Keep: v.keeper, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite}
-	v.past = past.New(past.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Log: v.cfg.Log})
+	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
-		Meta: allFiles{ops.Store{Names: v.names, BlockSize: p.BlockSize, Written: written, Fragmented: fragmented},
+		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
+			Fragmented: fragmented},
 			v.past},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,

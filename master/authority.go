@@ -115,7 +115,7 @@ func (l *leader) replaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 // newAuthority begins to replace the old one.
 func (l *leader) newAuthority(force bool) error {
 	const op = "replace authority"
-	if !l.understood(&state.PutSecrets{}) {
+	if !l.supportsCommand(&state.PutSecrets{}) {
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master has an older lcfs, or does not answer")
 	}
 	l.issuing.Lock() // what is issued from here on would not be known

@@ -173,7 +173,7 @@ func (c Config) refill(owner *keys.Identity, snapshot io.Reader) (cluster state.
 	}
 	// above the terms of a cluster that was restored from the same backup before
 	began := uint64(time.Now().Unix())
-	commands := []state.Command{&state.Restored{Incarnation: cluster.Incarnation + 1, Term: began,
+	commands := []state.Command{&state.BeginIncarnation{Incarnation: cluster.Incarnation + 1, Term: began,
 		Keyring: state.Keyring{Serial: next.Serial(), Data: next.Bytes()}}}
 	for _, s := range servers {
 		if s.Role == lcfs.RoleMaster && s.ID != c.ID && s.State != state.ServerLeft {

@@ -228,7 +228,7 @@ func TestRestoreOpenChunks(t *testing.T) {
 	w.mount = newMount(t, w.m)
 	w.mount.connect(&wire.Hello{})
 	waitFor(t, "copies that wait",
-		func() bool { return w.m.leading.Load().replicas.Missing().Waits[replicas.Compare] == 1 })
+		func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
 	w.ahead.Add(int64(2 * replicas.RepairDelay))
 	w.healthy(2)
 }

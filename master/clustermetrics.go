@@ -101,7 +101,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	l := c.m.leading.Load()
 	var s *status
 	if l != nil {
-		s = l.glance()
+		s = l.cachedStatus()
 	}
 	if s == nil {
 		for _, old := range []show{c.leases, c.recalled, c.unsettled, c.oldest} {

@@ -38,13 +38,13 @@ type balanceStatus struct {
 }
 
 // left fills in what there is still to copy, at so many bytes a second.
-func (s *copyStatus) left(m *replicas.Missing, rate uint64, now time.Time) {
+func (s *copyStatus) left(m *replicas.Backlog, rate uint64, now time.Time) {
 	s.Chunks, s.Bytes, s.Rate, s.Waits = m.Chunks, m.Bytes, rate, []waitStatus{}
 	turn := m.Chunks
 	for why, chunks := range m.Waits {
-		if text := waitsFor(replicas.Wait(why), m, now); chunks > 0 && text != "" {
+		if text := waitsFor(replicas.WaitReason(why), m, now); chunks > 0 && text != "" {
 			s.Waits = append(s.Waits, waitStatus{chunks, text})
-			if why := replicas.Wait(why); why != replicas.Risky && why != replicas.Return {
+			if why := replicas.WaitReason(why); why != replicas.Risky && why != replicas.Return {
 				turn = 0
 			}
 		}
@@ -62,7 +62,7 @@ func seconds(bytes int64, rate uint64) int64 {
 }
 
 // waitsFor says what chunks wait for, "" if they are being copied.
-func waitsFor(why replicas.Wait, m *replicas.Missing, now time.Time) string {
+func waitsFor(why replicas.WaitReason, m *replicas.Backlog, now time.Time) string {
 	switch why {
 	case replicas.Return:
 		return fmt.Sprintf("%s may come back: %d s", m.Server, max(1, int(m.Until.Sub(now).Seconds())))

@@ -73,7 +73,7 @@ func (l *leader) drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		l.term.Node.StepDown()
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s leads the masters, and another one has to take it out", id)
 	case row.Role == lcfs.RoleChunkserver && row.State != state.ServerEnrolled:
-		if err := l.replicas.Empty(ctx, id, send); err != nil {
+		if err := l.replicas.DrainServer(ctx, id, send); err != nil {
 			return err
 		}
 	case row.Role == lcfs.RoleMaster:

@@ -54,17 +54,17 @@ func (l *observer) Work() events.Work {
 }
 
 // See returns how all is now.
-func (l *observer) See() *events.Seen {
+func (l *observer) See() *events.ClusterView {
 	l.lookAtMounts()
 	s := lookWith(l.leader, l.late)
-	out := &events.Seen{Leader: l.term.ID, Health: s.Health, Settings: settings(l.leader),
+	out := &events.ClusterView{Leader: l.term.ID, Health: s.Health, Settings: settings(l.leader),
 		Yielded: l.snapshots.Yielded().Last, Authority: l.authority(), Servers: l.everyServer(s),
 		Room: roomOf(s, l.m.cfg.Private), Incarnation: l.term.Cluster().Incarnation, Lost: l.memory.lost.Load()}
 	if len(s.Reasons) > 0 && s.Health != healthy {
 		out.Reason = s.Reasons[0].What
 	}
 	out.Mounts, out.Looked = l.mounts, l.at
-	news := l.leader.mounts.News()
+	news := l.leader.mounts.MountEvents()
 	out.Ended = news.Ended
 	for place, u := range news.Undone {
 		out.Undone = append(out.Undone, events.Undone{Place: place, At: u.At, Changes: u.Changes})
@@ -119,7 +119,7 @@ func (l *observer) authority() string {
 
 // everyServer joins what the status says of servers with those that have left.
 func (l *observer) everyServer(s *status) (out []events.Server) {
-	known := l.servers.Look()
+	known := l.servers.ListServers()
 	for _, m := range s.Masters {
 		server := events.Server{ID: m.ID, Role: lcfs.RoleMaster, Said: m.Size > 0}
 		if m.Until != nil {

@@ -11,7 +11,7 @@ const (
 )
 
 // glance is the last look at the cluster, for those who must not wait for the next.
-type glance struct {
+type statusCache struct {
 	mu   sync.Mutex
 	next chan struct{} // closed when the look that is under way ends; nil: there is none
 	last *status
@@ -20,7 +20,7 @@ type glance struct {
 
 // glance returns how the cluster is, or where that takes long how it was a moment ago; nil if
 // nobody knows.
-func (l *leader) glance() *status {
+func (l *leader) cachedStatus() *status {
 	g := &l.seen
 	g.mu.Lock()
 	if g.next == nil {

@@ -33,7 +33,7 @@ func TestHalfGone(t *testing.T) {
 	}
 	l := w.m.leading.Load()
 	waitFor(t, "chunks to wait for half of the servers",
-		func() bool { return l.replicas.Missing().Waits[replicas.Half] >= int64(two) })
+		func() bool { return l.replicas.Backlog().Waits[replicas.Half] >= int64(two) })
 	w.stands.Store(nil)
 	drained := lcfs.ServerID(fmt.Sprint("cs-", victims[0]))
 	if err := l.drain(t.Context(), drained, func(*wire.DrainProgress) error { return nil }); err != nil {

@@ -39,7 +39,7 @@ type facts struct {
 	damaged   uint64                       // chunks
 	wanted    int                          // replicas of each chunk
 	replacing bool                         // the cluster's authority; see authority.go
-	missing   *replicas.Missing            // why some are not being copied
+	missing   *replicas.Backlog            // why some are not being copied
 	balance   *balanceStatus
 	yielded   int       // snapshots that have gone as disks were full
 	fullOn    time.Time // when there will be no room any more; zero: not soon

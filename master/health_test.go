@@ -91,7 +91,7 @@ func healthCases() []healthCase {
 func TestHealth(t *testing.T) {
 	t.Parallel()
 	for _, k := range healthCases() {
-		f := facts{masters: k.masters, servers: k.servers, wanted: 2, missing: &replicas.Missing{},
+		f := facts{masters: k.masters, servers: k.servers, wanted: 2, missing: &replicas.Backlog{},
 			balance: &balanceStatus{}}
 		for live, chunks := range k.live {
 			f.chunks[live] = chunks
@@ -119,7 +119,7 @@ func said(reasons []reason) (text string) {
 func TestCrowded(t *testing.T) {
 	t.Parallel()
 	f := facts{masters: []masterStatus{{ID: "m1", Alive: true, Votes: true}}, wanted: 3,
-		missing: &replicas.Missing{}, balance: &balanceStatus{}}
+		missing: &replicas.Backlog{}, balance: &balanceStatus{}}
 	f.missing.Waits[replicas.Room] = 4
 	for _, id := range []lcfs.ServerID{"a", "b", "c"} {
 		f.servers = append(f.servers, chunkserverStatus{ID: id, State: "alive"})
@@ -168,7 +168,7 @@ func TestHealthOfRoom(t *testing.T) {
 		{"a master's disk is full", func(f *facts) { f.masters[1].diskSpace = diskSpace{Free: 4 << 20, Size: 100 << 30} },
 			degraded, "the disk of m2 is nearly full: 4 MiB are free"},
 	} {
-		f := facts{wanted: 3, missing: &replicas.Missing{}, balance: &balanceStatus{Setting: "gentle", Bytes: 1}}
+		f := facts{wanted: 3, missing: &replicas.Backlog{}, balance: &balanceStatus{Setting: "gentle", Bytes: 1}}
 		for _, id := range []lcfs.ServerID{"1", "2", "3"} {
 			f.masters = append(f.masters, masterStatus{ID: "m" + id, Alive: true, Votes: true,
 				diskSpace: diskSpace{Free: 50 << 30, Size: 100 << 30}})
@@ -188,13 +188,13 @@ func TestHealthOfRoom(t *testing.T) {
 func TestWaits(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(100, 0)
-	for why, want := range map[replicas.Wait]string{
+	for why, want := range map[replicas.WaitReason]string{
 		replicas.Nothing: "", replicas.Return: "c4 may come back: 7 s", replicas.Risky: "chunks with only one copy come first",
 		replicas.Half: "half of the chunkservers may come back", replicas.Room: "no disk has room",
 		replicas.Retry: "the last copy failed, and is repeated later", replicas.Source: "no chunkserver that is there has them",
 		replicas.Compare: "chunkservers are still telling what they have",
 	} {
-		m := &replicas.Missing{Chunks: 3, Bytes: 1000, Server: "c4", Until: now.Add(7 * time.Second)}
+		m := &replicas.Backlog{Chunks: 3, Bytes: 1000, Server: "c4", Until: now.Add(7 * time.Second)}
 		m.Waits[why] = 2
 		var s copyStatus
 		s.left(m, 100, now)

@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"lcfs/master/internal/page"
+	"lcfs/master/internal/dashboard"
 	"lcfs/pkg/lcfs"
 )
 
@@ -47,10 +47,10 @@ func (m *Master) listenHTTP() (w *web, err error) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	shown := onPage{m}
-	handler := page.Handler(shown.config())
+	handler := dashboard.Handler(shown.config())
 	mux.Handle("/", handler)
 	w.here = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
-	w.there = page.Server(handler, shown.certificate())
+	w.there = dashboard.Server(handler, shown.certificate())
 	w.there.ErrorLog = slog.NewLogLogger(m.log.Handler(), slog.LevelDebug) // strangers' mistakes
 	return w, nil
 }

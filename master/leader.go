@@ -33,8 +33,8 @@ type leader struct {
 
 	mounts    *mounts.Mounts
 	servers   *chunkservers.Servers
-	replicas  *replicas.Keeper
-	snapshots *snapshots.Keeper
+	replicas  *replicas.Manager
+	snapshots *snapshots.Manager
 
 	newMaster chan struct{} // a master has registered
 	asking    sync.Mutex    // held while other masters are asked what they understand
@@ -42,7 +42,7 @@ type leader struct {
 	issuing   sync.RWMutex  // locked while it is settled which certificates still count
 	reports   atomic.Pointer[masterReports]
 	memory    *memory
-	seen      glance
+	seen      statusCache
 	forecast  forecast
 }
 
@@ -70,10 +70,10 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	l.term.Go(func() { sweep(l) })
 	l.term.Go(l.addMembers)
 	l.term.Go(func() { watchMasters(l) })
-	l.term.Go(func() { l.understood(&state.FreeOrphans{}) }) // the newest command
+	l.term.Go(func() { l.supportsCommand(&state.FreeOrphans{}) }) // the newest command
 	m.leading.Store(l)
 	m.isServing()
-	l.log.Info("leading", "sessions", len(l.mounts.Look()))
+	l.log.Info("leading", "sessions", len(l.mounts.ListSessions()))
 	return l, nil
 }
 
@@ -84,18 +84,18 @@ func (l *leader) join() (err error) {
 		Copied: &m.copied})
 	l.replicas = replicas.New(l.term, l.servers, &m.copied)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		Understood: l.understood, ShutOut: l.refuseMachine, CheckMemory: l.memory.checkMount, Fault: m.cfg.Fault})
+		Understood: l.supportsCommand, ShutOut: l.refuseMachine, CheckMemory: l.memory.checkMount, Fault: m.cfg.Fault})
 	if err != nil {
 		l.servers.Close()
 		return err
 	}
-	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Understood: l.understood, Mounts: l.mounts,
+	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Understood: l.supportsCommand, Mounts: l.mounts,
 		Room: l.replicas})
 	l.servers.Start(l.replicas)
 	l.replicas.Start(l.mounts, l.snapshots)
 	l.mounts.Start()
 	l.snapshots.Start()
-	events.New(events.Config{Term: l.term, Cluster: &observer{leader: l}, Understood: l.understood}).Start()
+	events.New(events.Config{Term: l.term, Cluster: &observer{leader: l}, Understood: l.supportsCommand}).Start()
 	return nil
 }
 
@@ -211,7 +211,7 @@ func (l *leader) work() {
 		case <-l.term.Work():
 		case <-tick.C:
 		}
-		l.replicas.Round()
+		l.replicas.Reconcile()
 		l.mounts.FreeOrphans()
 		l.yield()
 		select {

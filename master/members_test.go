@@ -235,7 +235,7 @@ func TestVisitNotedLater(t *testing.T) {
 	f.as(owner)
 	eventually(t, "the visit is not noted", func() bool { return visited(m, owner) })
 	member, _ := owner.Sign(keys.Claim{})
-	if _, err := m.leading.Load().settle(&state.Visit{Member: [32]byte(member)}); err != nil {
+	if _, err := m.leading.Load().settle(&state.LastMount{MemberKey: [32]byte(member)}); err != nil {
 		t.Fatal(err)
 	}
 	f.as(owner)
@@ -261,11 +261,11 @@ func TestAway(t *testing.T) {
 	sessions := map[string]lcfs.SessionID{}
 	for _, machine := range []string{shared, his, "old"} {
 		sessions[machine] = lcfs.NewSessionID()
-		must(&state.BeginSession{Session: state.Session{SID: sessions[machine], Member: machine}})
+		must(&state.BeginSession{Session: state.Session{SID: sessions[machine], Client: machine}})
 	}
 	for id, machine := range map[*keys.Identity]string{stays: shared, leaves: shared, again: his} {
 		member, _ := id.Sign(keys.Claim{})
-		must(&state.Visit{Member: [32]byte(member), Machine: machine, At: 1})
+		must(&state.LastMount{MemberKey: [32]byte(member), Client: machine, At: 1})
 	}
 	boss := newMount(t, m)
 	boss.as(owner)
@@ -326,7 +326,7 @@ func TestRenewalWaits(t *testing.T) {
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		boss.say(&wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
 		behind := boss.next().GetMembers().GetBehind()
-		if s := m.leading.Load().mounts.Renewal(1); s != nil && s.Behind == 1 && behind == 1 && !s.Waits {
+		if s := m.leading.Load().mounts.KeyRenewal(1); s != nil && s.Behind == 1 && behind == 1 && !s.Waits {
 			return
 		} else if time.Now().After(end) {
 			t.Fatalf("%d are behind; status says %+v", behind, s)

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/master/internal/dashboard"
 	"lcfs/master/internal/events"
-	"lcfs/master/internal/page"
 	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -28,18 +28,18 @@ const (
 // every master has in its state.
 type onPage struct{ m *Master }
 
-func (p onPage) config() page.Config {
-	return page.Config{Now: p.now, Day: p.day, Key: func() *page.Key {
+func (p onPage) config() dashboard.Config {
+	return dashboard.Config{Now: p.now, Day: p.day, Key: func() *dashboard.Key {
 		if s := p.m.secrets.Load(); s != nil {
-			key := page.Key(s.PageKey())
+			key := dashboard.Key(s.PageKey())
 			return &key
 		}
 		return nil
 	}}
 }
 
-func (p onPage) certificate() *page.Certificate {
-	return &page.Certificate{Path: p.m.dir.file(pageFile), Host: p.host()}
+func (p onPage) certificate() *dashboard.Certificate {
+	return &dashboard.Certificate{Path: p.m.dir.file(pageFile), Host: p.host()}
 }
 
 // host is under which others reach the page: what it was told to listen on, or else the master's.
@@ -75,7 +75,7 @@ func (a admin) Dashboard(ctx context.Context, _ *wire.DashboardRequest) (*wire.D
 	_, port, _ := net.SplitHostPort(a.m.https)
 	now := time.Now()
 	r.Link = "https://" + net.JoinHostPort(shown.host(), port) + key.Link(now)
-	r.Until, r.Certificate = now.Add(page.LinkLife).Unix(), sum[:]
+	r.Until, r.Certificate = now.Add(dashboard.LinkLife).Unix(), sum[:]
 	return r, nil
 }
 

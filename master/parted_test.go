@@ -47,7 +47,7 @@ func launch(t *testing.T, c Config) (wait func() *Master) {
 func note(t *testing.T, text string, masters ...*Master) {
 	t.Helper()
 	waitFor(t, "a change", func() bool {
-		_, err := leading(t, masters...).settle(&state.Note{Events: []state.Event{{Kind: "test", Text: text,
+		_, err := leading(t, masters...).settle(&state.RecordEvents{Events: []state.Event{{Kind: "test", Text: text,
 			At: time.Now().UnixNano()}}})
 		return err == nil
 	})

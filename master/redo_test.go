@@ -21,7 +21,7 @@ func TestRedoOutlivesFailures(t *testing.T) {
 			}
 			w.write(10_000, true)
 			waitFor(t, "all servers to fail",
-				func() bool { return w.m.leading.Load().replicas.Missing().Waits[replicas.Compare] == 1 })
+				func() bool { return w.m.leading.Load().replicas.Backlog().Waits[replicas.Compare] == 1 })
 			w.ahead.Add(int64(2 * replicas.RepairDelay))
 			w.healthy(servers)
 		})

@@ -125,7 +125,7 @@ func (l *leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	var all []state.Session
 	l.term.View(func(v *state.View) { all = v.Sessions() })
 	for _, s := range all {
-		if s.Member == string(id) {
+		if s.Client == string(id) {
 			r.Mounts++
 			l.mounts.End(s.SID, "its machine was shut out")
 		}

@@ -389,7 +389,7 @@ func TestLeasedWorkGoesOn(t *testing.T) {
 	n, _ := here.inode(lcfs.RootIno)
 	n.V++
 	here.must(commit(&meta.Commit{Inodes: []meta.Inode{n}}))
-	for _, s := range m.leading.Load().mounts.Look() {
+	for _, s := range m.leading.Load().mounts.ListSessions() {
 		if s.SID == away.sid {
 			return
 		}

@@ -80,14 +80,14 @@ func (l *leader) set(values map[string]string) error {
 		}
 	}
 	if s != old { // first, as it may be refused
-		changes = slices.Insert(changes, 0, state.Command(&state.Set{Settings: s}))
+		changes = slices.Insert(changes, 0, state.Command(&state.PutSettings{Settings: s}))
 	}
 	return change(l, op, changes)
 }
 
 func change(l *leader, op string, changes []state.Command) error {
 	for _, c := range changes {
-		if !l.understood(c) {
+		if !l.supportsCommand(c) {
 			return lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
 		}
 	}

@@ -50,7 +50,7 @@ func mayWrite(v *state.View, machine string) error {
 		return nil // there is no volume, or all may write
 	}
 	for _, visit := range v.Visits() {
-		if s, ok := k.Member(visit.Member); ok && !s.OnlyReads() && visit.Machine == machine {
+		if s, ok := k.Member(visit.MemberKey); ok && !s.OnlyReads() && visit.Client == machine {
 			return nil
 		}
 	}

@@ -32,12 +32,12 @@ type status struct {
 		UnderReplicated uint64   `json:"under_replicated"`
 		Damaged         uint64   `json:"damaged"`
 	} `json:"chunks"`
-	Recopies  copyStatus      `json:"recopies"`
-	Balance   balanceStatus   `json:"balance"`
-	Snapshots snapshotStatus  `json:"snapshots"`
-	Sessions  []sessionStatus `json:"sessions"`
-	Renewal   *mounts.Renewal `json:"key_renewal,omitempty"`
-	Reasons   []reason        `json:"reasons"`
+	Recopies  copyStatus         `json:"recopies"`
+	Balance   balanceStatus      `json:"balance"`
+	Snapshots snapshotStatus     `json:"snapshots"`
+	Sessions  []sessionStatus    `json:"sessions"`
+	Renewal   *mounts.KeyRenewal `json:"key_renewal,omitempty"`
+	Reasons   []reason           `json:"reasons"`
 }
 
 type masterStatus struct {
@@ -151,7 +151,7 @@ func lookWith(l *leader, sessions []sessionStatus) *status {
 			}
 		}
 	}
-	known, draining := l.servers.Look(), l.replicas.Draining()
+	known, draining := l.servers.ListServers(), l.replicas.Draining()
 	for _, row := range servers {
 		if row.Role == lcfs.RoleChunkserver {
 			c := statusOf(row, known[row.ID])
@@ -165,13 +165,13 @@ func lookWith(l *leader, sessions []sessionStatus) *status {
 	for _, c := range l.servers.Streams() {
 		s.Recopies.Running += c.Copying()
 	}
-	s.Renewal = l.mounts.Renewal(n.Inodes)
+	s.Renewal = l.mounts.KeyRenewal(n.Inodes)
 	s.Snapshots = l.snapshotStatus()
 	s.Recopies.VerifiedBytes = l.m.copied.Load()
 	s.Chunks.Damaged = uint64(l.replicas.Damaged())
 	wanted := l.term.Cluster().Settings.Replicas
 	s.count(&n, wanted)
-	missing, rate := l.replicas.Missing(), l.replicas.PerSecond()
+	missing, rate := l.replicas.Backlog(), l.replicas.PerSecond()
 	s.Recopies.left(missing, rate, l.term.Now())
 	s.Balance = statusOfBalance(l.replicas.Balance(), rate)
 	if waiting := missing.Chunks - int64(s.Recopies.Running); waiting > 0 {
@@ -187,11 +187,11 @@ func lookWith(l *leader, sessions []sessionStatus) *status {
 
 func (l *leader) sessionStatus() []sessionStatus {
 	out := []sessionStatus{}
-	for _, s := range l.mounts.Look() {
-		out = append(out, sessionStatus{ID: s.SID.String(), Client: s.Member, Mount: s.Mount, Host: s.Host,
+	for _, s := range l.mounts.ListSessions() {
+		out = append(out, sessionStatus{ID: s.SID.String(), Client: s.Client, Mount: s.MountPoint, Host: s.Host,
 			State: s.State, Volume: s.Volume, Leases: s.Leases, Recalled: s.Recalled, Unsettled: s.Pending,
 			Oldest: s.Oldest.Seconds(), Forgeable: s.Forgeable,
-			validity: validityOf(l.m.connections.certificate(lcfs.RoleClient, s.Member)),
+			validity: validityOf(l.m.connections.certificate(lcfs.RoleClient, s.Client)),
 			sid:      s.SID, began: s.Began, tally: s.Tally})
 	}
 	return out

@@ -25,7 +25,7 @@ func sweep(l *leader) {
 		if !due() {
 			continue
 		}
-		if !l.understood(&state.Sweep{}) { // an older master may stay for long
+		if !l.supportsCommand(&state.Sweep{}) { // an older master may stay for long
 			wait = askFor
 			continue
 		}

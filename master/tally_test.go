@@ -31,7 +31,7 @@ func TestTally(t *testing.T) {
 		return s.Written == 2000 && s.Count() == 2 && s.Time[tally.Write] == 6*time.Millisecond
 	}
 	waitFor(t, "the sum of what mounts did", all)
-	for _, s := range l.mounts.Look() {
+	for _, s := range l.mounts.ListSessions() {
 		want := uint64(0)
 		if s.SID == busy.sid {
 			want = 2
@@ -44,7 +44,7 @@ func TestTally(t *testing.T) {
 	if !all() {
 		t.Errorf("once it has gone the sum is %+v", l.mounts.Tally())
 	}
-	for _, s := range l.mounts.Look() {
+	for _, s := range l.mounts.ListSessions() {
 		if s.SID == busy.sid {
 			t.Error("the mount is still there")
 		}

@@ -11,11 +11,11 @@ const askFor = 5 * time.Second // a master which commands it understands
 
 // understood reports whether the log may have a command. An older master would stop at one that it
 // does not know, so all are asked first, until each of them has been able to answer once.
-func (l *leader) understood(cmd state.Command) (yes bool) {
+func (l *leader) supportsCommand(cmd state.Command) (yes bool) {
 	var others []string
 	var known uint8
 	l.term.View(func(v *state.View) {
-		yes, known = v.Understood(cmd), v.Understands()
+		yes, known = v.SupportsCommand(cmd), v.CommandLevel()
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleMaster && s.ID != l.term.ID && s.State != state.ServerLeft &&
 				s.State != state.ServerEnrolled {
@@ -35,9 +35,9 @@ func (l *leader) understood(cmd state.Command) (yes bool) {
 			return false
 		}
 	}
-	if _, err := l.term.Propose(&state.Understood{Newest: all}); err != nil {
+	if _, err := l.term.Propose(&state.RaiseCommandLevel{Newest: all}); err != nil {
 		return false
 	}
-	l.term.View(func(v *state.View) { yes = v.Understood(cmd) })
+	l.term.View(func(v *state.View) { yes = v.SupportsCommand(cmd) })
 	return yes
 }

@@ -140,7 +140,7 @@ func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte)
 func newIncarnation(l *leader, after uint32) error {
 	var over []state.Session
 	l.term.View(func(v *state.View) { over = v.Sessions() })
-	if _, err := l.term.Propose(&state.Restored{Incarnation: uint16(after) + 1,
+	if _, err := l.term.Propose(&state.BeginIncarnation{Incarnation: uint16(after) + 1,
 		Term: l.term.Number}); lcfs.KindOf(err) == lcfs.Exist {
 		return nil // because of another server, meanwhile
 	} else if err != nil {
@@ -149,7 +149,7 @@ func newIncarnation(l *leader, after uint32) error {
 	l.term.ReadCluster()
 	l.servers.CompareAnew()
 	for _, s := range over {
-		l.mounts.Ended(s.SID)
+		l.mounts.ForgetSession(s.SID)
 	}
 	return nil
 }

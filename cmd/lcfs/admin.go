@@ -158,7 +158,7 @@ func (a *admin) elsewhere(joined lcfs.ClusterID) bool {
 }
 
 // call calls one of these masters.
-func (m *member) call(ctx context.Context, masters []string,
+func (m *membership) call(ctx context.Context, masters []string,
 	call func(context.Context, wire.AdminClient) error) (err error) {
 	for _, addr := range masters {
 		conn, e := client.Network{}.DialMaster(addr, m.identity)
@@ -198,7 +198,7 @@ func statusOf(ctx context.Context, c wire.AdminClient, alone bool) ([]byte, erro
 }
 
 // known reports whether the master at addr takes this machine for a member.
-func (m *member) known(ctx context.Context, addr string) bool {
+func (m *membership) known(ctx context.Context, addr string) bool {
 	conn, err := client.Network{}.DialMaster(addr, m.identity)
 	if err == nil {
 		defer conn.Close()

@@ -20,23 +20,23 @@ import (
 )
 
 // begin is a server that is to start, for what keeps it from that.
-type begin struct {
+type preflight struct {
 	role  lcfs.Role
 	dirs  []string          // the first has its identity
 	ports map[string]string // HOST:PORT by option, of those without which it does not start
 }
 
-func beginMaster(c master.Config) *begin {
-	return &begin{lcfs.RoleMaster, []string{c.Dir}, map[string]string{"listen": c.Listen, "http": c.HTTP}}
+func beginMaster(c master.Config) *preflight {
+	return &preflight{lcfs.RoleMaster, []string{c.Dir}, map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
-func beginChunkserver(c chunkserver.Config) *begin {
-	return &begin{lcfs.RoleChunkserver, c.Disks, map[string]string{"listen": c.Listen, "http": c.HTTP}}
+func beginChunkserver(c chunkserver.Config) *preflight {
+	return &preflight{lcfs.RoleChunkserver, c.Disks, map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
 // explain says why the server does not start or has ended. Whoever cannot find a server's data must
 // not be told to begin anew.
-func (b *begin) explain(err error) error {
+func (b *preflight) explain(err error) error {
 	what, help := "run "+b.role.String(), "'lcfs "+b.role.String()+" --help'"
 	var other *net.OpError
 	switch {
@@ -67,7 +67,7 @@ func (b *begin) explain(err error) error {
 }
 
 // ready refuses to make a new server where it could not run, or on a disk that is not mounted.
-func (b *begin) ready(what string) error {
+func (b *preflight) ready(what string) error {
 	for _, dir := range b.dirs {
 		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 			return fail(what, fmt.Errorf("%s is not a directory", dir), "choose one")
@@ -91,7 +91,7 @@ func (b *begin) ready(what string) error {
 }
 
 // taken is for an address at which the server cannot listen.
-func (b *begin) taken(what string, err *net.OpError) error {
+func (b *preflight) taken(what string, err *net.OpError) error {
 	if err.Addr == nil { // a name that is no address
 		return fail(what, err, "correct the address")
 	}

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/daemon"
-	"lcfs/cmd/lcfs/internal/trees"
+	"lcfs/cmd/lcfs/internal/treecopy"
 )
 
 func cloneCommand() *cobra.Command {
@@ -41,12 +41,12 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	if err != nil {
 		return fail(what, err, "")
 	}
-	source, err := trees.Open(filepath.Dir(from))
+	source, err := treecopy.Open(filepath.Dir(from))
 	if err != nil {
 		return fail(what, err, "")
 	}
 	defer source.Close()
-	target, err := trees.Open(filepath.Dir(into))
+	target, err := treecopy.Open(filepath.Dir(into))
 	if err != nil {
 		return fail("make "+dst, withoutPath(err), "make the directory that it is to be in first")
 	}
@@ -89,7 +89,7 @@ func isThere(dst string) error {
 }
 
 // undo removes the part of a copy that was made before err.
-func undo(draft *trees.Draft, warn io.Writer, c *trees.Copier, what, dst string, err error) error {
+func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst string, err error) error {
 	if interrupted(err) {
 		fmt.Fprintf(warn, "lcfs: interrupted: removes what it has copied, %s\n", copied(c))
 	}
@@ -135,10 +135,10 @@ func within(src, dst string) (from, into string, err error) {
 
 // copier returns one that prints what fails, and shows on a terminal how far it is. finish ends
 // that and tells how many files have failed.
-func copier(ctx context.Context, warn io.Writer) (c *trees.Copier, finish func() int) {
+func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish func() int) {
 	unix.Umask(0)
 	failed := 0
-	c = trees.NewCopier(func(err error) {
+	c = treecopy.NewCopier(func(err error) {
 		if failed++; failed <= 20 {
 			fmt.Fprintln(warn, "lcfs: "+oneLine(err))
 		}
@@ -166,6 +166,6 @@ func copier(ctx context.Context, warn io.Writer) (c *trees.Copier, finish func()
 	}
 }
 
-func copied(c *trees.Copier) string {
+func copied(c *treecopy.Copier) string {
 	return fmt.Sprintf("%d files and directories, %s", c.Files.Load(), size(uint64(c.Bytes.Load())))
 }

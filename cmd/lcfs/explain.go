@@ -14,7 +14,7 @@ import (
 
 // explain says what has failed in the process behind mounts, and what to do about it. It may be
 // said to somebody who has asked that process for another mount.
-func (o *mountOptions) explain(ctx context.Context, m *member, f daemon.Failure) error {
+func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Failure) error {
 	const lost = "what was not durable is lost; see the log"
 	switch f.Step {
 	case daemon.Listen:
@@ -45,7 +45,7 @@ func (o *mountOptions) explain(ctx context.Context, m *member, f daemon.Failure)
 	return f.Err
 }
 
-func (o *mountOptions) explainOpen(ctx context.Context, m *member, f daemon.Failure) error {
+func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.Failure) error {
 	const what = "open the volume"
 	strange := lcfs.KindOf(f.Err) == lcfs.Unauthenticated
 	switch {

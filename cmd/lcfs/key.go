@@ -101,12 +101,12 @@ volume's root key needs to let this machine in.`,
 
 // joined lists what this machine has of all clusters, or of those whose volume's id begins with
 // prefix. It is never empty.
-func joined(stateDir, prefix string) ([]*member, error) {
+func joined(stateDir, prefix string) ([]*membership, error) {
 	if _, err := os.ReadDir(stateDir); errors.Is(err, os.ErrPermission) {
 		return nil, fail("look for the key in "+stateDir, errors.New("this user may not read it"),
 			"run the command as the user that mounts")
 	}
-	var all []*member
+	var all []*membership
 	for _, dir := range members(stateDir) {
 		m, err := loadMember(dir)
 		if err != nil {

@@ -40,7 +40,7 @@ const keyRemedy = "put the right file back, or run 'lcfs key restore' with a rec
 
 // member is what this machine has of a cluster: DIR/CID/identity.pem, volume.key, keyring,
 // masters and perhaps joined.
-type member struct {
+type membership struct {
 	dir      string
 	identity *pki.Identity
 	keys     *keys.Identity
@@ -116,7 +116,7 @@ func joinedElsewhere(dir string) (all [][]string) {
 
 // findMember reads what this machine has of the cluster of these masters, or without any, of the
 // one cluster that it joined.
-func findMember(ctx context.Context, dir string, masters []string) (*member, error) {
+func findMember(ctx context.Context, dir string, masters []string) (*membership, error) {
 	found := members(dir)
 	if len(found) == 0 {
 		return nil, &failure{what: "find this machine's identity", why: "there is none in " + dir, status: exitFailure,
@@ -142,7 +142,7 @@ func findMember(ctx context.Context, dir string, masters []string) (*member, err
 }
 
 // current refuses what the masters would refuse.
-func current(m *member, err error) (*member, error) {
+func current(m *membership, err error) (*membership, error) {
 	if err == nil {
 		err = fail("use this machine's identity", m.identity.Usable(time.Now()),
 			"if that is right, join again with a new token, which keeps the volume's key: lcfs mount --join - MOUNTPOINT")
@@ -184,8 +184,8 @@ func clusterAt(ctx context.Context, addr string) (string, error) {
 }
 
 // loadMember reads one of the directories that members lists.
-func loadMember(dir string) (*member, error) {
-	m := &member{dir: dir}
+func loadMember(dir string) (*membership, error) {
+	m := &membership{dir: dir}
 	var err error
 	if m.identity, err = pki.Load(dir); err != nil {
 		return nil, fail("read this machine's identity", err,
@@ -204,16 +204,16 @@ func loadMember(dir string) (*member, error) {
 
 // joinCluster enrols this machine with a token and keeps what it gets. Nothing is
 // written if the token is refused.
-func joinCluster(ctx context.Context, dir string, t pki.Token) (*member, error) {
+func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, error) {
 	if t.Role != lcfs.RoleClient {
 		return nil, fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
 			"make one with 'lcfs token create --role client'")
 	}
-	m := &member{dir: filepath.Join(dir, t.CID.String()), masters: t.Masters}
+	m := &membership{dir: filepath.Join(dir, t.CID.String()), masters: t.Masters}
 	old, is := enrolled(m.dir)
 	// else the cluster has another authority now, or the machine was taken out
 	if is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
-		(&member{identity: old}).known(ctx, t.Masters[0])) {
+		(&membership{identity: old}).known(ctx, t.Masters[0])) {
 		return nil, fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", m.dir),
 			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
 	}
@@ -247,11 +247,11 @@ func enrolled(dir string) (identity *pki.Identity, is bool) {
 	return identity, err == nil && identity.Usable(time.Now()) == nil || err != nil && lcfs.KindOf(err) != lcfs.NotFound
 }
 
-func (m *member) saveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.dir, keyFile)) }
+func (m *membership) saveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.dir, keyFile)) }
 
 // keepDataDir notes where a mount's own cluster has its data. It is only for predecessor, so it may
 // fail.
-func (m *member) keepDataDir(data string) {
+func (m *membership) keepDataDir(data string) {
 	path := filepath.Join(m.dir, dataFile)
 	if was, err := os.ReadFile(path); err != nil || string(was) != data {
 		_ = disk.Replace(path, []byte(data))
@@ -260,7 +260,7 @@ func (m *member) keepDataDir(data string) {
 
 // predecessor returns what this machine has of another cluster that had its data in the same place,
 // or "".
-func (m *member) predecessor(data string) string {
+func (m *membership) predecessor(data string) string {
 	for _, dir := range members(filepath.Dir(m.dir)) {
 		if was, err := os.ReadFile(filepath.Join(dir, dataFile)); err == nil && string(was) == data && dir != m.dir {
 			return dir

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/term"
 
 	"lcfs/cmd/lcfs/internal/daemon"
-	"lcfs/cmd/lcfs/internal/trees"
+	"lcfs/cmd/lcfs/internal/treecopy"
 	"lcfs/fs"
 )
 
@@ -87,7 +87,7 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 		}
 		all = append(all, f)
 	}
-	plan := trees.Plan{}
+	plan := treecopy.Plan{}
 	counts, err := r.pass(ctx, all, plan, true)
 	if err != nil || r.dry || changes(counts) == 0 {
 		return err
@@ -134,7 +134,7 @@ func (r *restoreFiles) snapshot(mount string) (string, error) {
 		return name, nil
 	}
 	taken := map[string]time.Time{}
-	list, err := trees.Xattr(dir, fs.SnapshotTimes)
+	list, err := treecopy.Xattr(dir, fs.SnapshotTimes)
 	if err == nil {
 		err = json.Unmarshal(list, &taken)
 	}
@@ -154,7 +154,7 @@ func (r *restoreFiles) snapshot(mount string) (string, error) {
 
 // changes counts the files that do not stay as they are.
 func changes(counts [4]int) int {
-	return counts[trees.Back] + counts[trees.Replaced] + counts[trees.Permitted]
+	return counts[treecopy.Back] + counts[treecopy.Replaced] + counts[treecopy.Permitted]
 }
 
 func (r *restoreFiles) ask() error {
@@ -173,21 +173,21 @@ func (r *restoreFiles) ask() error {
 }
 
 // pass goes over all that is to be brought back: to show it, or to do what was shown.
-func (r *restoreFiles) pass(ctx context.Context, all []found, plan trees.Plan, dry bool) (counts [4]int, err error) {
+func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan, dry bool) (counts [4]int, err error) {
 	c, finish := copier(ctx, r.warn)
 	c.Whole = true
 	const kept = ".until-"
 	now := r.now.Format("2006-01-02_15.04.05")
-	restorer := &trees.Restorer{Copier: c, Dry: dry, Plan: plan, Kept: kept, Now: now}
-	restorer.Told = func(o trees.Outcome, path string) {
+	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Kept: kept, Now: now}
+	restorer.Told = func(o treecopy.Outcome, path string) {
 		counts[o]++
-		if n := changes(counts); o == trees.Stays || !dry || n > shown && !r.dry {
+		if n := changes(counts); o == treecopy.Stays || !dry || n > shown && !r.dry {
 			return
 		}
 		switch o {
-		case trees.Back:
+		case treecopy.Back:
 			fmt.Fprintln(r.out, "  comes back  "+plain(path))
-		case trees.Permitted:
+		case treecopy.Permitted:
 			fmt.Fprintln(r.out, "  mode, owner "+plain(path))
 		default:
 			fmt.Fprintln(r.out, "  replaced    "+plain(path)+", which stays as "+plain(filepath.Base(path))+kept+now)
@@ -203,8 +203,8 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan trees.Plan, d
 	if !dry {
 		summary = "%d brought back, %d replaced, %d with mode and owner of then, %d as they were\n"
 	}
-	fmt.Fprintf(r.out, summary, counts[trees.Back], counts[trees.Replaced], counts[trees.Permitted],
-		counts[trees.Stays])
+	fmt.Fprintf(r.out, summary, counts[treecopy.Back], counts[treecopy.Replaced], counts[treecopy.Permitted],
+		counts[treecopy.Stays])
 	switch {
 	case ctx.Err() != nil:
 		return counts, fail("bring back files", errors.New("interrupted"), "run it again: it goes on where it was")
@@ -214,8 +214,8 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan trees.Plan, d
 	return counts, nil
 }
 
-func bring(ctx context.Context, r *trees.Restorer, f found) error {
-	now, err := trees.Open(f.now)
+func bring(ctx context.Context, r *treecopy.Restorer, f found) error {
+	now, err := treecopy.Open(f.now)
 	if err != nil {
 		return err
 	}

@@ -111,7 +111,7 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 		return nil, err
 	}
 	var cluster *embedded.Cluster
-	var m *member
+	var m *membership
 	if o.embedded() {
 		cluster, m, err = o.startCluster(ctx, log, points, say)
 	} else {
@@ -135,7 +135,7 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 	return s, nil
 }
 
-func (o *mountOptions) config(cluster *embedded.Cluster, m *member, log *slog.Logger, points *fault.Set,
+func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slog.Logger, points *fault.Set,
 	say func(string, ...any)) daemon.Config {
 	host, _ := os.Hostname()
 	c := daemon.Config{IdentityDir: m.dir, SaveKeys: m.saveKeys, Cluster: cluster, DataDir: o.dataDir,
@@ -162,7 +162,7 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *member, log *slog.Lo
 }
 
 // findCluster joins a cluster with a token, or finds one that this machine has joined.
-func (o *mountOptions) findCluster(ctx context.Context) (*member, error) {
+func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
 	if o.join == "" {
 		return findMember(ctx, o.stateDir, o.masters)
 	}
@@ -187,7 +187,7 @@ var errAttached = errors.New("mounted by another process")
 // startCluster starts the cluster in the data directory. Another process may use it: one that has
 // started at the same time is asked to mount, one that ends is waited for.
 func (o *mountOptions) startCluster(ctx context.Context, log *slog.Logger, points *fault.Set,
-	say func(string, ...any)) (*embedded.Cluster, *member, error) {
+	say func(string, ...any)) (*embedded.Cluster, *membership, error) {
 	// for a process that does not answer yet
 	const poll, limit = 200 * time.Millisecond, 30 * time.Second
 	var cluster *embedded.Cluster
@@ -227,9 +227,9 @@ func (o *mountOptions) startCluster(ctx context.Context, log *slog.Logger, point
 }
 
 // joinOwn returns what this machine has of its own cluster, and joins that if it has nothing yet.
-func (o *mountOptions) joinOwn(ctx context.Context, cluster *embedded.Cluster) (*member, error) {
+func (o *mountOptions) joinOwn(ctx context.Context, cluster *embedded.Cluster) (*membership, error) {
 	dir := filepath.Join(o.stateDir, cluster.CID().String())
-	var m *member
+	var m *membership
 	var err error
 	if _, is := enrolled(dir); is {
 		m, err = loadMember(dir)

@@ -258,7 +258,7 @@ type counting struct {
 	attended atomic.Int32
 }
 
-func (c *counting) Start(ctx context.Context, cuts []chunkio.Cut, chunks []meta.ChunkCommit,
+func (c *counting) Start(ctx context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(bool)) {
 	return func(attend bool) {
 		if attend {

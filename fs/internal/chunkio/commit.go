@@ -154,8 +154,8 @@ func (c *chunk) committed(b batch, commit *meta.ChunkCommit, f *failure) {
 }
 
 // cuts returns one cut for each file.
-func (b *batch) cuts(blockSize int) []Cut {
-	cuts := make([]Cut, 0, len(b.jobs))
+func (b *batch) cuts(blockSize int) []FileUpdate {
+	cuts := make([]FileUpdate, 0, len(b.jobs))
 	at := make(map[lcfs.Ino]int, len(b.jobs))
 	for _, j := range b.jobs {
 		last := j.extents[len(j.extents)-1]
@@ -163,8 +163,9 @@ func (b *batch) cuts(blockSize int) []Cut {
 		i, ok := at[j.Ino]
 		if !ok || j.Append || cuts[i].Append || j.Instead != nil || cuts[i].Instead != nil {
 			at[j.Ino] = len(cuts)
-			cuts = append(cuts, Cut{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime, Session: j.session,
-				Append: j.Append, Instead: j.Instead})
+			cuts = append(cuts, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
+				Session: j.session,
+				Append:  j.Append, Instead: j.Instead})
 			continue
 		}
 		cut := &cuts[i]

@@ -14,7 +14,7 @@ import (
 )
 
 // Cut is what one file gains by a commit: its dirty ranges of one moment, as extents.
-type Cut struct {
+type FileUpdate struct {
 	Ino     lcfs.Ino
 	Extents []meta.Extent // ascending, disjoint; they go over whatever the file has there
 	Size    int64         // the file is at least this long afterwards
@@ -41,7 +41,7 @@ type Committer interface {
 	//   - Limit: the masters have no room for redo; the same comes again without it.
 	//   - any other: no cut took effect. Each cut is tried again alone; what then fails is
 	//     reported to the application.
-	Commit(ctx context.Context, cuts []Cut, chunks []meta.ChunkCommit) error
+	Commit(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit) error
 }
 
 // Starter is a Committer that no goroutine has to wait for.
@@ -49,7 +49,7 @@ type Starter interface {
 	// Start makes a Commit, which leaves when the caller calls send. done is called once with its
 	// outcome, and must not block. attend says that the caller has no lock and waits for the
 	// outcome next: send may then do the masters' work, and call done.
-	Start(ctx context.Context, cuts []Cut, chunks []meta.ChunkCommit, done func(error)) (send func(attend bool))
+	Start(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit, done func(error)) (send func(attend bool))
 }
 
 // Master opens and closes chunks.

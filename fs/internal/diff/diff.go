@@ -6,7 +6,7 @@ import (
 	"maps"
 	"slices"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -17,7 +17,7 @@ type Moment interface {
 	// Attrs reads the attributes of many inodes; what is not there is missing.
 	Attrs(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]ops.Attr, error)
 	// List returns a directory's names in any order.
-	List(ctx context.Context, dir lcfs.Ino) (list []names.Entry, parent lcfs.Ino, err error)
+	List(ctx context.Context, dir lcfs.Ino) (list []metadata.Entry, parent lcfs.Ino, err error)
 	ListXattr(ctx context.Context, ino lcfs.Ino) (names []string, err error)
 	GetXattr(ctx context.Context, ino lcfs.Ino, name string) ([]byte, error)
 }
@@ -175,7 +175,7 @@ func (c *comparison) visits(dir lcfs.Ino) bool {
 // walk compares the directories that stand in one place, of which one can be 0 for none. path is
 // empty or ends with a slash.
 func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) error {
-	var lists [2]map[string]names.Entry
+	var lists [2]map[string]metadata.Entry
 	for i, m := range c.moments {
 		if dirs[i] == 0 {
 			continue
@@ -184,12 +184,12 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 		if err != nil {
 			return err
 		}
-		lists[i] = make(map[string]names.Entry, len(list))
+		lists[i] = make(map[string]metadata.Entry, len(list))
 		for _, e := range list {
 			lists[i][e.Name] = e
 		}
 	}
-	var both []names.Entry
+	var both []metadata.Entry
 	for i, list := range lists {
 		for _, e := range list {
 			if other, ok := lists[1-i][e.Name]; !ok || other.Ino != e.Ino {
@@ -207,7 +207,7 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 	return nil
 }
 
-func isDir(e *names.Entry) bool { return e.Type == meta.TypeDir>>12 }
+func isDir(e *metadata.Entry) bool { return e.Type == meta.TypeDir>>12 }
 
 // same compares an inode that is there at both moments, in the same place or moved there from
 // another.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -32,12 +32,12 @@ func (t *tree) Attrs(_ context.Context, inos []lcfs.Ino) (map[lcfs.Ino]ops.Attr,
 	return out, nil
 }
 
-func (t *tree) List(_ context.Context, dir lcfs.Ino) (list []names.Entry, parent lcfs.Ino, err error) {
+func (t *tree) List(_ context.Context, dir lcfs.Ino) (list []metadata.Entry, parent lcfs.Ino, err error) {
 	if _, ok := t.inodes[dir]; !ok {
 		return nil, 0, &lcfs.Error{Kind: lcfs.Stale}
 	}
 	for name, ino := range t.names[dir] {
-		list = append(list, names.Entry{Name: name, Ino: ino, Type: uint8(t.inodes[ino].Mode >> 12)})
+		list = append(list, metadata.Entry{Name: name, Ino: ino, Type: uint8(t.inodes[ino].Mode >> 12)})
 	}
 	return list, t.inodes[dir].Parent, nil
 }

@@ -17,7 +17,7 @@ const (
 
 // ahead finds who reads one after the other, or in equal steps forwards or backwards, and what to
 // fetch before it is asked for.
-type ahead struct {
+type readAhead struct {
 	mu      sync.Mutex
 	readers [readers]reader // guarded by mu
 	clock   uint64          // guarded by mu
@@ -36,7 +36,7 @@ type reader struct {
 
 // next notes a read and returns what to fetch beyond it, nothing most of the time. limit bounds how
 // far ahead that is, for all readers together.
-func (a *ahead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
+func (a *readAhead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
 	if r.Off == 0 && r.Len == size {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (a *ahead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range
 
 // reader returns the one who reads r. One that is not known takes the place of whoever read last
 // the longest ago.
-func (a *ahead) reader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
+func (a *readAhead) reader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
 	oldest, before := &a.readers[0], &reader{last: r}
 	for i := range a.readers {
 		s := &a.readers[i]

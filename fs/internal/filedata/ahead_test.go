@@ -32,7 +32,7 @@ func TestAhead(t *testing.T) {
 		"eight, close together":      eight(64*mib, 512),
 	} {
 		t.Run(name, func(t *testing.T) {
-			var a ahead
+			var a readAhead
 			asked, read, late := map[int64]bool{}, 0, 0
 			for i := range programs[0] {
 				for _, p := range programs {
@@ -74,7 +74,7 @@ func TestNotAhead(t *testing.T) {
 	const size, count = 1 << 30, 100_000
 	for seed := range uint64(4) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
-		var a ahead
+		var a readAhead
 		var sum int64
 		for range count {
 			for _, l := range a.next(1, lcfs.Range{Off: page * rnd.Int64N(size/page), Len: page}, size, 16<<20) {

@@ -13,7 +13,7 @@ import (
 )
 
 // Cut is what one file gains by a commit.
-type Cut = chunkio.Cut
+type FileUpdate = chunkio.FileUpdate
 
 // Meta is the metadata core.
 type Meta interface {

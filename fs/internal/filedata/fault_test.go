@@ -189,7 +189,7 @@ func TestBothFsyncsHear(t *testing.T) {
 // refusing refuses commits that name inode 3.
 type refusing struct{ *chunktest.Cluster }
 
-func (r refusing) Commit(ctx context.Context, cuts []chunkio.Cut, chunks []meta.ChunkCommit) error {
+func (r refusing) Commit(ctx context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
 	for _, c := range cuts {
 		if c.Ino == 3 {
 			return lcfs.E("commit", lcfs.Corrupt, nil)

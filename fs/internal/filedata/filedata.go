@@ -28,7 +28,7 @@ type Data struct {
 	writer  *chunkio.Writer
 	reader  *chunkio.Reader
 	cache   *cache
-	ahead   ahead
+	ahead   readAhead
 	regions regionCounts
 	mem     budget       // of dirty data and data under way
 	dirty   atomic.Int64 // bytes that no flush has taken

@@ -7,9 +7,9 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/meta"
 )
 
@@ -24,7 +24,7 @@ type dirs struct {
 type dirHandle struct {
 	ops.File
 	mu   sync.Mutex
-	read names.Walk // what was read last: of a small directory all, as it was at the beginning
+	read metadata.DirCursor // what was read last: of a small directory all, as it was at the beginning
 
 	keeps bool // the kernel keeps the names; guarded by handles.mu
 }
@@ -69,7 +69,7 @@ const lastDot = 2
 const shortOffsets = 1 << 31
 
 // setOffsets gives the entries of a page their offsets.
-func setOffsets(w *names.Walk) {
+func setOffsets(w *metadata.DirCursor) {
 	for i := range w.Page {
 		e := &w.Page[i]
 		e.Off = shortOffset(e.Cookie)
@@ -91,13 +91,13 @@ func cookieAt(off uint64) uint64 {
 
 // rest returns entries behind a cookie, none if there are no more. The directory is read anew at
 // the beginning, as rewinddir(3) asks.
-func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]names.Entry, error) {
+func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	w := &h.read
 	if cookie == 0 || !w.Has(cookie) {
-		*w = names.Walk{}
+		*w = metadata.DirCursor{}
 		if cookie > lastDot {
 			w.From = cookie
 		}
@@ -111,7 +111,7 @@ func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]names.Entry, error)
 		}
 		setOffsets(w)
 		if w.From == 0 {
-			w.Page = append([]names.Entry{{Name: ".", Ino: h.Ino, Type: meta.TypeDir >> 12, Plain: true, Cookie: 1,
+			w.Page = append([]metadata.Entry{{Name: ".", Ino: h.Ino, Type: meta.TypeDir >> 12, Plain: true, Cookie: 1,
 				Off: 1},
 				{Name: "..", Ino: w.Parent, Type: meta.TypeDir >> 12, Plain: true, Cookie: lastDot,
 					Off: lastDot}}, w.Page...)
@@ -132,7 +132,7 @@ func (d *dirs) readdir(r *request) error {
 	return err
 }
 
-func entryOf(e names.Entry) fuse.DirEntry {
+func entryOf(e metadata.Entry) fuse.DirEntry {
 	return fuse.DirEntry{Mode: uint32(e.Type) << 12, Name: e.Name, Ino: uint64(e.Ino), Off: e.Off}
 }
 
@@ -180,7 +180,7 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 			} else if a.Ino != 0 {
 				e.Ino, e.Type = a.Ino, uint8(a.Mode>>12)
 				d.dropOld(r, a)
-				if entry := out.AddDirLookupEntry(entryOf(e)); past.Is(r.ino()) {
+				if entry := out.AddDirLookupEntry(entryOf(e)); snapshotfs.Is(r.ino()) {
 					r.fillPast(a, d.past.Node(r.ino(), a), entry)
 				} else {
 					r.fillEntry(a, entry)
@@ -202,7 +202,7 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 const maxTold = 1000
 
 // fitting counts the entries from the first on that an answer with attributes has room for.
-func fitting(list []names.Entry, room int) (n int) {
+func fitting(list []metadata.Entry, room int) (n int) {
 	// struct fuse_direntplus, without the name
 	const fixed = int(unsafe.Sizeof(fuse.EntryOut{})) + 24
 	for _, e := range list {

@@ -4,12 +4,12 @@ import (
 	"math"
 	"testing"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 )
 
 // TestFitting has a program ask for as many names as it can at once: masters tell of 4,096.
 func TestFitting(t *testing.T) {
-	if n := fitting(make([]names.Entry, 10_000), maxWrite); n > 4096 || n == 0 {
+	if n := fitting(make([]metadata.Entry, 10_000), maxWrite); n > 4096 || n == 0 {
 		t.Errorf("an answer has %d names", n)
 	}
 }
@@ -18,10 +18,10 @@ func TestFitting(t *testing.T) {
 // that begin alike.
 func TestOffsets(t *testing.T) {
 	for _, end := range []bool{true, false} {
-		w := names.Walk{From: 3, End: end}
+		w := metadata.DirCursor{From: 3, End: end}
 		for _, cookie := range []uint64{1<<31 + 3, 1<<31 + 4, 1 << 32, 2 << 32, 3 << 32, 4 << 32, 5 << 32, 5<<32 + 7,
 			5<<32 + 8, 6<<32 - 1, 6 << 32, 1<<62 + 1, math.MaxInt64 - 1, math.MaxInt64} {
-			w.Page = append(w.Page, names.Entry{Cookie: cookie})
+			w.Page = append(w.Page, metadata.Entry{Cookie: cookie})
 		}
 		setOffsets(&w)
 		for i, e := range w.Page {

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -117,7 +117,7 @@ func (fs *filesystem) readlink(r *request) error {
 
 func (fs *filesystem) link(r *request) error {
 	file, name := lcfs.Ino(args[fuse.LinkIn](r).Oldnodeid), name[fuse.LinkIn](r)
-	if past.Is(file) {
+	if snapshotfs.Is(file) {
 		return unix.EROFS
 	}
 	if err := fs.vacant(r, name); err != nil {
@@ -150,7 +150,7 @@ func (fs *filesystem) move(r *request, names uintptr, flags uint32) error {
 	from, end := r.text(names)
 	to, _ := r.text(end)
 	dir := lcfs.Ino(args[fuse.RenameIn](r).Newdir)
-	if past.Is(dir) {
+	if snapshotfs.Is(dir) {
 		return unix.EROFS
 	}
 	if err := fs.vacant(r, to); err != nil && fs.vol.Known(dir, to) == 0 {

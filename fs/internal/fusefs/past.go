@@ -8,9 +8,9 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -18,8 +18,8 @@ import (
 type tree interface {
 	GetAttr(context.Context, lcfs.Ino) (ops.Attr, error)
 	Readlink(context.Context, lcfs.Ino) ([]byte, error)
-	Next(context.Context, lcfs.Ino, *names.Walk) error
-	Present(context.Context, lcfs.Ino, []names.Entry) ([]ops.Attr, error)
+	Next(context.Context, lcfs.Ino, *metadata.DirCursor) error
+	Present(context.Context, lcfs.Ino, []metadata.Entry) ([]ops.Attr, error)
 	GetXattr(context.Context, lcfs.Ino, string) ([]byte, error)
 	ListXattr(context.Context, lcfs.Ino) ([]string, error)
 }
@@ -27,12 +27,12 @@ type tree interface {
 // trees are the volume and its snapshots.
 type trees struct {
 	now  *ops.Volume
-	past *past.Tree
+	past *snapshotfs.Tree
 }
 
 // at returns the one that has a node.
 func (t *trees) at(node lcfs.Ino) tree {
-	if past.Is(node) {
+	if snapshotfs.Is(node) {
 		return t.past
 	}
 	return t.now
@@ -73,7 +73,7 @@ func readOnly(*filesystem, *request) error { return unix.EROFS }
 // handler returns what does an operation on a node.
 func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	switch {
-	case !past.Is(node):
+	case !snapshotfs.Is(node):
 		return operations[opcode].do
 	case int(opcode) < len(inPast) && inPast[opcode] != nil:
 		return inPast[opcode]
@@ -85,7 +85,7 @@ func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 // program as long as it runs.
 func (fs *filesystem) lookupPast(r *request) error {
 	name := name[fuse.InHeader](r)
-	if !past.IsList(r.ino()) {
+	if !snapshotfs.IsList(r.ino()) {
 		a, err := fs.past.Lookup(r.call, r.ino(), name)
 		if err != nil {
 			return fs.found(r, &a, err)
@@ -93,7 +93,7 @@ func (fs *filesystem) lookupPast(r *request) error {
 		r.fillPast(&a, fs.past.Node(r.ino(), &a), result[fuse.EntryOut](r))
 		return nil
 	}
-	if name != past.Latest {
+	if name != snapshotfs.Latest {
 		a, node, err := fs.past.Enter(r.call, r.ino(), name)
 		r.fillPast(&a, node, result[fuse.EntryOut](r))
 		return err
@@ -116,7 +116,7 @@ func (r *request) fillPast(a *ops.Attr, node lcfs.Ino, out *fuse.EntryOut) {
 func (fs *filesystem) forget(r *request) {
 	in := args[fuse.ForgetIn](r)
 	if in.Opcode == opForget {
-		if past.Is(r.ino()) {
+		if snapshotfs.Is(r.ino()) {
 			fs.past.Forget(r.ino(), in.Nlookup)
 		}
 		return
@@ -126,7 +126,7 @@ func (fs *filesystem) forget(r *request) {
 	list := r.in[unsafe.Sizeof(*in):r.length()]
 	count := binary.NativeEndian.Uint32(r.in[unsafe.Sizeof(in.InHeader):])
 	for range min(int(count), len(list)/size) {
-		if node := lcfs.Ino(binary.NativeEndian.Uint64(list)); past.Is(node) {
+		if node := lcfs.Ino(binary.NativeEndian.Uint64(list)); snapshotfs.Is(node) {
 			fs.past.Forget(node, binary.NativeEndian.Uint64(list[8:]))
 		}
 		list = list[size:]
@@ -139,7 +139,7 @@ func (fs *filesystem) snapshots(r *request, name string) (ok bool, err error) {
 	if !fs.past.Hidden(r.call, name) {
 		return false, nil
 	}
-	a, err := fs.past.GetAttr(r.call, past.List(r.ino()))
+	a, err := fs.past.GetAttr(r.call, snapshotfs.List(r.ino()))
 	return true, fs.entry(r, &a, err)
 }
 

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/past"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -70,7 +70,7 @@ func (r *request) begin() {
 
 // keep says how long the kernel may keep attributes that this request answers with.
 func (r *request) keep(a *ops.Attr) time.Duration {
-	if a.Trust == 0 || past.Is(a.Ino) { // what was never changes
+	if a.Trust == 0 || snapshotfs.Is(a.Ino) { // what was never changes
 		return a.Trust
 	}
 	t, i := &r.conn.told, kind(a.IsDir())

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
 )
@@ -21,9 +21,9 @@ func isACL(name string) bool { return name == aclAccess || name == aclDefault }
 // aclFlag is the flag of inode records that says whether there may be such a list.
 func aclFlag(name string) uint32 {
 	if name == aclAccess {
-		return names.FlagACL
+		return metadata.FlagACL
 	}
-	return names.FlagDefaultACL
+	return metadata.FlagDefaultACL
 }
 
 // Tags of entries, in the order that they come in.
@@ -129,7 +129,7 @@ func (a acl) inherit(mode uint32) acl {
 
 // list reads one of an inode's lists; nil if there is none. It costs a look at the
 // flags if there never was one.
-func list(tx *names.Tx, n *names.Node, name string) (acl, error) {
+func list(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
 	if n.Rec.Flags&aclFlag(name) == 0 {
 		return nil, nil
 	}
@@ -145,7 +145,7 @@ func list(tx *names.Tx, n *names.Node, name string) (acl, error) {
 
 // putList sets one of an inode's lists. One that a mode can say is kept there alone; nil removes
 // it. The inode's attributes must have been read.
-func putList(tx *names.Tx, n *names.Node, name string, a acl) error {
+func putList(tx *metadata.Tx, n *metadata.Node, name string, a acl) error {
 	if name == aclAccess && a != nil {
 		rec := tx.Edit(n)
 		if rec.Mode = a.mode(rec.Mode); a.plain() {

@@ -3,7 +3,7 @@ package ops
 import (
 	"context"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
 )
@@ -33,7 +33,7 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 			return a, err
 		}
 	}
-	err = v.names.Change(ctx, func(tx *names.Tx) error {
+	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -99,9 +99,9 @@ func plain(mode uint32) uint32 {
 // privileges; without a request if that is nothing. The kernel looks for a capability only before
 // the first write, and another mount may have set one since.
 func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool, err error) {
-	var n *names.Node
+	var n *metadata.Node
 	var capable bool
-	look := func(tx *names.Tx) (err error) {
+	look := func(tx *metadata.Tx) (err error) {
 		if n, err = tx.Inode(ino); err != nil {
 			return err
 		}
@@ -116,7 +116,7 @@ func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool
 	if err := v.names.View(ctx, look); err != nil || !dropped {
 		return false, err
 	}
-	err = v.names.Change(ctx, func(tx *names.Tx) error {
+	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
 		if err := look(tx); err != nil || !dropped {
 			return err
 		}

@@ -3,7 +3,7 @@ package ops
 import (
 	"context"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -94,7 +94,7 @@ func (v *Volume) presentExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range)
 // step copies as much as one change should, and leaves the target as a copy that ends there.
 func (c *copying) step(ctx context.Context) (done int64, err error) {
 	src := lcfs.Range{Off: c.src.Off, Len: min(c.src.Len, c.some)}
-	look, change := c.from.Extents, c.v.names.Apply
+	look, change := c.from.Extents, c.v.names.ChangeAndWait
 	if c.present() {
 		look, change = c.v.presentExtents, c.v.names.Change
 	}
@@ -102,9 +102,9 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	err = change(ctx, func(tx *names.Tx) error {
+	err = change(ctx, func(tx *metadata.Tx) error {
 		extents, size := found, size
-		var nameless *names.Node
+		var nameless *metadata.Node
 		if c.present() {
 			n, err := tx.Inode(c.from.Ino)
 			if err != nil {
@@ -138,7 +138,7 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 }
 
 // share puts the extents of r into the target, as many as fit, and tells how many bytes that were.
-func (c *copying) share(tx *names.Tx, r lcfs.Range, extents []meta.Extent) (int64, error) {
+func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (int64, error) {
 	n, err := tx.Inode(c.to.Ino)
 	if err != nil {
 		return 0, err
@@ -169,7 +169,7 @@ func (c *copying) share(tx *names.Tx, r lcfs.Range, extents []meta.Extent) (int6
 	now := tx.Now(n)
 	rec := tx.Edit(n)
 	if to.Off > rec.Size || stored < to.Len {
-		rec.Flags |= names.FlagHoles
+		rec.Flags |= metadata.FlagHoles
 	}
 	rec.Size, rec.Mtime, rec.Ctime = max(rec.Size, to.End()), now, now
 	return to.Len, nil

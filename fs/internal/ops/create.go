@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -19,7 +19,7 @@ const (
 // Create makes an inode of any type but a symbolic link. mode has type and permissions. Kind Exist.
 func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (a Attr,
 	err error) {
-	err = v.create(ctx, parent, name, mode, rdev, who, func(tx *names.Tx, n *names.Node) error {
+	err = v.create(ctx, parent, name, mode, rdev, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		a = v.attr(tx, n)
 		return nil
 	})
@@ -30,7 +30,7 @@ func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode,
 // mount may remove it at once.
 func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (a Attr, f File, err error) {
-	err = v.create(ctx, parent, name, mode, 0, who, func(tx *names.Tx, n *names.Node) error {
+	err = v.create(ctx, parent, name, mode, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Hold(n)
 		a = v.attr(tx, n)
 		return nil
@@ -46,7 +46,7 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 	if len(target) > lcfs.MaxSymlink {
 		return a, &lcfs.Error{Op: "symlink", Kind: lcfs.NameTooLong, Ino: parent}
 	}
-	err = v.create(ctx, parent, name, meta.TypeSymlink|0o777, 0, who, func(tx *names.Tx, n *names.Node) error {
+	err = v.create(ctx, parent, name, meta.TypeSymlink|0o777, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Edit(n).Size = int64(len(target))
 		a = v.attr(tx, n)
 		return tx.SetXattr(n, "", seal.ValueSymlink, []byte(target))
@@ -55,8 +55,8 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 }
 
 func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller,
-	finish func(*names.Tx, *names.Node) error) error {
-	return v.names.Change(ctx, func(tx *names.Tx) error {
+	finish func(*metadata.Tx, *metadata.Node) error) error {
+	return v.names.Change(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := tx.Resolve(parent, name)
 		if err != nil {
 			return err
@@ -79,7 +79,7 @@ func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode,
 }
 
 // newInode makes an inode as it has to be in dir, without a name.
-func newInode(tx *names.Tx, dir *names.Node, mode, rdev uint32, who Caller) (*names.Node, error) {
+func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller) (*metadata.Node, error) {
 	inherited, err := list(tx, dir, aclDefault)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func newInode(tx *names.Tx, dir *names.Node, mode, rdev uint32, who Caller) (*na
 // later.
 func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (a Attr, f File,
 	err error) {
-	err = v.names.ChangeUnseen(ctx, func(tx *names.Tx) error {
+	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, err := tx.Dir(parent)
 		if err != nil {
 			return err
@@ -126,7 +126,7 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 			return err
 		}
 		tx.Hold(n)
-		tx.Edit(n).Flags |= names.FlagUnnamed
+		tx.Edit(n).Flags |= metadata.FlagUnnamed
 		a = v.attr(tx, n)
 		return nil
 	})
@@ -138,7 +138,7 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 
 // vacant refuses names that no file may get (the kernel never sends them), and directories that
 // were removed while somebody stood in them.
-func vacant(dir *names.Node, name string) error {
+func vacant(dir *metadata.Node, name string) error {
 	if len(name) > lcfs.MaxName {
 		return &lcfs.Error{Op: "create", Kind: lcfs.NameTooLong, Ino: dir.Rec.Ino}
 	}
@@ -152,7 +152,7 @@ func vacant(dir *names.Node, name string) error {
 }
 
 // touch sets mtime and ctime of a directory whose names have changed.
-func touch(tx *names.Tx, n *names.Node, now int64) {
+func touch(tx *metadata.Tx, n *metadata.Node, now int64) {
 	rec := tx.Edit(n)
 	rec.Mtime, rec.Ctime = now, now
 }

@@ -6,7 +6,7 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -14,27 +14,28 @@ import (
 
 // Store is the metadata core as filedata sees it: where bytes are, and how they become part of
 // files.
-type Store struct {
-	Names      *names.Volume
+type ExtentStore struct {
+	Names      *metadata.DB
 	BlockSize  int
 	Written    *Written
 	Fragmented Fragmented
 }
 
 var (
-	_ filedata.Meta   = Store{}
-	_ chunkio.Starter = Store{}
+	_ filedata.Meta   = ExtentStore{}
+	_ chunkio.Starter = ExtentStore{}
 )
 
 // Extents returns the committed extents that touch r, and the committed size.
-func (s Store) Extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64, err error) {
+func (s ExtentStore) Extents(ctx context.Context, ino lcfs.Ino,
+	r lcfs.Range) (list []meta.Extent, size int64, err error) {
 	return extents(ctx, s.Names.Peek, ino, r)
 }
 
 // extents is Store.Extents by one of the ways to look that package names has.
-func extents(ctx context.Context, look func(context.Context, func(*names.Tx) error) error, ino lcfs.Ino,
+func extents(ctx context.Context, look func(context.Context, func(*metadata.Tx) error) error, ino lcfs.Ino,
 	r lcfs.Range) (list []meta.Extent, size int64, err error) {
-	err = look(ctx, func(tx *names.Tx) error {
+	err = look(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			size = n.Rec.Size
@@ -46,15 +47,15 @@ func extents(ctx context.Context, look func(context.Context, func(*names.Tx) err
 }
 
 // Chunk returns a chunk's row with capabilities to read.
-func (s Store) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
+func (s ExtentStore) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
 	return s.Names.Chunk(ctx, id, fresh)
 }
 
 // Session is a number that changes when a session ends.
-func (s Store) Session() uint64 { return s.Names.Session() }
+func (s ExtentStore) Session() uint64 { return s.Names.Session() }
 
 // Commit makes cuts and chunk lengths part of the volume; see chunkio.Committer.
-func (s Store) Commit(ctx context.Context, cuts []filedata.Cut, chunks []meta.ChunkCommit) error {
+func (s ExtentStore) Commit(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit) error {
 	done := make(chan error, 1)
 	s.Start(ctx, cuts, chunks, func(err error) { done <- err })(false)
 	return <-done
@@ -62,10 +63,10 @@ func (s Store) Commit(ctx context.Context, cuts []filedata.Cut, chunks []meta.Ch
 
 // Start is Commit for those who do not wait; see chunkio.Starter. Only a cut that goes over very
 // many old extents takes more than one command.
-func (s Store) Start(ctx context.Context, cuts []filedata.Cut, chunks []meta.ChunkCommit,
+func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(attend bool)) {
-	var rest []filedata.Cut
-	return s.Names.Start(ctx, func(tx *names.Tx) error {
+	var rest []filedata.FileUpdate
+	return s.Names.StartChange(ctx, func(tx *metadata.Tx) error {
 		plan, left, err := s.plan(tx, cuts)
 		if err != nil {
 			return err
@@ -89,7 +90,7 @@ func (s Store) Start(ctx context.Context, cuts []filedata.Cut, chunks []meta.Chu
 
 // piece is what one command does to one file.
 type piece struct {
-	n       *names.Node
+	n       *metadata.Node
 	extents []meta.Extent
 	size    int64
 	mtime   int64
@@ -98,15 +99,15 @@ type piece struct {
 
 // plan reads all that the cuts need, and gives what one command can do and what is left. Files
 // that are gone are left out.
-func (s Store) plan(tx *names.Tx, cuts []filedata.Cut) (plan []piece, rest []filedata.Cut, err error) {
-	inos := make([]lcfs.Ino, len(cuts))
+func (s ExtentStore) plan(tx *metadata.Tx,
+	cuts []filedata.FileUpdate) (plan []piece, rest []filedata.FileUpdate, err error) {
+	inos, room := make([]lcfs.Ino, len(cuts)), cutRows
 	for i, c := range cuts {
 		inos[i] = c.Ino
 	}
 	if err := tx.Inodes(inos); err != nil {
 		return nil, nil, err
 	}
-	room := cutRows
 	for i, c := range cuts {
 		if c.Session != tx.Session() {
 			return nil, nil, &lcfs.Error{Op: "commit", Kind: lcfs.IO, Ino: c.Ino,
@@ -154,13 +155,13 @@ func (s Store) plan(tx *names.Tx, cuts []filedata.Cut) (plan []piece, rest []fil
 			if room -= len(old) + 1; room < 0 && (len(p.extents) > 0 || len(plan) > 0) {
 				p.size = 0
 				c.Extents = c.Extents[j:]
-				return append(plan, p), append([]filedata.Cut{c}, cuts[i+1:]...), nil
+				return append(plan, p), append([]filedata.FileUpdate{c}, cuts[i+1:]...), nil
 			}
 			if len(old) > cutRows {
 				head, tail := divide(e, old[cutRows].Off)
 				c.Extents = append([]meta.Extent{tail}, c.Extents[j+1:]...)
 				return append(plan, piece{n: n, extents: []meta.Extent{head}, mtime: c.Mtime}),
-					append([]filedata.Cut{c}, cuts[i+1:]...), nil
+					append([]filedata.FileUpdate{c}, cuts[i+1:]...), nil
 			}
 			p.extents = append(p.extents, e)
 		}
@@ -175,7 +176,8 @@ func divide(e meta.Extent, at int64) (head, tail meta.Extent) {
 
 // joined makes one row of e and the one in front of it, if e continues it in the chunk too, and
 // gives the rows that will go. A row that begins before taken has been written over.
-func (s Store) joined(tx *names.Tx, n *names.Node, e meta.Extent, taken int64) (meta.Extent, []meta.Extent, error) {
+func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
+	taken int64) (meta.Extent, []meta.Extent, error) {
 	r := e.Range()
 	if r.Off%lcfs.WindowSize != 0 {
 		r.Off, r.Len = r.Off-1, r.Len+1
@@ -205,7 +207,7 @@ func shift(extents []meta.Extent, by int64) []meta.Extent {
 	return out
 }
 
-func (s Store) apply(tx *names.Tx, p piece) error {
+func (s ExtentStore) apply(tx *metadata.Tx, p piece) error {
 	before, mtime := rowsAt(p), s.Written.mtime(tx, p)
 	if err := tx.PutExtents(p.n, p.extents); err != nil {
 		return err
@@ -221,7 +223,7 @@ func (s Store) apply(tx *names.Tx, p piece) error {
 		rec.Size = max(rec.Size, e.Range().End())
 	}
 	if dense < rec.Size {
-		rec.Flags |= names.FlagHoles
+		rec.Flags |= metadata.FlagHoles
 	}
 	if mtime != 0 {
 		rec.Mtime, rec.Ctime = mtime, max(rec.Ctime, mtime)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -76,7 +76,7 @@ func (c Fragmented) put(w window) {
 
 // defragmenter has bytes sealed again where that saves rows or frees chunks.
 type defragmenter struct {
-	names      *names.Volume
+	names      *metadata.DB
 	data       *filedata.Data
 	fragmented Fragmented
 	compact    chan *wire.Compact // what the masters want emptied next
@@ -177,7 +177,7 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 // extents returns the record of a file, and what it has in r.
 func (d *defragmenter) extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (rec meta.Inode, extents []meta.Extent,
 	err error) {
-	err = d.names.ViewBytes(ctx, func(tx *names.Tx) error {
+	err = d.names.ViewBytes(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			rec = n.Rec
@@ -273,7 +273,8 @@ func leftovers(extents []meta.Extent, chunks map[lcfs.ChunkID]bool) (runs [][]me
 
 // same plans a cut whose bytes have only been sealed again, and tells how many rows it takes: 0 if
 // the file has changed there, or other cuts of it come at the same time.
-func same(tx *names.Tx, n *names.Node, cuts []filedata.Cut, c filedata.Cut) (p piece, rows int, err error) {
+func same(tx *metadata.Tx, n *metadata.Node, cuts []filedata.FileUpdate,
+	c filedata.FileUpdate) (p piece, rows int, err error) {
 	others := 0
 	for i := range cuts {
 		if cuts[i].Ino == c.Ino {

@@ -8,7 +8,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -37,7 +37,7 @@ type File struct {
 // be committed before the next one opens them, here or elsewhere.
 type openFiles struct {
 	inodes  *inodes
-	names   *names.Volume
+	names   *metadata.DB
 	data    *filedata.Data
 	losses  *losses.Log
 	space   *freeSpace
@@ -63,10 +63,10 @@ func (o *openFiles) CloseDir(ino lcfs.Ino) { o.losses.Close(ino) }
 func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, err error) {
 	ino := a.Ino
 	heard := o.losses.Open(ino)
-	err = o.names.Peek(ctx, func(tx *names.Tx) error { // the kernel has just looked the name up
+	err = o.names.Peek(ctx, func(tx *metadata.Tx) error { // the kernel has just looked the name up
 		n, err := tx.Inode(ino)
 		if err == nil {
-			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.Content(n),
+			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.ContentVersion(n),
 				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load()}
 			*a = o.inodes.attr(tx, n)
 			f.Read, f.Size = a.Read, a.Size
@@ -110,7 +110,7 @@ func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (in
 	}
 	for tries := 1; ; tries++ {
 		var size int64
-		err := look(ctx, func(tx *names.Tx) error {
+		err := look(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(f.Ino)
 			if err == nil {
 				size = o.inodes.attr(tx, n).Size
@@ -280,7 +280,7 @@ func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 // it: that happens only if the session ended before the masters knew of the file, or of the
 // handle on one without a name.
 func (o *openFiles) exists(ctx context.Context, ino lcfs.Ino) error {
-	return o.names.Peek(ctx, func(tx *names.Tx) error {
+	return o.names.Peek(ctx, func(tx *metadata.Tx) error {
 		_, err := tx.Inode(ino)
 		return err
 	})

@@ -3,7 +3,7 @@ package ops
 import (
 	"context"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -22,7 +22,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if size < 0 || size > lcfs.MaxFileSize {
 		return &lcfs.Error{Op: "truncate", Kind: lcfs.TooLarge, Ino: ino}
 	}
-	if err := names.Settled(ctx, v.names, ino); err != nil { // a linked file gets its name with what is cut here
+	if err := metadata.Settled(ctx, v.names, ino); err != nil { // a linked file gets its name with what is cut here
 		return err
 	}
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
@@ -35,7 +35,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		}
 	}
 	for done := false; !done; {
-		err := v.names.Change(ctx, func(tx *names.Tx) error {
+		err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err
@@ -51,7 +51,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 			now := tx.Now(n)
 			rec := tx.Edit(n)
 			if to > rec.Size {
-				rec.Flags |= names.FlagHoles
+				rec.Flags |= metadata.FlagHoles
 			}
 			rec.Size, rec.Mtime, rec.Ctime = to, now, now
 			return nil
@@ -65,7 +65,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 
 // cutBehind removes extents from the end of a file until it has no more than size bytes, or a
 // command's worth is removed. It gives the size that the file has then.
-func cutBehind(tx *names.Tx, n *names.Node, size int64) (int64, error) {
+func cutBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
 	behind := func() lcfs.Range { return lcfs.Range{Off: size, Len: n.Rec.Size - size} }
 	windows, err := tx.Windows(n, behind())
 	if err != nil {
@@ -112,7 +112,7 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 	}
 	for off := r.Off; off < r.End(); {
 		end := r.End()
-		err := v.names.Change(ctx, func(tx *names.Tx) error {
+		err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err
@@ -141,7 +141,7 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 			now := tx.Now(n)
 			rec := tx.Edit(n)
 			rec.Mtime, rec.Ctime = now, now
-			rec.Flags |= names.FlagHoles
+			rec.Flags |= metadata.FlagHoles
 			if mode&AllocateKeepSize == 0 {
 				rec.Size = max(rec.Size, end)
 			}
@@ -159,7 +159,7 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 // answer, there is. Kind NoSpace.
 func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
 	var size int64
-	err := v.names.Peek(ctx, func(tx *names.Tx) error {
+	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			size = n.Rec.Size
@@ -191,7 +191,7 @@ func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) 
 		return 0, nothing
 	}
 	found := off
-	err := in.names.View(ctx, func(tx *names.Tx) error {
+	err := in.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -209,7 +209,7 @@ func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) 
 }
 
 // seek is Seek for an offset within the file; its end is where no data follows.
-func seek(tx *names.Tx, n *names.Node, off int64, hole bool) (int64, error) {
+func seek(tx *metadata.Tx, n *metadata.Node, off int64, hole bool) (int64, error) {
 	windows, err := tx.Windows(n, lcfs.Range{Off: off, Len: n.Rec.Size - off})
 	if err != nil {
 		return 0, err

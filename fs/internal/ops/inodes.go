@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -21,7 +21,7 @@ type Attr struct {
 // inodes tells programs what there is: attributes, names and the targets of links. It changes
 // nothing.
 type inodes struct {
-	names *names.Volume
+	names *metadata.DB
 	data  uncommitted
 }
 
@@ -34,8 +34,8 @@ type uncommitted interface {
 }
 
 // attr adds what uncommitted data makes of a record.
-func (in *inodes) attr(tx *names.Tx, n *names.Node) Attr {
-	a := Attr{Inode: n.Rec, Trust: tx.KernelTrust(), Read: tx.Read(n)}
+func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
+	a := Attr{Inode: n.Rec, Trust: tx.KernelTrust(), Read: tx.ReadVersion(n)}
 	a.Auth = nil
 	if a.IsFile() {
 		if size, mtime, dirty := in.data.Pending(a.Ino); dirty {
@@ -49,11 +49,11 @@ func (in *inodes) attr(tx *names.Tx, n *names.Node) Attr {
 }
 
 // stat is attr with the holes. It may have to read, so a change asks it before it writes.
-func (in *inodes) stat(tx *names.Tx, n *names.Node) (Attr, error) {
+func (in *inodes) stat(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
 	a := in.attr(tx, n)
 	// by writes that are not committed; if they have fewer bytes, there is a hole before them
 	grown := a.Size - n.Rec.Size
-	if n.Rec.Flags&names.FlagHoles == 0 && (grown == 0 || grown <= in.data.PendingBytes(n.Rec.Ino)) {
+	if n.Rec.Flags&metadata.FlagHoles == 0 && (grown == 0 || grown <= in.data.PendingBytes(n.Rec.Ino)) {
 		return a, nil
 	}
 	stored, err := tx.Stored(n)
@@ -68,7 +68,7 @@ func (in *inodes) stat(tx *names.Tx, n *names.Node) (Attr, error) {
 // Lookup finds a name in a directory. Kind NotFound; then the attributes have nothing but Trust:
 // how long the kernel may believe that.
 func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a Attr, err error) {
-	err = in.names.View(ctx, func(tx *names.Tx) error {
+	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		_, n, err := existing(tx, "lookup", parent, name)
 		if err == nil {
 			a, err = in.stat(tx, n)
@@ -81,7 +81,7 @@ func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a A
 }
 
 // existing resolves a name that has to be there.
-func existing(tx *names.Tx, op string, parent lcfs.Ino, name string) (dir, n *names.Node, err error) {
+func existing(tx *metadata.Tx, op string, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if len(name) > lcfs.MaxName {
 		return nil, nil, &lcfs.Error{Op: op, Kind: lcfs.NameTooLong, Ino: parent}
 	}
@@ -94,7 +94,7 @@ func existing(tx *names.Tx, op string, parent lcfs.Ino, name string) (dir, n *na
 
 // GetAttr reads the attributes of an inode.
 func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error) {
-	err = in.names.View(ctx, func(tx *names.Tx) error {
+	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			a, err = in.stat(tx, n)
@@ -109,7 +109,7 @@ func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error)
 
 // Attrs reads the attributes of many inodes at once; what is gone is missing.
 func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.Ino]Attr, err error) {
-	err = in.names.View(ctx, func(tx *names.Tx) error {
+	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		if err := tx.Inodes(inos); err != nil {
 			return err
 		}
@@ -131,7 +131,7 @@ func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.In
 // HasHoles reports whether there is a part of a file for which nothing is stored. The kernel
 // has just looked the file up.
 func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err error) {
-	err = in.names.Peek(ctx, func(tx *names.Tx) error {
+	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			var a Attr
@@ -145,7 +145,7 @@ func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err e
 
 // Readlink returns the target of a symbolic link. Kind Invalid if it is none.
 func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, err error) {
-	err = in.names.Peek(ctx, func(tx *names.Tx) error {
+	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -160,13 +160,13 @@ func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, er
 }
 
 // Next reads on in a directory; "." and ".." are not among the entries.
-func (in *inodes) Next(ctx context.Context, dir lcfs.Ino, w *names.Walk) error {
+func (in *inodes) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
 	return in.names.Next(ctx, dir, w)
 }
 
 // List returns all entries of a directory in the order of their cookies, without "." and "..".
-func (in *inodes) List(ctx context.Context, ino lcfs.Ino) (list []names.Entry, parent lcfs.Ino, err error) {
-	for w := (names.Walk{}); !w.End; list = append(list, w.Page...) {
+func (in *inodes) List(ctx context.Context, ino lcfs.Ino) (list []metadata.Entry, parent lcfs.Ino, err error) {
+	for w := (metadata.DirCursor{}); !w.End; list = append(list, w.Page...) {
 		if err := in.Next(ctx, ino, &w); err != nil {
 			return nil, 0, err
 		}
@@ -178,10 +178,10 @@ func (in *inodes) List(ctx context.Context, ino lcfs.Ino) (list []names.Entry, p
 // Present returns the attributes of what stands now under the names of a part of a directory's
 // listing, which may be older; Ino 0 where nothing does any more. Trust is for the name too. What
 // is damaged has no Mode: who looks it up hears of it, and the others can be listed.
-func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []names.Entry) (attrs []Attr, err error) {
-	err = in.names.View(ctx, func(tx *names.Tx) error {
+func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) (attrs []Attr, err error) {
+	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		attrs = make([]Attr, len(part))
-		return tx.Present(dir, part, func(i int, n *names.Node) (err error) {
+		return tx.Present(dir, part, func(i int, n *metadata.Node) (err error) {
 			attrs[i], err = in.stat(tx, n)
 			return err
 		})

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -25,7 +25,7 @@ func (m *mount) large(t testing.TB, windows int) lcfs.Ino {
 			e := meta.Extent{Off: int64(k) * lcfs.WindowSize, Len: cell, Chunk: 1, Block: 64, Sealed: cell}
 			list = append(list, e)
 		}
-		must(t, m.names.Apply(bg, func(tx *names.Tx) error {
+		must(t, m.names.ChangeAndWait(bg, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err
@@ -35,7 +35,7 @@ func (m *mount) large(t testing.TB, windows int) lcfs.Ino {
 				return err
 			}
 			rec := tx.Edit(n)
-			rec.Size, rec.Flags = int64(windows)*lcfs.WindowSize, rec.Flags|names.FlagHoles
+			rec.Size, rec.Flags = int64(windows)*lcfs.WindowSize, rec.Flags|metadata.FlagHoles
 			return tx.PutExtents(n, list)
 		}))
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -50,7 +50,7 @@ func TestLateAnswer(t *testing.T) {
 	maker := w.mount(t, false)
 	changed, removed := maker.create(t, root, "changed", meta.TypeFile|0o644),
 		maker.create(t, root, "removed", meta.TypeFile|0o644)
-	m := w.mount(t, false, func(c *names.Config) { c.MaxNodes = 8 })
+	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNodes = 8 })
 	m.alone()
 	asked, answer := make(chan struct{}), make(chan struct{})
 	var first atomic.Bool
@@ -180,7 +180,7 @@ func TestLateAfterRefusal(t *testing.T) {
 	must(t, err)
 	must(t, m.SyncNames(bg, ino))
 	w.Refuse = func(*meta.Commit) lcfs.Kind { return lcfs.Limit }
-	wantKind(t, "a change that is refused", m.names.Apply(bg, func(tx *names.Tx) error {
+	wantKind(t, "a change that is refused", m.names.ChangeAndWait(bg, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			tx.Edit(n).Mtime++

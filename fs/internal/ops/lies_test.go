@@ -20,7 +20,8 @@ const cell = 4096
 func (m *mount) put(t testing.TB, ino lcfs.Ino, off int64, id lcfs.ChunkID) {
 	t.Helper()
 	e := meta.Extent{Off: off, Len: cell, Sealed: cell, Chunk: id, Block: lcfs.ChunkHeaderSize}
-	must(t, m.store.Commit(bg, []filedata.Cut{{Ino: ino, Extents: []meta.Extent{e}, Size: off + cell, Mtime: 1}}, nil))
+	must(t, m.store.Commit(bg, []filedata.FileUpdate{{Ino: ino, Extents: []meta.Extent{e}, Size: off + cell,
+		Mtime: 1}}, nil))
 }
 
 // liar answers for a directory d with a file f and a symbolic link, which have a past.
@@ -206,7 +207,8 @@ func TestRefusedRows(t *testing.T) {
 		return 0
 	}
 	e := meta.Extent{Off: lcfs.WindowSize, Len: cell, Sealed: cell, Chunk: 66, Block: lcfs.ChunkHeaderSize}
-	err := m.store.Commit(bg, []filedata.Cut{{Ino: f, Extents: []meta.Extent{e}, Size: e.Range().End(), Mtime: 1}}, nil)
+	err := m.store.Commit(bg, []filedata.FileUpdate{{Ino: f, Extents: []meta.Extent{e}, Size: e.Range().End(),
+		Mtime: 1}}, nil)
 	wantKind(t, "write", err, lcfs.NoSpace)
 	w.Refuse = nil
 	m.put(t, f, lcfs.WindowSize, 77)

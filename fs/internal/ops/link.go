@@ -3,7 +3,7 @@ package ops
 import (
 	"context"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -23,7 +23,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 	if err := v.whole(ctx, ino); err != nil {
 		return a, err
 	}
-	err = v.names.Change(ctx, func(tx *names.Tx) error {
+	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := linkable(tx, ino, parent, name)
 		if err != nil {
 			return err
@@ -40,7 +40,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 }
 
 // linkable finds a directory and the inode that is to get a free name there.
-func linkable(tx *names.Tx, ino, parent lcfs.Ino, name string) (dir, n *names.Node, err error) {
+func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if n, err = tx.Inode(ino); err != nil {
 		return nil, nil, err
 	}
@@ -51,7 +51,7 @@ func linkable(tx *names.Tx, ino, parent lcfs.Ino, name string) (dir, n *names.No
 		err = &lcfs.Error{Op: "link", Kind: lcfs.Exist, Ino: parent}
 	case n.Rec.IsDir():
 		err = &lcfs.Error{Op: "link", Kind: lcfs.NotPermitted, Ino: ino}
-	case n.Rec.Nlink == 0 && n.Rec.Flags&names.FlagUnnamed == 0:
+	case n.Rec.Nlink == 0 && n.Rec.Flags&metadata.FlagUnnamed == 0:
 		err = &lcfs.Error{Op: "link", Kind: lcfs.NotFound, Ino: ino}
 	default:
 		err = vacant(dir, name)
@@ -60,12 +60,12 @@ func linkable(tx *names.Tx, ino, parent lcfs.Ino, name string) (dir, n *names.No
 }
 
 // addName gives an inode another name, at a time.
-func addName(tx *names.Tx, dir *names.Node, name string, n *names.Node, at int64) error {
+func addName(tx *metadata.Tx, dir *metadata.Node, name string, n *metadata.Node, at int64) error {
 	if err := tx.Link(dir, name, n); err != nil {
 		return err
 	}
 	rec := tx.Edit(n)
-	rec.Ctime, rec.Flags = max(rec.Ctime, at), rec.Flags&^names.FlagUnnamed
+	rec.Ctime, rec.Flags = max(rec.Ctime, at), rec.Flags&^metadata.FlagUnnamed
 	return nil
 }
 
@@ -79,13 +79,13 @@ func (v *Volume) isSoonDurable(ino lcfs.Ino) bool {
 // promise answers link before the file's bytes are durable, and makes the name when they are. It is
 // false if link has to wait for them.
 func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, promised bool, err error) {
-	var p *names.Promise
-	err = v.names.ChangeUnseen(ctx, func(tx *names.Tx) error {
+	var p *metadata.Promise
+	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := linkable(tx, ino, parent, name)
 		if err != nil {
 			return err
 		}
-		if p = names.NewPromise(tx, dir, name, n); p == nil {
+		if p = metadata.NewPromise(tx, dir, name, n); p == nil {
 			return nil
 		}
 		now := max(tx.Now(dir), tx.Now(n))
@@ -100,7 +100,7 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 	}
 	go func() {
 		err := v.data.Flush(v.running, ino)
-		gone := p.Keep(v.running, err, func(tx *names.Tx) error {
+		gone := p.Keep(v.running, err, func(tx *metadata.Tx) error {
 			dir, n, err := linkable(tx, ino, parent, name)
 			if err != nil {
 				return err

@@ -441,7 +441,7 @@ func TestManyExtents(t *testing.T) {
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	const many = 5000
-	cut := filedata.Cut{Ino: ino}
+	cut := filedata.FileUpdate{Ino: ino}
 	fill := func(chunk lcfs.ChunkID) {
 		t.Helper()
 		cut.Extents = cut.Extents[:0]
@@ -449,7 +449,7 @@ func TestManyExtents(t *testing.T) {
 			cut.Extents = append(cut.Extents, meta.Extent{Off: i * 2 * cell, Len: cell, Sealed: cell, Chunk: chunk,
 				Block: lcfs.ChunkHeaderSize})
 		}
-		must(t, m.store.Commit(bg, []filedata.Cut{cut}, nil))
+		must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
 	}
 	count := func(want int) {
 		t.Helper()
@@ -463,7 +463,7 @@ func TestManyExtents(t *testing.T) {
 	count(many)
 	size := int64(2 * many * cell)
 	cut.Extents = []meta.Extent{{Len: uint32(size), Sealed: uint32(size), Chunk: 3, Block: lcfs.ChunkHeaderSize}}
-	must(t, m.store.Commit(bg, []filedata.Cut{cut}, nil))
+	must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
 	if got := m.attr(t, ino).Size; got != size {
 		t.Errorf("size %d, want %d", got, size)
 	}
@@ -479,10 +479,10 @@ func TestAppendsInOneCommit(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
-	var cuts []filedata.Cut
+	var cuts []filedata.FileUpdate
 	for i := range uint32(2) {
 		e := meta.Extent{Len: cell, Sealed: cell, Chunk: 1, Block: lcfs.ChunkHeaderSize + i*2*cell}
-		cuts = append(cuts, filedata.Cut{Ino: ino, Extents: []meta.Extent{e}, Size: cell, Append: true})
+		cuts = append(cuts, filedata.FileUpdate{Ino: ino, Extents: []meta.Extent{e}, Size: cell, Append: true})
 	}
 	must(t, m.store.Commit(bg, cuts, nil))
 	list, size, err := m.store.Extents(bg, ino, lcfs.Range{Len: 4 * cell})
@@ -502,8 +502,8 @@ func TestOverwrittenInOneCommit(t *testing.T) {
 		return meta.Extent{Off: off, Len: size, Sealed: size, Chunk: 1, Block: lcfs.ChunkHeaderSize + place*sealed}
 	}
 	first, more, over := piece(0, 0), piece(size, 1), piece(0, 2)
-	must(t, m.store.Commit(bg, []filedata.Cut{{Ino: ino, Extents: []meta.Extent{first}}}, nil))
-	must(t, m.store.Commit(bg, []filedata.Cut{{Ino: ino, Extents: []meta.Extent{over, more}}}, nil))
+	must(t, m.store.Commit(bg, []filedata.FileUpdate{{Ino: ino, Extents: []meta.Extent{first}}}, nil))
+	must(t, m.store.Commit(bg, []filedata.FileUpdate{{Ino: ino, Extents: []meta.Extent{over, more}}}, nil))
 	list, _, err := m.store.Extents(bg, ino, lcfs.Range{Len: 2 * size})
 	if err != nil || len(list) != 2 || list[0] != over || list[1] != more {
 		t.Errorf("%+v, %v, want %+v and %+v", list, err, over, more)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -45,7 +45,7 @@ func TestPresent(t *testing.T) {
 				}
 			}
 		}
-		gone, err := m.Present(bg, root, []names.Entry{{Name: "never"}})
+		gone, err := m.Present(bg, root, []metadata.Entry{{Name: "never"}})
 		must(t, err)
 		if gone[0].Ino != 0 {
 			t.Errorf("a name that never was stands for %d", gone[0].Ino)

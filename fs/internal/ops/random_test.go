@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops/opstest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -23,7 +23,7 @@ func TestAlone(t *testing.T) {
 			t.Log("seed", *seed)
 			w := newWorld(t).withData(t)
 			w.MaxExtents = 20
-			m := w.mount(t, true, func(c *names.Config) { c.MaxNodes, c.MaxNames = nodes, nodes/10 })
+			m := w.mount(t, true, func(c *metadata.Config) { c.MaxNodes, c.MaxNames = nodes, nodes/10 })
 			m.alone()
 			random := opstest.New(*seed, 1, []lcfs.Ino{lcfs.RootIno}, m.Volume)
 			for i := range 6000 {
@@ -44,7 +44,7 @@ func TestThrough(t *testing.T) {
 	t.Log("seed", *seed)
 	w := newWorld(t).withData(t)
 	w.MaxExtents = 20
-	forgetful := w.mount(t, true, func(c *names.Config) { c.MaxNodes, c.MaxNames = 40, 4 })
+	forgetful := w.mount(t, true, func(c *metadata.Config) { c.MaxNodes, c.MaxNames = 40, 4 })
 	mounts := []*mount{w.mount(t, true), w.mount(t, true), forgetful}
 	shared := []lcfs.Ino{lcfs.RootIno, mounts[0].create(t, lcfs.RootIno, "a", meta.TypeDir),
 		mounts[1].create(t, lcfs.RootIno, "b", meta.TypeDir)}

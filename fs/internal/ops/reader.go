@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -13,13 +13,13 @@ import (
 type Reader struct {
 	*inodes
 	*readXattrs
-	names *names.Volume
+	names *metadata.DB
 	data  *filedata.Data
 	key   func(lcfs.Ino) lcfs.Ino
 }
 
 // NewReader makes a Reader. key gives the number by which d knows a file.
-func NewReader(n *names.Volume, d *filedata.Data, key func(lcfs.Ino) lcfs.Ino) *Reader {
+func NewReader(n *metadata.DB, d *filedata.Data, key func(lcfs.Ino) lcfs.Ino) *Reader {
 	return &Reader{inodes: &inodes{names: n, data: committed{}}, readXattrs: &readXattrs{names: n}, names: n, data: d,
 		key: key}
 }
@@ -34,10 +34,10 @@ func (committed) Told(lcfs.Ino) bool                               { return true
 
 // Open says what there is to know of an open file. Nothing has to follow.
 func (r *Reader) Open(ctx context.Context, ino lcfs.Ino, _ bool) (f File, err error) {
-	err = r.names.Peek(ctx, func(tx *names.Tx) error {
+	err = r.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
-			f = File{Ino: ino, FID: n.Rec.FID, Content: tx.Content(n), Quiet: true}
+			f = File{Ino: ino, FID: n.Rec.FID, Content: tx.ContentVersion(n), Quiet: true}
 		}
 		return err
 	})
@@ -51,7 +51,7 @@ func (r *Reader) Release(lcfs.Ino) {}
 func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
 	var fid lcfs.FID
 	var size int64
-	err := r.names.Peek(ctx, func(tx *names.Tx) error {
+	err := r.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(f.Ino)
 		if err == nil {
 			fid, size = n.Rec.FID, n.Rec.Size

@@ -5,14 +5,14 @@ import (
 	"errors"
 	"sync"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
 
 // Unlink removes a name that is not a directory's. Kinds NotFound, IsDir.
 func (v *Volume) Unlink(ctx context.Context, parent lcfs.Ino, name string) error {
-	return v.remove(ctx, "unlink", parent, name, func(n *names.Node) error {
+	return v.remove(ctx, "unlink", parent, name, func(n *metadata.Node) error {
 		if n.Rec.IsDir() {
 			return &lcfs.Error{Op: "unlink", Kind: lcfs.IsDir, Ino: n.Rec.Ino}
 		}
@@ -26,7 +26,7 @@ func (v *Volume) Rmdir(ctx context.Context, parent lcfs.Ino, name string) error 
 }
 
 // removable checks that a node is an empty directory.
-func removable(n *names.Node) error {
+func removable(n *metadata.Node) error {
 	if !n.Rec.IsDir() {
 		return &lcfs.Error{Op: "rmdir", Kind: lcfs.NotDir, Ino: n.Rec.Ino}
 	}
@@ -37,9 +37,9 @@ func removable(n *names.Node) error {
 }
 
 func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name string,
-	may func(*names.Node) error) error {
+	may func(*metadata.Node) error) error {
 	var gone lcfs.Ino
-	err := v.names.Change(ctx, func(tx *names.Tx) error {
+	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := existing(tx, op, parent, name)
 		if err != nil {
 			return err
@@ -63,7 +63,7 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 }
 
 // unused returns the number of an inode that has neither name nor handle, else 0.
-func unused(tx *names.Tx, n *names.Node) lcfs.Ino {
+func unused(tx *metadata.Tx, n *metadata.Node) lcfs.Ino {
 	if n.Rec.Nlink == 0 && tx.Opens(n.Rec.Ino) == 0 {
 		return n.Rec.Ino
 	}
@@ -110,7 +110,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 		return err
 	}
 	var gone, replaced lcfs.Ino
-	err := v.names.Change(ctx, func(tx *names.Tx) error {
+	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		gone, replaced = 0, 0
 		src, n, err := existing(tx, "rename", from, name)
 		if err != nil {
@@ -172,7 +172,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 
 // successor returns what gets the name that a rename takes from something in dir, nil if nothing
 // does. A whiteout is a device without number, and has the owner of the directory.
-func successor(tx *names.Tx, dir, old *names.Node, flags uint32) (*names.Node, error) {
+func successor(tx *metadata.Tx, dir, old *metadata.Node, flags uint32) (*metadata.Node, error) {
 	switch {
 	case flags == RenameExchange:
 		return old, nil
@@ -187,7 +187,7 @@ func successor(tx *names.Tx, dir, old *names.Node, flags uint32) (*names.Node, e
 // file, rename it over the old).
 func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string) error {
 	var dirty lcfs.Ino
-	err := v.names.Peek(ctx, func(tx *names.Tx) error {
+	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
 		_, n, err := tx.Resolve(from, name)
 		if err != nil || n == nil || !n.Rec.IsFile() {
 			return err
@@ -204,7 +204,7 @@ func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name stri
 	return v.whole(ctx, dirty)
 }
 
-func mayRename(tx *names.Tx, src, n, dst, old *names.Node, flags uint32) error {
+func mayRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) error {
 	fail := func(k lcfs.Kind) error { return &lcfs.Error{Op: "rename", Kind: k, Ino: n.Rec.Ino} }
 	switch {
 	case old != nil && flags&RenameNoReplace != 0:
@@ -237,7 +237,7 @@ func mayRename(tx *names.Tx, src, n, dst, old *names.Node, flags uint32) error {
 const maxDepth = 1 << 16 // directories above one
 
 // outside checks that dir does not lie in n, if that is a directory. The masters check it again.
-func outside(tx *names.Tx, n, dir *names.Node) error {
+func outside(tx *metadata.Tx, n, dir *metadata.Node) error {
 	if !n.Rec.IsDir() {
 		return nil
 	}

@@ -12,10 +12,10 @@ import (
 	"testing"
 
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/keyrenewal"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/ops/opstest"
-	"lcfs/fs/internal/renewal"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -51,15 +51,15 @@ func (w *world) rotate(t testing.TB) {
 func (w *world) epoch() uint32 { return w.ring.Write(0) }
 
 // left returns a mount for somebody who has only the keys that there are now.
-func (w *world) left(t testing.TB) func(*names.Config) {
+func (w *world) left(t testing.TB) func(*metadata.Config) {
 	t.Helper()
 	ring := w.unlocked(t, w.keyring, nil)
-	return func(c *names.Config) { c.Ring = ring }
+	return func(c *metadata.Config) { c.Ring = ring }
 }
 
 // renewal returns the worker that seals everything again on m.
-func (w *world) renewal(m *mount) *renewal.Worker {
-	return renewal.New(renewal.Config{Older: m.conn.Older, Renew: m.names.Renew, Small: m.names.RenewSmall,
+func (w *world) renewal(m *mount) *keyrenewal.Worker {
+	return keyrenewal.New(keyrenewal.Config{Older: m.conn.Older, Renew: m.names.ResealInode, Small: m.names.RenewSmall,
 		Epoch: w.epoch, Log: slog.New(slog.DiscardHandler)})
 }
 
@@ -209,7 +209,7 @@ func TestRenewedWhileEmpty(t *testing.T) {
 		f := m.create(t, root, "f", meta.TypeFile|0o644)
 		m.put(t, f, 0, 1)
 		m.put(t, f, lcfs.WindowSize, 2)
-		must(t, m.names.Change(bg, func(tx *names.Tx) error {
+		must(t, m.names.Change(bg, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(f)
 			if err == nil {
 				_, err = tx.Extents(n, lcfs.Range{Len: lcfs.WindowSize})
@@ -223,7 +223,7 @@ func TestRenewedWhileEmpty(t *testing.T) {
 		if rest {
 			m.put(t, f, lcfs.WindowSize, 3)
 		}
-		must(t, other.names.Renew(bg, f, w.epoch()))
+		must(t, other.names.ResealInode(bg, f, w.epoch()))
 		m.attr(t, f)
 		_, _, err := m.store.Extents(bg, f, lcfs.Range{Off: lcfs.WindowSize, Len: lcfs.WindowSize})
 		must(t, err)
@@ -353,7 +353,7 @@ func (w *world) renewPart(t *testing.T, ino lcfs.Ino) bool {
 		}
 		return 0
 	}
-	err := w.mount(t, false).names.Renew(ctx, ino, w.epoch())
+	err := w.mount(t, false).names.ResealInode(ctx, ino, w.epoch())
 	w.Refuse = nil
 	if err != nil {
 		wantKind(t, "renew", err, lcfs.Interrupted)
@@ -452,7 +452,7 @@ func TestLateName(t *testing.T) {
 			must(t, <-made)
 		}
 	}
-	must(t, a.names.Renew(bg, d, w.epoch()))
+	must(t, a.names.ResealInode(bg, d, w.epoch()))
 	w.Answer = nil
 	w.mount(t, false).wantNames(t, d, "x", "late")
 }
@@ -496,7 +496,7 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
 	m.put(t, f, lcfs.WindowSize, 1)
-	cut := filedata.Cut{Ino: f, Mtime: 1}
+	cut := filedata.FileUpdate{Ino: f, Mtime: 1}
 	for i := range int64(300) {
 		cut.Extents = append(cut.Extents, meta.Extent{Off: lcfs.WindowSize + (2+2*i)*cell, Len: cell, Sealed: cell,
 			Chunk: 1, Block: lcfs.ChunkHeaderSize})
@@ -509,7 +509,7 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 			changing.Store(false)
 		}()
 		for changing.Load() {
-			must(t, m.store.Commit(bg, []filedata.Cut{cut}, nil))
+			must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
 		}
 		_, _, err := w.mount(t, false).store.Extents(bg, f, lcfs.Range{Off: lcfs.WindowSize, Len: lcfs.WindowSize})
 		must(t, err)

@@ -327,11 +327,11 @@ func TestLateData(t *testing.T) {
 	g := other.openFile(t, ino)
 	must(t, other.Write(bg, g, 0, []byte("new")))
 	must(t, other.Flush(bg, ino))
-	late := filedata.Cut{Ino: ino, Size: 9, Mtime: m.names.Now(), Session: m.names.Session()}
+	late := filedata.FileUpdate{Ino: ino, Size: 9, Mtime: m.names.Now(), Session: m.names.Session()}
 	m.data.Lose(lcfs.Fenced)
 	m.names.Reset(lcfs.Fenced, m.conn.Renew)
 	wantKind(t, "fsync", m.FsyncFile(bg, f), lcfs.Fenced)
-	wantKind(t, "a commit that was under way", m.store.Commit(bg, []filedata.Cut{late}, nil), lcfs.IO)
+	wantKind(t, "a commit that was under way", m.store.Commit(bg, []filedata.FileUpdate{late}, nil), lcfs.IO)
 	must(t, m.Fsync(bg, ino))
 	for _, got := range []string{string(m.read(t, f)), string(other.read(t, g))} {
 		if got != "new" {

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -19,7 +19,7 @@ import (
 )
 
 // fewNames makes directories of more than 64 names vast, with pages of 4.
-func fewNames(c *names.Config) { c.MaxNames = 128 }
+func fewNames(c *metadata.Config) { c.MaxNames = 128 }
 
 // filled makes a directory with files that stay.
 func (w *world) filled(t testing.TB, count int) lcfs.Ino {
@@ -36,10 +36,10 @@ func (w *world) filled(t testing.TB, count int) lcfs.Ino {
 
 // walk reads a directory from a position on and calls between after each page. It returns how often
 // each name came.
-func (m *mount) walk(t testing.TB, dir lcfs.Ino, from uint64, between func([]names.Entry)) map[string]int {
+func (m *mount) walk(t testing.TB, dir lcfs.Ino, from uint64, between func([]metadata.Entry)) map[string]int {
 	t.Helper()
 	came := map[string]int{}
-	for w := (names.Walk{From: from}); !w.End; between(w.Page) {
+	for w := (metadata.DirCursor{From: from}); !w.End; between(w.Page) {
 		must(t, m.Next(bg, dir, &w))
 		for _, e := range w.Page {
 			came[e.Name]++
@@ -62,9 +62,9 @@ func TestVastDirectory(t *testing.T) {
 		} else {
 			other = w.mount(t, false, fewNames)
 		}
-		var order []names.Entry
+		var order []metadata.Entry
 		made := 0
-		came := m.walk(t, dir, 0, func(page []names.Entry) {
+		came := m.walk(t, dir, 0, func(page []metadata.Entry) {
 			if len(page) > 4 {
 				t.Fatalf("a page of %d names", len(page))
 			}
@@ -80,13 +80,13 @@ func TestVastDirectory(t *testing.T) {
 			}
 		}
 		at := rand.IntN(len(order))
-		came = m.walk(t, dir, order[at].Cookie, func([]names.Entry) {})
+		came = m.walk(t, dir, order[at].Cookie, func([]metadata.Entry) {})
 		for i, e := range order {
 			if strings.HasPrefix(e.Name, "stays-") && (came[e.Name] == 1) != (i > at) {
 				t.Fatalf("alone %v: name %d came %d times from position %d on", alone, i, came[e.Name], at)
 			}
 		}
-		end := names.Walk{From: math.MaxInt64}
+		end := metadata.DirCursor{From: math.MaxInt64}
 		if must(t, m.Next(bg, dir, &end)); !end.End || len(end.Page) > 0 {
 			t.Fatalf("behind the last position are %d names, and the end: %v", len(end.Page), end.End)
 		}
@@ -100,7 +100,7 @@ func TestVastRemoved(t *testing.T) {
 	dir := w.filled(t, 500)
 	m := w.mount(t, false, fewNames)
 	m.alone()
-	m.walk(t, dir, 0, func(page []names.Entry) {
+	m.walk(t, dir, 0, func(page []metadata.Entry) {
 		wantKind(t, "remove the directory", m.Rmdir(bg, root, "500"), lcfs.NotEmpty)
 		for _, e := range page {
 			must(t, m.Unlink(bg, dir, e.Name))
@@ -119,17 +119,17 @@ func TestVastRemovedInOrder(t *testing.T) {
 	const count, most = 20_000, 4000
 	w := newWorld(t)
 	dir := w.filled(t, count)
-	m := w.mount(t, false, func(c *names.Config) { c.MaxNames, c.MaxNodes = most, 2*most })
+	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNames, c.MaxNodes = most, 2*most })
 	m.alone()
 	var asked atomic.Int64 // also beside the program
 	w.Answer = func(*wire.Get, *wire.Rows) { asked.Add(1) }
-	var read []names.Entry
-	m.walk(t, dir, 0, func(page []names.Entry) {
+	var read []metadata.Entry
+	m.walk(t, dir, 0, func(page []metadata.Entry) {
 		read = append(read, page...)
 		if len(read) < most*3/4 && len(page) > 0 {
 			return
 		}
-		slices.SortFunc(read, func(a, b names.Entry) int { return cmp.Compare(a.Ino, b.Ino) })
+		slices.SortFunc(read, func(a, b metadata.Entry) int { return cmp.Compare(a.Ino, b.Ino) })
 		for _, e := range read {
 			_, err := m.Lookup(bg, dir, e.Name)
 			must(t, err)
@@ -148,13 +148,13 @@ func TestVastInOrder(t *testing.T) {
 	const count, most, wanted = 10_000, 4000, 500
 	w := newWorld(t)
 	dir := w.filled(t, count)
-	m := w.mount(t, false, func(c *names.Config) { c.MaxNames = most })
+	m := w.mount(t, false, func(c *metadata.Config) { c.MaxNames = most })
 	m.alone()
-	var read []names.Entry
-	for at := (names.Walk{}); len(read) < most*3/4; read = append(read, at.Page...) {
+	var read []metadata.Entry
+	for at := (metadata.DirCursor{}); len(read) < most*3/4; read = append(read, at.Page...) {
 		must(t, m.Next(bg, dir, &at))
 	}
-	slices.SortFunc(read, func(a, b names.Entry) int { return cmp.Compare(a.Ino, b.Ino) })
+	slices.SortFunc(read, func(a, b metadata.Entry) int { return cmp.Compare(a.Ino, b.Ino) })
 	var asked, came atomic.Int64
 	w.Answer = func(_ *wire.Get, rows *wire.Rows) {
 		asked.Add(1)
@@ -174,7 +174,7 @@ func TestVastLie(t *testing.T) {
 	w := newWorld(t)
 	dir := w.filled(t, 500)
 	m := w.mount(t, false, fewNames)
-	m.walk(t, dir, 0, func([]names.Entry) {})
+	m.walk(t, dir, 0, func([]metadata.Entry) {})
 	asked := 0
 	w.Answer = func(g *wire.Get, rows *wire.Rows) {
 		if asked++; asked == 50 {
@@ -216,10 +216,10 @@ func TestVastListingCounted(t *testing.T) {
 		dir := w.filled(t, count)
 		m := w.mount(t, false, fewNames)
 		m.alone()
-		m.walk(t, dir, 0, func([]names.Entry) {})
+		m.walk(t, dir, 0, func([]metadata.Entry) {})
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		for w := (names.Walk{}); !w.End; {
+		for w := (metadata.DirCursor{}); !w.End; {
 			must(t, m.Next(bg, dir, &w))
 		}
 		runtime.ReadMemStats(&after)
@@ -237,10 +237,10 @@ func TestVastMemory(t *testing.T) {
 	var kept [2]int64
 	for i, count := range []int{1000, 10000} {
 		dir := w.filled(t, count)
-		m := w.mount(t, false, fewNames, func(c *names.Config) { c.MaxNodes = 200 })
+		m := w.mount(t, false, fewNames, func(c *metadata.Config) { c.MaxNodes = 200 })
 		m.alone()
 		before, pages := heap(), 0
-		for w := (names.Walk{}); !w.End; pages++ {
+		for w := (metadata.DirCursor{}); !w.End; pages++ {
 			must(t, m.Next(bg, dir, &w))
 			if pages%(count/16) == 0 {
 				kept[i] = max(kept[i], heap()-before)
@@ -267,10 +267,10 @@ func BenchmarkGrowthListing(b *testing.B) {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
 			w := newWorld(b)
 			dir := w.filled(b, count)
-			m := w.mount(b, false, func(c *names.Config) { c.MaxNames = 1000 })
+			m := w.mount(b, false, func(c *metadata.Config) { c.MaxNames = 1000 })
 			m.alone()
 			for b.Loop() {
-				for w := (names.Walk{}); !w.End; {
+				for w := (metadata.DirCursor{}); !w.End; {
 					must(b, m.Next(bg, dir, &w))
 				}
 			}

@@ -9,7 +9,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -29,7 +29,7 @@ type Volume struct {
 	*heldLocks
 	*defragmenter
 
-	names    *names.Volume
+	names    *metadata.DB
 	data     *filedata.Data
 	master   Master
 	losses   *losses.Log
@@ -41,7 +41,7 @@ type Volume struct {
 
 // New joins the parts of a volume; Run goes beside it. d must have been made with a Store that has
 // the same Written and Fragmented, n and d with the same Losses.
-func New(n *names.Volume, d *filedata.Data, m Master, written *Written, fragmented Fragmented, lost *losses.Log,
+func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmented Fragmented, lost *losses.Log,
 	log *slog.Logger) *Volume {
 	written.data = d
 	in := &inodes{names: n, data: d}

@@ -13,7 +13,7 @@ import (
 	"lcfs/fs/internal/fakemaster"
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/salvage"
 	"lcfs/pkg/keys"
@@ -57,7 +57,7 @@ func newWorld(t testing.TB) *world {
 
 func (w *world) format(t testing.TB) {
 	t.Helper()
-	must(t, w.mount(t, false).names.Apply(bg, func(tx *names.Tx) error {
+	must(t, w.mount(t, false).names.ChangeAndWait(bg, func(tx *metadata.Tx) error {
 		tx.NewRoot(meta.Inode{Mode: meta.TypeDir | 0o755})
 		return nil
 	}))
@@ -76,18 +76,20 @@ func (w *world) withData(t testing.TB) *world {
 }
 
 // volume has Apply under the name that tests written for the first release know, too.
-type volume struct{ *names.Volume }
+type volume struct{ *metadata.DB }
 
-func (v volume) Settle(ctx context.Context, fn func(*names.Tx) error) error { return v.Apply(ctx, fn) }
+func (v volume) Settle(ctx context.Context, fn func(*metadata.Tx) error) error {
+	return v.ChangeAndWait(ctx, fn)
+}
 
 // mount is one mount of a world.
 type mount struct {
 	*ops.Volume
 	names  volume
 	data   *filedata.Data
-	keeper *salvage.Keeper
+	keeper *salvage.Salvager
 	conn   *fakemaster.Conn
-	store  ops.Store
+	store  ops.ExtentStore
 }
 
 // master answers what operations ask of the session themselves.
@@ -99,18 +101,18 @@ func (master) StatFS(context.Context) (*wire.StatFSReply, error) {
 
 // mount returns a mount that knows nothing yet, in through mode. change may alter the
 // configuration of its names.
-func (w *world) mount(t testing.TB, jitter bool, change ...func(*names.Config)) *mount {
+func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config)) *mount {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	lost := losses.New()
 	m := &mount{conn: w.Connect(jitter), keeper: salvage.New(salvage.Config{Host: "host", Losses: lost, Log: log})}
-	cfg := names.Config{Ring: w.ring, Root: w.root, Losses: lost, Keep: m.keeper, Log: log}
+	cfg := metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Keep: m.keeper, Log: log}
 	for _, f := range change {
 		f(&cfg)
 	}
-	m.names = volume{names.New(cfg, m.conn)}
+	m.names = volume{metadata.New(cfg, m.conn)}
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
-	m.store = ops.Store{Names: m.names.Volume, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented}
+	m.store = ops.ExtentStore{Names: m.names.DB, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented}
 	data := filedata.Config{Meta: m.store, Losses: cfg.Losses, Chunks: chunkio.Config{Keys: w.ring.Keys},
 		Keep: m.keeper.Lost}
 	if w.cluster != nil {
@@ -118,8 +120,8 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*names.Config)) 
 			Keys: w.cluster.Keys}
 	}
 	m.data = filedata.New(data)
-	m.keeper.Join(m.names.Volume, m.data)
-	m.Volume = ops.New(m.names.Volume, m.data, master{w.locker}, written, fragmented, cfg.Losses, cfg.Log)
+	m.keeper.Join(m.names.DB, m.data)
+	m.Volume = ops.New(m.names.DB, m.data, master{w.locker}, written, fragmented, cfg.Losses, cfg.Log)
 	ctx, cancel := context.WithCancel(bg)
 	var running sync.WaitGroup
 	running.Go(func() { _ = m.names.Run(ctx) })

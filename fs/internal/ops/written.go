@@ -3,7 +3,7 @@ package ops
 import (
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -29,7 +29,7 @@ func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
 // made something from the old content has to find the new one younger than that. So make and
 // backups that go by times miss nothing. But a program that has just been told the time finds it so
 // later: git and others know by it what they have written.
-func (w *Written) mtime(tx *names.Tx, p piece) int64 {
+func (w *Written) mtime(tx *metadata.Tx, p piece) int64 {
 	last, pending := w.last(p.n.Rec.Ino)
 	switch {
 	case p.mtime == 0 || pending && last == 0:

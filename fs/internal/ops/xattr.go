@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
 )
@@ -13,7 +13,7 @@ import (
 type xattrs struct{ readXattrs }
 
 // readXattrs is what xattrs has for those who change nothing.
-type readXattrs struct{ names *names.Volume }
+type readXattrs struct{ names *metadata.DB }
 
 // attrName checks the name of an extended attribute. Kinds Unsupported (other name spaces than
 // user, trusted and security), Invalid.
@@ -39,7 +39,7 @@ func (x *readXattrs) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (v
 		// somebody else than its owner does
 		view = x.names.Peek
 	}
-	err = view(ctx, func(tx *names.Tx) error {
+	err = view(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil && isACL(name) && n.Rec.Flags&aclFlag(name) == 0 {
 			return &lcfs.Error{Op: "get attribute", Kind: lcfs.NoAttr, Ino: ino}
@@ -54,7 +54,7 @@ func (x *readXattrs) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (v
 
 // ListXattr returns the names of all extended attributes.
 func (x *readXattrs) ListXattr(ctx context.Context, ino lcfs.Ino) (list []string, err error) {
-	err = x.names.View(ctx, func(tx *names.Tx) error {
+	err = x.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			list, err = tx.Xattrs(n)
@@ -83,7 +83,7 @@ func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value 
 	if len(value) > lcfs.MaxXattr {
 		return fail(lcfs.TooLarge)
 	}
-	return x.names.Change(ctx, func(tx *names.Tx) error {
+	return x.names.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -119,7 +119,7 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 			return err
 		}
 	}
-	return x.names.Change(ctx, func(tx *names.Tx) error {
+	return x.names.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -142,7 +142,7 @@ const capability = "security.capability"
 // DropCapability takes away what a program may do by itself, before somebody changes it. It costs
 // no request if that is nothing.
 func (x *xattrs) DropCapability(ctx context.Context, ino lcfs.Ino) error {
-	err := x.names.Peek(ctx, func(tx *names.Tx) error {
+	err := x.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			_, err = tx.Xattr(n, capability)

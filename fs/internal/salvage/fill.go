@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -24,7 +24,7 @@ const (
 )
 
 // fill gives inodes their content.
-func (k *Keeper) fill(ctx context.Context, inodes []*inode) error {
+func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 	var running sync.WaitGroup
 	errs := make(chan error, len(inodes))
 	places := make(chan struct{}, filling)
@@ -52,7 +52,7 @@ func (k *Keeper) fill(ctx context.Context, inodes []*inode) error {
 
 // content gives an inode its bytes and extended attributes. If somebody has removed it
 // meanwhile, that is no error.
-func (k *Keeper) content(ctx context.Context, r *inode) error {
+func (k *Salvager) content(ctx context.Context, r *inode) error {
 	r.missing = nil
 	if len(r.lost) > 0 || len(r.Windows) > 0 {
 		old, err := k.old(ctx, r)
@@ -83,12 +83,12 @@ func (k *Keeper) content(ctx context.Context, r *inode) error {
 	return gone(k.setXattrs(ctx, r))
 }
 
-func (k *Keeper) setXattrs(ctx context.Context, r *inode) error {
+func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
 	for name, value := range r.Xattrs {
 		if name == "" { // the target of a symbolic link
 			continue
 		}
-		err := k.names.Apply(ctx, func(tx *names.Tx) error {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			// one by one: all together may be too much for a command
 			n, err := tx.Inode(r.ino)
 			if err != nil {
@@ -107,7 +107,7 @@ func (k *Keeper) setXattrs(ctx context.Context, r *inode) error {
 }
 
 // old returns the extents of what the file had besides the bytes that were lost.
-func (k *Keeper) old(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
+func (k *Salvager) old(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	for _, list := range r.Windows {
 		extents = append(extents, list...)
 	}
@@ -127,7 +127,7 @@ func (k *Keeper) old(ctx context.Context, r *inode) (extents []meta.Extent, err 
 
 // take gives an inode old bytes. Those that another file still has are shared; others are copied,
 // if they are not erased yet.
-func (k *Keeper) take(ctx context.Context, r *inode, extents []meta.Extent) error {
+func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) error {
 	var shared []meta.Extent
 	var holes []string
 	rows := map[lcfs.ChunkID]*wire.ChunkRow{}
@@ -158,7 +158,7 @@ func (k *Keeper) take(ctx context.Context, r *inode, extents []meta.Extent) erro
 }
 
 // copy saves bytes from a chunk that is about to be erased.
-func (k *Keeper) copy(ctx context.Context, r *inode, e meta.Extent) error {
+func (k *Salvager) copy(ctx context.Context, r *inode, e meta.Extent) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTime)
 	defer cancel()
 	for rest := e.Range(); rest.Len > 0; {
@@ -177,7 +177,7 @@ func (k *Keeper) copy(ctx context.Context, r *inode, e meta.Extent) error {
 }
 
 // unread returns the extents of which package names knew nothing: as the file has them now.
-func (k *Keeper) unread(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
+func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	if r.now.V == 0 {
 		r.missing = append(r.missing, "only what was written is here: others have removed the file with its old bytes")
 		return nil, nil
@@ -186,8 +186,8 @@ func (k *Keeper) unread(ctx context.Context, r *inode) (extents []meta.Extent, e
 		r.missing = append(r.missing, "what was not written here is as others have it now")
 	}
 	size := r.Rec.Size
-	var parts names.Parts
-	err = k.names.View(ctx, func(tx *names.Tx) error {
+	var parts metadata.Parts
+	err = k.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(r.now.Ino)
 		if err == nil {
 			parts, err = tx.Windows(n, lcfs.Range{Len: size})
@@ -201,7 +201,7 @@ func (k *Keeper) unread(ctx context.Context, r *inode) (extents []meta.Extent, e
 			continue
 		}
 		var some []meta.Extent
-		err = k.names.View(ctx, func(tx *names.Tx) error {
+		err = k.names.View(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(r.now.Ino)
 			if err == nil {
 				some, err = tx.Extents(n, part)
@@ -238,9 +238,9 @@ func without(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) 
 }
 
 // share makes extents of another file part of an inode: the bytes stay where they are.
-func (k *Keeper) share(ctx context.Context, r *inode, extents []meta.Extent) error {
+func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) error {
 	for group := range slices.Chunk(extents, shareRows) {
-		err := k.names.Apply(ctx, func(tx *names.Tx) error {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(r.ino)
 			if err != nil {
 				return err

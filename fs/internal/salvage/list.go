@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -19,20 +19,20 @@ type dirPath struct {
 
 // where returns the paths of an inode. If its directory was not in memory, it is
 // looked for where it was made.
-func (k *Keeper) where(ctx context.Context, p *plan, s names.Seen) ([]string, error) {
+func (k *Salvager) where(ctx context.Context, p *plan, s metadata.Seen) ([]string, error) {
 	if len(s.Names) == 0 && s.Rec.Parent != 0 {
 		name, err := k.name(ctx, s.Rec.Parent, s.Rec.Ino)
 		if err != nil || name == "" {
 			return nil, err
 		}
-		s.Names = []names.Place{{Dir: s.Rec.Parent, Name: name}}
+		s.Names = []metadata.Place{{Dir: s.Rec.Parent, Name: name}}
 	}
 	return k.paths(ctx, p, s.Names)
 }
 
 // paths returns places as paths. Where no path was in memory, it is that which the directory has
 // now.
-func (k *Keeper) paths(ctx context.Context, p *plan, places []names.Place) (list []string, err error) {
+func (k *Salvager) paths(ctx context.Context, p *plan, places []metadata.Place) (list []string, err error) {
 	for _, at := range places {
 		if at.Path == "" {
 			above, err := k.path(ctx, p, at.Dir)
@@ -49,13 +49,13 @@ func (k *Keeper) paths(ctx context.Context, p *plan, places []names.Place) (list
 }
 
 // path finds a directory.
-func (k *Keeper) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
+func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
 	if at, ok := p.dirs[dir]; ok {
 		return at, nil
 	}
 	p.dirs[dir] = dirPath{} // also if its parents should have no end
 	var parent lcfs.Ino
-	err := k.names.View(ctx, func(tx *names.Tx) error {
+	err := k.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Dir(dir)
 		if err == nil {
 			parent = n.Rec.Parent
@@ -90,8 +90,8 @@ func gone(err error) error {
 }
 
 // name finds a name of an inode in a directory; "" if it has none there.
-func (k *Keeper) name(ctx context.Context, dir, ino lcfs.Ino) (name string, err error) {
-	for w := (names.Walk{}); !w.End && err == nil; {
+func (k *Salvager) name(ctx context.Context, dir, ino lcfs.Ino) (name string, err error) {
+	for w := (metadata.DirCursor{}); !w.End && err == nil; {
 		err = k.names.Next(ctx, dir, &w)
 		for _, e := range w.Page {
 			if e.Ino == ino {
@@ -103,7 +103,7 @@ func (k *Keeper) name(ctx context.Context, dir, ino lcfs.Ino) (name string, err 
 }
 
 // text is undone.txt.
-func (k *Keeper) text(w *incident) []byte {
+func (k *Salvager) text(w *incident) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, `Programs on %s had been told that these changes were made. The servers did not get them in time, or refused them, and at
 %s they were undone. What programs had made or written is kept beside this file, under the paths

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"lcfs/fs/internal/filedata"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -34,7 +34,7 @@ type plan struct {
 
 // inode is one that is made again in lost+found.
 type inode struct {
-	names.Seen
+	metadata.Seen
 	lost    []*filedata.Lost // one over the other
 	now     meta.Inode       // that the volume has in its place; V = 0: none
 	id                       // of the copy
@@ -45,7 +45,7 @@ type inode struct {
 }
 
 // look compares what programs had seen with what is there now.
-func (k *Keeper) look(ctx context.Context, w *incident) (*plan, error) {
+func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{lcfs.RootIno: {known: true}}}
 	now, err := k.present(ctx, w)
 	if err != nil {
@@ -92,14 +92,14 @@ func (k *Keeper) look(ctx context.Context, w *incident) (*plan, error) {
 
 // present reads the records of all inodes that something was undone of. Those that are gone are
 // missing.
-func (k *Keeper) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.Inode, error) {
+func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.Inode, error) {
 	var inos []lcfs.Ino
 	for _, s := range w.Inodes {
 		inos = append(inos, s.Rec.Ino)
 	}
 	now := make(map[lcfs.Ino]meta.Inode, len(inos))
 	for part := range slices.Chunk(inos, atOnce) {
-		err := k.names.View(ctx, func(tx *names.Tx) error {
+		err := k.names.View(ctx, func(tx *metadata.Tx) error {
 			if err := tx.Inodes(part); err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ func (k *Keeper) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.In
 
 // same reports whether a file has all bytes that were lost of it: only the masters' answer was, or
 // a program has written them again. What cannot be read is not the same.
-func (k *Keeper) same(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
+func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
 	if len(lost) == 0 {
 		return true, nil
 	}
@@ -153,7 +153,7 @@ func (k *Keeper) same(ctx context.Context, is meta.Inode, lost []*filedata.Lost)
 
 // attributes notes those that were undone of an inode that is there. If it was written to, size and
 // time are those of the bytes.
-func (k *Keeper) attributes(ctx context.Context, p *plan, s names.Seen, is meta.Inode, written bool) error {
+func (k *Salvager) attributes(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
 	var were []string
 	if s.Rec.Mode != is.Mode {
 		were = append(were, fmt.Sprintf("mode %04o", s.Rec.Mode&0o7777))
@@ -169,7 +169,7 @@ func (k *Keeper) attributes(ctx context.Context, p *plan, s names.Seen, is meta.
 	}
 	if s.SetXattrs {
 		var now map[string][]byte
-		err := k.names.View(ctx, func(tx *names.Tx) (err error) {
+		err := k.names.View(ctx, func(tx *metadata.Tx) (err error) {
 			now, err = xattrs(tx, is.Ino)
 			return err
 		})
@@ -188,7 +188,7 @@ func (k *Keeper) attributes(ctx context.Context, p *plan, s names.Seen, is meta.
 	return err
 }
 
-func xattrs(tx *names.Tx, ino lcfs.Ino) (map[string][]byte, error) {
+func xattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 	n, err := tx.Inode(ino)
 	if err != nil {
 		return nil, err
@@ -202,11 +202,11 @@ func xattrs(tx *names.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 }
 
 // renamed notes names that were undone of an inode that is there.
-func (k *Keeper) renamed(ctx context.Context, p *plan, r names.Renamed) error {
+func (k *Salvager) renamed(ctx context.Context, p *plan, r metadata.Renamed) error {
 	undone := false
 	for i, at := range slices.Concat(r.Old, r.New) {
 		stands := false
-		err := k.names.View(ctx, func(tx *names.Tx) error {
+		err := k.names.View(ctx, func(tx *metadata.Tx) error {
 			_, n, err := tx.Resolve(at.Dir, at.Name)
 			stands = err == nil && n != nil && n.Rec.Ino == r.Ino
 			return err

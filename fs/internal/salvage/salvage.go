@@ -10,7 +10,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 )
 
@@ -31,9 +31,9 @@ type Config struct {
 }
 
 // Keeper is safe for concurrent use.
-type Keeper struct {
+type Salvager struct {
 	cfg   Config
-	names *names.Volume
+	names *metadata.DB
 	data  *filedata.Data
 	wake  chan struct{}
 	turn  chan struct{} // has room for who saves
@@ -46,27 +46,27 @@ type Keeper struct {
 
 // incident is what was undone at one moment.
 type incident struct {
-	*names.Undone
+	*metadata.Undone
 	lost  map[lcfs.Ino][]*filedata.Lost
 	at    time.Time // by the masters' clock
 	tries int
 	plan  *plan // nil: nobody has looked yet
 }
 
-var _ names.Keeper = (*Keeper)(nil)
+var _ metadata.UndoneHandler = (*Salvager)(nil)
 
 // New returns a Keeper for the configuration of the other parts, which it gets with Join before
 // anything happens.
-func New(cfg Config) *Keeper {
-	return &Keeper{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
+func New(cfg Config) *Salvager {
+	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		files: map[lcfs.Ino][]*filedata.Lost{}}
 }
 
 // Join says of what the Keeper keeps.
-func (k *Keeper) Join(n *names.Volume, d *filedata.Data) { k.names, k.data = n, d }
+func (k *Salvager) Join(n *metadata.DB, d *filedata.Data) { k.names, k.data = n, d }
 
 // Lost takes the bytes that are lost of a file; see filedata.Config.Keep.
-func (k *Keeper) Lost(l *filedata.Lost) {
+func (k *Salvager) Lost(l *filedata.Lost) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.files[l.Ino] = append(k.files[l.Ino], l)
@@ -74,10 +74,10 @@ func (k *Keeper) Lost(l *filedata.Lost) {
 }
 
 // Unmade has the bytes of files put by that never came to be.
-func (k *Keeper) Unmade(inos []lcfs.Ino) { k.data.Keep(inos) }
+func (k *Salvager) Unmade(inos []lcfs.Ino) { k.data.Keep(inos) }
 
 // Files returns the files of which names are wanted.
-func (k *Keeper) Files() (now []lcfs.Ino) {
+func (k *Salvager) Files() (now []lcfs.Ino) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for ino, lost := range k.files {
@@ -91,7 +91,7 @@ func (k *Keeper) Files() (now []lcfs.Ino) {
 // fate says whether to keep what was lost of a file, or to drop it: a program that was told that
 // there is no room knows best what to do, and nobody wants the rest of it to take what room there
 // is. Neither is so while one that has the file open may still be told.
-func (k *Keeper) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
+func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	if slices.ContainsFunc(lost, func(l *filedata.Lost) bool { return !l.Full }) {
 		return true, false
 	}
@@ -100,7 +100,7 @@ func (k *Keeper) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 }
 
 // tidy drops what is not to be kept, and reports whether anything has yet to be decided.
-func (k *Keeper) tidy() (later bool) {
+func (k *Salvager) tidy() (later bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for ino, lost := range k.files {
@@ -116,7 +116,7 @@ func (k *Keeper) tidy() (later bool) {
 }
 
 // Undone takes what was undone.
-func (k *Keeper) Undone(u *names.Undone) {
+func (k *Salvager) Undone(u *metadata.Undone) {
 	if len(u.Inodes) == 0 {
 		return
 	}
@@ -133,7 +133,7 @@ func (k *Keeper) Undone(u *names.Undone) {
 	k.poke()
 }
 
-func (k *Keeper) poke() {
+func (k *Salvager) poke() {
 	select {
 	case k.wake <- struct{}{}:
 	default:
@@ -141,7 +141,7 @@ func (k *Keeper) poke() {
 }
 
 // Run keeps what is undone, until ctx ends.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Salvager) Run(ctx context.Context) error {
 	for {
 		select {
 		case <-ctx.Done():
@@ -178,7 +178,7 @@ func pause(ctx context.Context, d time.Duration) error {
 }
 
 // Save keeps what has been undone so far. An error says that some of it is still in memory only.
-func (k *Keeper) Save(ctx context.Context) error {
+func (k *Salvager) Save(ctx context.Context) error {
 	select {
 	case k.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -219,7 +219,7 @@ func (k *Keeper) Save(ctx context.Context) error {
 }
 
 // Finish is Save that tries a few times, for a mount that ends.
-func (k *Keeper) Finish(ctx context.Context) (err error) {
+func (k *Salvager) Finish(ctx context.Context) (err error) {
 	for tries := range 3 {
 		if err = k.Save(ctx); err == nil || pause(ctx, gather<<tries) != nil {
 			break
@@ -229,7 +229,7 @@ func (k *Keeper) Finish(ctx context.Context) (err error) {
 }
 
 // drop gives back the memory.
-func (k *Keeper) drop(w *incident) {
+func (k *Salvager) drop(w *incident) {
 	for _, list := range w.lost {
 		for _, l := range list {
 			k.data.Drop(l)
@@ -238,7 +238,7 @@ func (k *Keeper) drop(w *incident) {
 }
 
 // save keeps one incident. It may be called again after an error.
-func (k *Keeper) save(ctx context.Context, w *incident) error {
+func (k *Salvager) save(ctx context.Context, w *incident) error {
 	if w.plan == nil {
 		p, err := k.look(ctx, w)
 		if err != nil {

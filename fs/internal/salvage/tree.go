@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -53,7 +53,7 @@ type id struct {
 	fid lcfs.FID
 }
 
-func idOf(n *names.Node) id { return id{n.Rec.Ino, n.Rec.FID} }
+func idOf(n *metadata.Node) id { return id{n.Rec.Ino, n.Rec.FID} }
 
 // add puts a node under a name, or one like it if that is taken.
 func (at *node) add(name string, rec meta.Inode, r *inode) *node {
@@ -74,7 +74,7 @@ func (c *Config) mine(w *incident, kind uint32) meta.Inode {
 }
 
 // arrange finds a place for each inode: where it had been.
-func (k *Keeper) arrange(ctx context.Context, w *incident, p *plan) error {
+func (k *Salvager) arrange(ctx context.Context, w *incident, p *plan) error {
 	p.root = &node{named: map[string]*node{}}
 	for _, r := range p.inodes {
 		paths, err := k.where(ctx, p, r.Seen)
@@ -96,7 +96,7 @@ func (k *Keeper) arrange(ctx context.Context, w *incident, p *plan) error {
 
 // place adds an inode to the tree, with the directories above it, and tells where it has come to
 // stand.
-func (k *Keeper) place(w *incident, at *node, path string, r *inode) string {
+func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
 	var way []string
 	parts := strings.Split(path, "/")
 	for i, part := range parts[:len(parts)-1] {
@@ -120,7 +120,7 @@ func (k *Keeper) place(w *incident, at *node, path string, r *inode) string {
 }
 
 // write makes all that is planned. It may be called again after an error, and goes on then.
-func (k *Keeper) write(ctx context.Context, w *incident) error {
+func (k *Salvager) write(ctx context.Context, w *incident) error {
 	p := w.plan
 	if p.root.ino == 0 {
 		if err := k.begin(ctx, w); err != nil {
@@ -152,20 +152,20 @@ func (k *Keeper) write(ctx context.Context, w *incident) error {
 }
 
 // page adds a file for people.
-func (k *Keeper) page(w *incident, name string, text []byte) *inode {
-	r := &inode{Seen: names.Seen{Rec: k.cfg.mine(w, meta.TypeFile)}, text: text}
+func (k *Salvager) page(w *incident, name string, text []byte) *inode {
+	r := &inode{Seen: metadata.Seen{Rec: k.cfg.mine(w, meta.TypeFile)}, text: text}
 	r.Rec.Mode &^= 0o100
 	w.plan.root.add(name, r.Rec, r)
 	return r
 }
 
 // begin makes the directory, in lost+found, which is made too if it has to be.
-func (k *Keeper) begin(ctx context.Context, w *incident) error {
+func (k *Salvager) begin(ctx context.Context, w *incident) error {
 	p := w.plan
 	home := ""
 	for i := 1; home == ""; i++ {
 		home = Home(i)
-		err := k.names.Apply(ctx, func(tx *names.Tx) error {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := directory(tx, lcfs.RootIno, home, k.cfg.mine(w, meta.TypeDir))
 			if err != nil {
 				return err
@@ -188,7 +188,7 @@ func (k *Keeper) begin(ctx context.Context, w *incident) error {
 		if p.name = name; i > 1 {
 			p.name = fmt.Sprintf("%s-%d", name, i)
 		}
-		err := k.names.Apply(ctx, func(tx *names.Tx) (err error) {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
 			p.root.id, err = k.root(tx, w)
 			return err
 		})
@@ -202,7 +202,7 @@ func (k *Keeper) begin(ctx context.Context, w *incident) error {
 }
 
 // root makes the directory if its name is free.
-func (k *Keeper) root(tx *names.Tx, w *incident) (id, error) {
+func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	p := w.plan
 	_, done, err := tx.Resolve(p.home, p.name)
 	if err != nil {
@@ -246,7 +246,7 @@ func plain(host string) string {
 }
 
 // directory finds one, or makes it. Kind NotDir if something else is there.
-func directory(tx *names.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*names.Node, error) {
+func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*metadata.Node, error) {
 	dir, n, err := tx.Resolve(parent, name)
 	if err != nil || n != nil && n.Rec.IsDir() {
 		return n, err
@@ -264,14 +264,14 @@ func directory(tx *names.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*nam
 
 // touch sets the times of a directory whose names change. By them the kernel knows whether those
 // that it keeps are still good.
-func touch(tx *names.Tx, n *names.Node) {
+func touch(tx *metadata.Tx, n *metadata.Node) {
 	now := tx.Now(n)
 	rec := tx.Edit(n)
 	rec.Mtime, rec.Ctime = now, now
 }
 
 // plant makes names of a directory that is there, and all below them.
-func (k *Keeper) plant(ctx context.Context, at *node, list []*node) error {
+func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
 	for rest := list; len(rest) > 0; {
 		n, cost := 0, 0
 		for n < len(rest) && cost < groupCost {
@@ -284,7 +284,7 @@ func (k *Keeper) plant(ctx context.Context, at *node, list []*node) error {
 		group := rest[:n]
 		rest = rest[n:]
 		var made []id
-		err := k.names.Apply(ctx, func(tx *names.Tx) (err error) {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
 			made, err = plantGroup(tx, at, group)
 			return err
 		})
@@ -307,11 +307,11 @@ func (k *Keeper) plant(ctx context.Context, at *node, list []*node) error {
 
 // plantGroup makes some names of a directory. What is there is from an earlier try; what that had
 // made and is gone, somebody has removed.
-func plantGroup(tx *names.Tx, at *node, group []*node) ([]id, error) {
-	var dir *names.Node
+func plantGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
+	var dir *metadata.Node
 	var err error
-	there := make([]*names.Node, len(group))
-	first := map[*inode]*names.Node{} // of the names of one inode
+	there := make([]*metadata.Node, len(group))
+	first := map[*inode]*metadata.Node{} // of the names of one inode
 	removed := map[*inode]bool{}
 	for i, c := range group {
 		if dir, there[i], err = tx.Resolve(at.ino, c.name); err != nil {
@@ -367,20 +367,20 @@ func xattr(r *inode, name string) (value []byte, ok bool) {
 func fresh(old *meta.Inode) meta.Inode {
 	n := meta.Inode{Mode: old.Mode, UID: old.UID, GID: old.GID, Rdev: old.Rdev, Atime: old.Atime, Mtime: old.Mtime,
 		Ctime: old.Ctime, Btime: old.Btime,
-		Flags: old.Flags & (names.FlagACL | names.FlagDefaultACL)}
+		Flags: old.Flags & (metadata.FlagACL | metadata.FlagDefaultACL)}
 	if n.IsDir() {
 		n.Mtime++ // until date sets it: so the kernel sees that names have come
 	} else {
 		n.Size = old.Size
 	}
 	if n.IsFile() {
-		n.Flags |= names.FlagHoles
+		n.Flags |= metadata.FlagHoles
 	}
 	return n
 }
 
 // date gives directories back the times that they had before something was put into them.
-func (k *Keeper) date(ctx context.Context, at *node) error {
+func (k *Salvager) date(ctx context.Context, at *node) error {
 	for _, c := range at.below {
 		if !c.rec.IsDir() {
 			continue
@@ -388,7 +388,7 @@ func (k *Keeper) date(ctx context.Context, at *node) error {
 		if err := k.date(ctx, c); err != nil {
 			return err
 		}
-		err := k.names.Apply(ctx, func(tx *names.Tx) error {
+		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(c.ino)
 			if err == nil {
 				rec := tx.Edit(n)
@@ -404,8 +404,8 @@ func (k *Keeper) date(ctx context.Context, at *node) error {
 }
 
 // finish takes ".unfinished" away.
-func (k *Keeper) finish(ctx context.Context, p *plan) error {
-	err := k.names.Apply(ctx, func(tx *names.Tx) error {
+func (k *Salvager) finish(ctx context.Context, p *plan) error {
+	err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		home, n, err := tx.Resolve(p.home, p.name+Unfinished)
 		if err != nil || n == nil { // an earlier try has done it, or somebody did not want it
 			return err

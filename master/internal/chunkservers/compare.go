@@ -168,7 +168,7 @@ func (i *inventory) adopt(c *state.Chunk, h held) bool {
 		h.length < c.Length || h.length == c.Length && h.root != rootMark(c.Root[:]) {
 		return false
 	}
-	if _, err := all.term.Propose(&state.Place{Chunk: c.ID, Server: i.c.id}); lcfs.KindOf(err) == lcfs.Exist {
+	if _, err := all.term.Propose(&state.AddReplica{Chunk: c.ID, Server: i.c.id}); lcfs.KindOf(err) == lcfs.Exist {
 		return true // repair was quicker
 	} else if err != nil {
 		all.log.Warn("replica not taken over", "server", i.c.id, "chunk", c.ID, "err", err)

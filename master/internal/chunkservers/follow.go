@@ -39,8 +39,8 @@ type follower struct {
 
 	// held while something is told, which has to leave in order: send gives it a place in a queue
 	telling sync.Mutex
-	has     *list      // nil: none that this leader knows
-	ticket  pki.Common // zero: none
+	has     *serverList // nil: none that this leader knows
+	ticket  pki.Common  // zero: none
 }
 
 // Follow tells a session of the chunkservers, until stop is called. has is what it has already, nil
@@ -118,7 +118,7 @@ func (f *follower) isDue() bool {
 }
 
 // newest returns the present list.
-func (all *Servers) newest() *list {
+func (all *Servers) newest() *serverList {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.lists[len(all.lists)-1]

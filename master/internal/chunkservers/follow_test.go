@@ -247,7 +247,7 @@ func TestSuspectsOfNewLeader(t *testing.T) {
 		c.all.mu.Unlock()
 		time.Sleep(time.Second)
 		suspects(dead.name, c.servers[0].name)
-		if late := c.all.Look()[lcfs.ServerID(late.name)]; late.Attached || late.Suspect {
+		if late := c.all.ListServers()[lcfs.ServerID(late.name)]; late.Attached || late.Suspect {
 			t.Errorf("who is late: %+v", late)
 		}
 	})

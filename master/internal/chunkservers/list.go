@@ -17,7 +17,7 @@ import (
 // list is where the chunkservers that live were at some moment. Its name is a hash of that, so that
 // a new leader knows what somebody has who heard it from the one before. Who is suspect is no part
 // of the name: each leader finds that out anew.
-type list struct {
+type serverList struct {
 	name     string
 	servers  []*wire.Server // by id, without tickets
 	suspects []string
@@ -34,8 +34,8 @@ type change struct {
 }
 
 // newList makes a list of the state's rows.
-func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *list {
-	l := &list{changes: map[string]*change{}, keys: map[int64][]pki.ServerKey{}}
+func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
+	l := &serverList{changes: map[string]*change{}, keys: map[int64][]pki.ServerKey{}}
 	var b []byte
 	for _, s := range rows {
 		if s.Role != lcfs.RoleChunkserver || s.State != state.ServerAlive {
@@ -53,7 +53,7 @@ func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *list {
 }
 
 // since returns what is new for somebody who has old, nil if that is not known.
-func (l *list) since(old *list) *change {
+func (l *serverList) since(old *serverList) *change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := ""
@@ -68,7 +68,7 @@ func (l *list) since(old *list) *change {
 	return c
 }
 
-func (l *list) compare(old *list) *change {
+func (l *serverList) compare(old *serverList) *change {
 	c, said := &change{}, &wire.ServersChange{Whole: old == nil, Suspects: l.suspects}
 	var before []*wire.Server
 	if old != nil {
@@ -95,7 +95,7 @@ func (l *list) compare(old *list) *change {
 }
 
 // secrets returns those of the tickets for the servers at these places.
-func (l *list) secrets(ticket *pki.Common, places []int, of *secrets.Secrets) []byte {
+func (l *serverList) secrets(ticket *pki.Common, places []int, of *secrets.Secrets) []byte {
 	_, hour := ticket.Ticket()
 	keys := l.keysOf(hour, of)
 	out := make([]byte, 0, 32*len(places))
@@ -107,7 +107,7 @@ func (l *list) secrets(ticket *pki.Common, places []int, of *secrets.Secrets) []
 }
 
 // keysOf returns the keys of all servers for an hour that has begun: they do not change any more.
-func (l *list) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
+func (l *serverList) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.keys[hour] == nil {
@@ -121,7 +121,7 @@ func (l *list) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
 }
 
 // whole returns the list for those who take no other, with a ticket for each server.
-func (l *list) whole(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
+func (l *serverList) whole(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
 	made, suspects := l.secrets(ticket, l.since(nil).servers, of), l.suspects
 	out := &wire.Servers{}
 	for _, s := range l.servers {

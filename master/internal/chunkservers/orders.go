@@ -111,7 +111,7 @@ func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
 }
 
 // Erase has the server delete a replica.
-func (c *Stream) Erase(e *state.Erase) bool {
+func (c *Stream) Erase(e *state.EraseOrder) bool {
 	return c.order(e.Chunk, false, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
 			Epoch: uint64(e.Epoch)}}}

@@ -16,7 +16,7 @@ import (
 
 // Greet has a chunkserver answer on its data port: that its machine takes connections
 // would not show that it works.
-func (all *Servers) Greet(id lcfs.ServerID) error {
+func (all *Servers) PingServer(id lcfs.ServerID) error {
 	ctx, cancel := context.WithTimeout(all.term.Context(), probeTimeout)
 	defer cancel()
 	var row state.Server

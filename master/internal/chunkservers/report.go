@@ -20,10 +20,10 @@ func (c *Stream) report(r *wire.Report) {
 			return
 		}
 		chunk, epoch = lcfs.ChunkID(f.Chunk), lcfs.Epoch(f.Epoch)
-		cmd = &state.Finalized{Chunk: chunk, Server: c.id, Epoch: epoch, Length: f.Length, Root: lcfs.Hash(f.Root)}
+		cmd = &state.ReportReplica{Chunk: chunk, Server: c.id, Epoch: epoch, Length: f.Length, Root: lcfs.Hash(f.Root)}
 	case *wire.Report_Erased:
 		chunk, epoch = lcfs.ChunkID(b.Erased.Chunk), lcfs.Epoch(b.Erased.Epoch)
-		cmd = &state.Erased{Chunk: chunk, Server: c.id, Epoch: epoch}
+		cmd = &state.ConfirmErase{Chunk: chunk, Server: c.id, Epoch: epoch}
 	case *wire.Report_Damaged:
 		chunk, epoch = lcfs.ChunkID(b.Damaged.Chunk), lcfs.Epoch(b.Damaged.Epoch)
 		c.all.log.Warn("damaged replica", "server", c.id, "chunk", chunk, "why", b.Damaged.Why)

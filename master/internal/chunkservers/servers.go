@@ -38,7 +38,7 @@ type Servers struct {
 	mu        sync.Mutex
 	found     time.Time // when one attached last for the first time in this term
 	byID      map[lcfs.ServerID]*server
-	lists     []*list // of this term, the present one last
+	lists     []*serverList // of this term, the present one last
 	followers map[*follower]struct{}
 }
 
@@ -108,7 +108,7 @@ func (all *Servers) Streams() map[lcfs.ServerID]*Stream {
 }
 
 // Look returns what is known of all.
-func (all *Servers) Look() map[lcfs.ServerID]Info {
+func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	out := make(map[lcfs.ServerID]Info, len(all.byID))

@@ -13,7 +13,7 @@ import (
 )
 
 // pace is what is told at most.
-type pace struct {
+type rateLimit struct {
 	atOnce time.Duration // events
 	every  time.Duration // one, once these are used up; they come back at the same rate
 }
@@ -21,8 +21,8 @@ type pace struct {
 // A server that comes and goes for a month must not push out all else that happened in it, and
 // neither must the mounts of a thousand machines.
 var (
-	ofOne = pace{10, 20 * time.Minute}  // server or machine with mounts
-	ofAll = pace{100, 10 * time.Minute} // machines with mounts
+	ofOne = rateLimit{10, 20 * time.Minute}  // server or machine with mounts
+	ofAll = rateLimit{100, 10 * time.Minute} // machines with mounts
 )
 
 // fact is how something is now.
@@ -203,11 +203,11 @@ func (i *item) finish(now time.Time) {
 }
 
 // notes puts items into commands of which each has a place in the log.
-func notes(items []item) (all []*state.Note) {
+func notes(items []item) (all []*state.RecordEvents) {
 	n := 0 // in the last
-	next := func() *state.Note {
+	next := func() *state.RecordEvents {
 		if n++; len(all) == 0 || n > maxNoted {
-			all, n = append(all, &state.Note{}), 1
+			all, n = append(all, &state.RecordEvents{}), 1
 		}
 		return all[len(all)-1]
 	}

@@ -18,7 +18,7 @@ type log struct {
 	events []state.Event
 }
 
-func (l *log) keep(all []*state.Note) {
+func (l *log) keep(all []*state.RecordEvents) {
 	for _, n := range all {
 		l.events = append(l.events, n.Events...)
 		for _, t := range n.Told {
@@ -42,7 +42,7 @@ func (l *log) lead(now time.Time) *leader {
 }
 
 // see passes some time, and returns what is told then.
-func (l *leader) see(s Seen, after time.Duration) (told []string) {
+func (l *leader) see(s ClusterView, after time.Duration) (told []string) {
 	l.now = l.now.Add(after)
 	before := len(l.events)
 	l.keep(notes(l.book.read(s.facts(l.book.known, l.now), l.now)))
@@ -55,8 +55,8 @@ func (l *leader) see(s Seen, after time.Duration) (told []string) {
 var noon = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 
 // cluster has some servers of which one may be anything.
-func cluster(server string) Seen {
-	return Seen{Leader: "master-1", Health: "HEALTHY", Servers: []Server{
+func cluster(server string) ClusterView {
+	return ClusterView{Leader: "master-1", Health: "HEALTHY", Servers: []Server{
 		{ID: "master-1", Role: lcfs.RoleMaster, State: Alive},
 		{ID: "chunkserver-1", Role: lcfs.RoleChunkserver, State: server}}}
 }
@@ -328,7 +328,7 @@ func TestMounts(t *testing.T) {
 func TestBalance(t *testing.T) {
 	_, leader := begin()
 	s := cluster(Alive)
-	moves := func(yes bool) Seen {
+	moves := func(yes bool) ClusterView {
 		if s.Moving = ""; yes {
 			s.Moving = "a to b"
 		}

@@ -17,7 +17,7 @@ const (
 )
 
 // Seen is what the leader sees of the cluster.
-type Seen struct {
+type ClusterView struct {
 	Leader    lcfs.ServerID
 	Health    string // in the words of lcfs status
 	Reason    string // what is worst about it
@@ -91,7 +91,7 @@ type Snapshot struct {
 
 // facts are made from what is seen and what is known.
 type facts struct {
-	*Seen
+	*ClusterView
 	known map[string]string
 	now   time.Time
 	disks map[string][]string // subjects that are known, by server
@@ -99,8 +99,8 @@ type facts struct {
 }
 
 // facts returns how all is that people are told of, and with which words.
-func (s *Seen) facts(known map[string]string, now time.Time) []fact {
-	f := &facts{Seen: s, known: known, now: now, disks: map[string][]string{}}
+func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
+	f := &facts{ClusterView: s, known: known, now: now, disks: map[string][]string{}}
 	for _, subject := range f.subjects("disk") {
 		server, _, _ := strings.Cut(strings.TrimPrefix(subject, "disk "), " ")
 		f.disks[server] = append(f.disks[server], subject)

@@ -17,7 +17,7 @@ const (
 // Cluster is what a Keeper looks at.
 type Cluster interface {
 	// See returns how all is now.
-	See() *Seen
+	See() *ClusterView
 	// Work returns what programs have done since it was last called.
 	Work() Work
 }
@@ -31,7 +31,7 @@ type Config struct {
 }
 
 // Keeper notes events and samples while this master leads.
-type Keeper struct {
+type Recorder struct {
 	Config
 	book  *book     // nil: yet to be read from the state
 	later time.Time // nothing is noted until then
@@ -41,10 +41,10 @@ type Keeper struct {
 }
 
 // New returns a Keeper that has yet to be started.
-func New(c Config) *Keeper { return &Keeper{Config: c} }
+func New(c Config) *Recorder { return &Recorder{Config: c} }
 
 // Start looks at the cluster until the term ends.
-func (k *Keeper) Start() {
+func (k *Recorder) Start() {
 	k.at = time.Now()
 	k.Term.Go(func() {
 		tick := time.NewTicker(lookEvery)
@@ -63,9 +63,9 @@ func (k *Keeper) Start() {
 }
 
 // may reports whether all masters know of events.
-func (k *Keeper) may(now time.Time) (yes bool) {
-	note := &state.Note{}
-	k.Term.View(func(v *state.View) { yes = v.Understood(note) })
+func (k *Recorder) may(now time.Time) (yes bool) {
+	note := &state.RecordEvents{}
+	k.Term.View(func(v *state.View) { yes = v.SupportsCommand(note) })
 	if !yes {
 		yes = k.Understood(note)
 	}
@@ -77,7 +77,7 @@ func (k *Keeper) may(now time.Time) (yes bool) {
 
 // round notes what is new. What cannot be noted is found again by a later round, but for how often
 // it happened.
-func (k *Keeper) round(now time.Time) {
+func (k *Recorder) round(now time.Time) {
 	if k.book == nil {
 		k.saw = time.Time{}
 		k.Term.View(func(v *state.View) {
@@ -89,7 +89,7 @@ func (k *Keeper) round(now time.Time) {
 	seen.told, k.saw = !k.saw.IsZero() && k.saw.Equal(seen.Looked), seen.Looked
 	all := notes(k.book.read(seen.facts(k.book.known, now), now))
 	if m := k.minute(now, seen.Room); m != nil {
-		all = append(all, &state.Note{Sample: m.sample()})
+		all = append(all, &state.RecordEvents{Sample: m.sample()})
 	}
 	for _, note := range all {
 		if err := k.note(note); err != nil {
@@ -103,7 +103,7 @@ func (k *Keeper) round(now time.Time) {
 }
 
 // minute returns what there is to keep of one that has just ended, if anything.
-func (k *Keeper) minute(now time.Time, room Room) *Minute {
+func (k *Recorder) minute(now time.Time, room Room) *Minute {
 	if !now.Truncate(state.SampleEvery).After(k.at) {
 		return nil
 	}
@@ -117,7 +117,7 @@ func (k *Keeper) minute(now time.Time, room Room) *Minute {
 }
 
 // note puts some into the log, unless its disk is nearly full: what is left is for others.
-func (k *Keeper) note(n *state.Note) error {
+func (k *Recorder) note(n *state.RecordEvents) error {
 	entry, err := state.Encode(time.Now().UnixNano(), n)
 	if err != nil {
 		return err

@@ -45,7 +45,7 @@ func ParseLost(told string) *Lost {
 // incarnation tells that the masters have gone back.
 func (f *facts) incarnation() {
 	known := f.known[Incarnation]
-	fact := fact{subject: Incarnation, value: strconv.Itoa(int(f.Seen.Incarnation))}
+	fact := fact{subject: Incarnation, value: strconv.Itoa(int(f.ClusterView.Incarnation))}
 	switch {
 	case level(known) == fact.value:
 		fact.value = known

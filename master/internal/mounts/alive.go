@@ -17,12 +17,12 @@ const (
 
 // beat is a keep-alive that waits for its answer.
 type beat struct {
-	from *mount
+	from *mountStream
 	id   uint64
 }
 
 // keptAlive notes that the mount lives, and has that answered.
-func (t *mount) keptAlive(id uint64, k *wire.KeepAlive) {
+func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	answer := false
 	t.current(func(table *sessions.Table) { answer = table.Heard(time.Now(), t.sid, k.Returning) })
 	if k.Tally != nil {

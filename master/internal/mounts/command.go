@@ -26,7 +26,7 @@ type proposal struct {
 	began   time.Time
 	command *wire.Command
 	commit  *meta.Commit        // if it is one
-	visit   *sessions.Visit     // of a commit that was proposed
+	visit   *sessions.Access    // of a commit that was proposed
 	leased  bool                // it was not, because of the leases of others
 	wait    func() (any, error) // from consensus; to be called once
 }
@@ -36,16 +36,16 @@ const maxAside = 64 // chunks of one mount that are opened beside its other comm
 // commands are those of one mount on their way through the log. Their results go out in the order
 // in which they came.
 type commands struct {
-	t        *mount
+	t        *mountStream
 	term     *term.Term
 	proposed budget // what they take, in bytes
 	many     budget // how many they are
-	results  line[*proposal]
+	results  workQueue[*proposal]
 	lost     atomic.Bool   // one may not have been taken: later ones must not overtake it
 	aside    chan struct{} // one for each chunk that is opened out of turn
 }
 
-func newCommands(t *mount) *commands {
+func newCommands(t *mountStream) *commands {
 	q := &commands{t: t, term: t.term, proposed: budget{most: MaxKept}, many: budget{most: lcfs.MaxOutstanding},
 		aside: make(chan struct{}, maxAside)}
 	q.results.run, q.results.work, q.results.done = t.term.Streams.Go, q.answerResults, t.ctx.Done()
@@ -137,7 +137,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	if c.GetEndSession() == nil && !q.t.mayWrite() {
 		return nil, lcfs.Errorf("change the volume", lcfs.NotPermitted, "this machine may only read")
 	}
-	m := &state.Mount{SID: q.t.sid, Seq: c.Seq, Acked: c.Acked, Hash: contentHash(c)}
+	m := &state.SessionCommand{SID: q.t.sid, Seq: c.Seq, Acked: c.Acked, Hash: contentHash(c)}
 	var err error
 	switch b := c.Body.(type) {
 	case *wire.Command_Commit:
@@ -151,7 +151,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		}
 	case *wire.Command_CloseChunk:
 		m.Body = &state.CloseChunk{Chunk: lcfs.ChunkID(b.CloseChunk.Chunk)}
-		q.t.all.cfg.Chunks.Complain(lcfs.ChunkID(b.CloseChunk.Chunk), b.CloseChunk.Suspects, &q.t.doubts)
+		q.t.all.cfg.Chunks.ReportFailures(lcfs.ChunkID(b.CloseChunk.Chunk), b.CloseChunk.Suspects, &q.t.doubts)
 	case *wire.Command_NewRange:
 		m.Body = &state.NewRange{Count: b.NewRange.Inodes}
 	case *wire.Command_PutKeyring:
@@ -317,14 +317,14 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 func (q *commands) after(p *proposal, r *state.Result) {
 	if r.Kind != 0 {
 		if r.Kind == lcfs.Fenced {
-			q.t.all.Ended(q.t.sid)
+			q.t.all.ForgetSession(q.t.sid)
 		}
 		return
 	}
 	switch p.command.Body.(type) {
 	case *wire.Command_EndSession:
 		q.t.all.disconnected(q.t) // it knows, and needs no message
-		q.t.all.Ended(q.t.sid)
+		q.t.all.ForgetSession(q.t.sid)
 		q.t.cancel()
 	case *wire.Command_CloseChunk:
 		q.term.Wake()

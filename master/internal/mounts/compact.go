@@ -23,7 +23,7 @@ func (all *Mounts) Compact(c *wire.Compact) bool {
 // to any if none has. Another mount has to wait until that one has flushed what programs wrote
 // there, and on a full disk there is no room for that until the chunks are empty. ok: there is a
 // mount that can empty chunks. Those that are read-only cannot.
-func (all *Mounts) divide(c *wire.Compact, files []sessions.Opened) (parts map[*mount]*wire.Compact, ok bool) {
+func (all *Mounts) divide(c *wire.Compact, files []sessions.Opened) (parts map[*mountStream]*wire.Compact, ok bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume)
@@ -37,7 +37,7 @@ func (all *Mounts) divide(c *wire.Compact, files []sessions.Opened) (parts map[*
 	if other == nil {
 		return nil, false
 	}
-	parts = map[*mount]*wire.Compact{}
+	parts = map[*mountStream]*wire.Compact{}
 	for i, w := range c.Windows {
 		t := all.byID[all.table.Writer(files[i].Dir)]
 		if t == nil {

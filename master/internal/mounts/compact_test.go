@@ -11,8 +11,8 @@ import (
 
 // TestCompactor finds a mount that may change the volume, among others that only read it.
 func TestCompactor(t *testing.T) {
-	reads, writes := &mount{sid: lcfs.SessionID{1}, readOnly: true}, &mount{sid: lcfs.SessionID{2}}
-	all := &Mounts{table: sessions.New(time.Now(), 1, nil), byID: map[lcfs.SessionID]*mount{reads.sid: reads}}
+	reads, writes := &mountStream{sid: lcfs.SessionID{1}, readOnly: true}, &mountStream{sid: lcfs.SessionID{2}}
+	all := &Mounts{table: sessions.New(time.Now(), 1, nil), byID: map[lcfs.SessionID]*mountStream{reads.sid: reads}}
 	c, files := &wire.Compact{Windows: []*wire.WindowRef{{Ino: 11}}}, []sessions.Opened{{Ino: 11, Dir: 10}}
 	if _, ok := all.divide(c, files); ok {
 		t.Error("a mount that is read-only is to empty chunks")
@@ -28,14 +28,14 @@ func TestCompactor(t *testing.T) {
 // TestCompactorHasTheLease asks the mount that may write in a directory to move what its files have
 // in chunks: it may have more to write there, for which there is no room before.
 func TestCompactorHasTheLease(t *testing.T) {
-	writes, other := &mount{sid: lcfs.SessionID{1}}, &mount{sid: lcfs.SessionID{2}}
+	writes, other := &mountStream{sid: lcfs.SessionID{1}}, &mountStream{sid: lcfs.SessionID{2}}
 	all := &Mounts{table: sessions.New(time.Now(), 1, []lcfs.SessionID{writes.sid, other.sid}),
-		byID: map[lcfs.SessionID]*mount{writes.sid: writes, other.sid: other}}
-	all.table.Made(writes.sid, []lcfs.Ino{10})
-	all.table.Made(other.sid, []lcfs.Ino{20})
+		byID: map[lcfs.SessionID]*mountStream{writes.sid: writes, other.sid: other}}
+	all.table.GrantNewDirs(writes.sid, []lcfs.Ino{10})
+	all.table.GrantNewDirs(other.sid, []lcfs.Ino{20})
 	c := &wire.Compact{Chunks: []uint64{7}, Windows: []*wire.WindowRef{{Ino: 11}, {Ino: 21}, {Ino: 12}, {Ino: 31}}}
 	parts, _ := all.divide(c, []sessions.Opened{{Dir: 10}, {Dir: 20}, {Dir: 10}, {Dir: 30}})
-	asked := map[uint64]*mount{}
+	asked := map[uint64]*mountStream{}
 	for m, part := range parts {
 		for _, w := range part.Windows {
 			asked[w.Ino] = m

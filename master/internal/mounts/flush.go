@@ -26,7 +26,7 @@ func (all *Mounts) Flush(ctx context.Context) (without []string) {
 		case <-ctx.Done():
 		}
 		if !ok {
-			without = append(without, s.Host+":"+s.Mount)
+			without = append(without, s.Host+":"+s.MountPoint)
 		}
 	}
 	return without

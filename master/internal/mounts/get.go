@@ -39,7 +39,7 @@ func newAnswer(alone bool) *answer {
 
 // answerGet answers a Get that was admitted, at once or when others have returned the
 // leases that stand against it.
-func (t *mount) answerGet(id uint64, g *wire.Get) {
+func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	if max(len(g.Inodes), len(g.Names), len(g.Windows), len(g.Xattrs), len(g.Chunks), len(g.WindowLists)) > MaxAsked {
 		t.refuse(id, lcfs.Errorf("get", lcfs.Limit, "at most %d of a kind", MaxAsked))
 		t.done()
@@ -109,7 +109,7 @@ func (t *mount) answerGet(id uint64, g *wire.Get) {
 // tried again when the gate is closed. dirs are the directories of which it is known that it
 // reads what their leases cover. They are found by reading, so the answer may have to be read
 // again, with more of them.
-func (t *mount) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
+func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
 	for {
 		visit, gate := t.enter(g.Alone, dirs.list, nil)
 		if visit == nil {
@@ -132,7 +132,7 @@ func (t *mount) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct
 
 // get reads rows of one moment, and tells whose leases cover them. alone: there are no leases of
 // others.
-func (t *mount) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
+func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 	a := newAnswer(alone)
 	if g.Open {
 		open := t.all.withDirs(g.Inodes)
@@ -296,7 +296,7 @@ func (a *answer) window(ino lcfs.Ino, index uint32, from int64) {
 // chunkRows returns chunks with capabilities for this session: to read, or as their writer.
 // Replicas that are being erased are left out, unless the whole chunk is, which somebody may still
 // need for a moment (Config.EraseGrace), and those on dead servers that others have replaced.
-func (t *mount) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkRow {
+func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkRow {
 	ops := pki.OpRead
 	if write {
 		ops = maxCapabilities
@@ -350,7 +350,7 @@ func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
 	r := &wire.OlderReply{}
 	defer func() { all.renewal.note(o, r) }()
 	all.term.View(func(v *state.View) {
-		inos, next, looked := v.Older(o.Epoch, lcfs.Ino(o.After), int(max(1, min(o.Limit, state.MaxList))))
+		inos, next, looked := v.InodesBeforeEpoch(o.Epoch, lcfs.Ino(o.After), int(max(1, min(o.Limit, state.MaxList))))
 		for _, ino := range inos {
 			r.Inodes = append(r.Inodes, uint64(ino))
 		}
@@ -361,7 +361,7 @@ func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
 
 // redo returns committed bytes that the masters hold, from the offset that was asked for,
 // without a gap; maybe none.
-func (t *mount) redo(g *wire.GetRedo) *wire.Redo {
+func (t *mountStream) redo(g *wire.GetRedo) *wire.Redo {
 	var off uint32
 	var data []byte
 	t.term.View(func(v *state.View) {

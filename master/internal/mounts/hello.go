@@ -15,7 +15,7 @@ const maxDead = 64 // sessions that one mount reports as dead
 
 // hello begins the session or goes on with it. It returns the keyring that is in the welcome. Who
 // has no slot gets one that shows him that.
-func (t *mount) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
+func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	const op = "open session"
 	if len(h.GetSid()) != len(t.sid) {
 		return nil, nil, lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
@@ -31,7 +31,7 @@ func (t *mount) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	var known bool
 	var row state.Session
 	all.term.View(func(v *state.View) { row, known = v.Session(t.sid) })
-	if known && row.Member != t.member {
+	if known && row.Client != t.client {
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the session is that of another member")
 	}
 	if known || servedBefore(h) {
@@ -46,8 +46,8 @@ func (t *mount) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	_, refused := t.checkKeyring(w)
 	if refused != nil && known {
 		all.End(t.sid, removedKey)
-		if known = false; t.key != nil && !sharedMachines(all)[t.member] {
-			all.cfg.ShutOut(t.member)
+		if known = false; t.memberKey != nil && !sharedMachines(all)[t.client] {
+			all.cfg.ShutOut(t.client)
 		}
 	}
 	if !known && servedBefore(h) {
@@ -94,7 +94,7 @@ func servedBefore(h *wire.Hello) bool {
 
 // register makes t the stream of its session, which has what h and held say. claim is the lease on
 // the volume that it says it holds; the welcome tells whether that is so, and what else is over.
-func (t *mount) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
+func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
 	const op = "open session"
 	all := t.all
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
@@ -129,7 +129,7 @@ func (t *mount) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire
 	known := false
 	all.term.View(func(v *state.View) { _, known = v.Session(t.sid) })
 	if !known { // it was ended while it said hello
-		all.Ended(t.sid)
+		all.ForgetSession(t.sid)
 		return lcfs.Errorf(op, lcfs.Fenced, "the session has just ended")
 	}
 	if !fits {
@@ -140,8 +140,8 @@ func (t *mount) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire
 }
 
 // begin enters a new session in the log.
-func (t *mount) begin(h *wire.Hello) error {
-	own := state.Session{SID: t.sid, Member: t.member, Host: state.Text(h.Host), Mount: state.Text(h.Mount),
+func (t *mountStream) begin(h *wire.Hello) error {
+	own := state.Session{SID: t.sid, Client: t.client, Host: state.Text(h.Host), MountPoint: state.Text(h.Mount),
 		Began: time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
 	if err != nil && lcfs.KindOf(err) != lcfs.Exist {
@@ -152,13 +152,13 @@ func (t *mount) begin(h *wire.Hello) error {
 }
 
 // endDead ends a session whose process has died, as another mount of the same member can tell.
-func (t *mount) endDead(sid []byte) {
+func (t *mountStream) endDead(sid []byte) {
 	var old state.Session
 	var known bool
 	if len(sid) == len(t.sid) {
 		t.term.View(func(v *state.View) { old, known = v.Session(lcfs.SessionID(sid)) })
 	}
-	if known && old.Member == t.member && old.SID != t.sid {
+	if known && old.Client == t.client && old.SID != t.sid {
 		t.all.End(old.SID, "its process has died")
 	}
 }

@@ -55,17 +55,17 @@ func (all *Mounts) endRemoved() {
 		return
 	}
 	all.mu.Lock()
-	var out []*mount
+	var out []*mountStream
 	for _, t := range all.byID {
-		if checkMember(k, t.key) != nil {
+		if checkMember(k, t.memberKey) != nil {
 			out = append(out, t)
 		}
 	}
 	all.mu.Unlock()
 	shared := sharedMachines(all)
 	for _, t := range out {
-		if t.key != nil && !shared[t.member] {
-			all.cfg.ShutOut(t.member)
+		if t.memberKey != nil && !shared[t.client] {
+			all.cfg.ShutOut(t.client)
 		}
 		all.End(t.sid, removedKey)
 	}
@@ -99,14 +99,14 @@ type rights struct {
 }
 
 // mayWrite reports whether the member may change the volume.
-func (t *mount) mayWrite() bool {
+func (t *mountStream) mayWrite() bool {
 	k := t.all.ring.Load()
-	if k == nil || t.key == nil {
+	if k == nil || t.memberKey == nil {
 		return true
 	}
 	r := t.rights.Load()
 	if r == nil || r.in != k {
-		s, _ := k.Member(*t.key)
+		s, _ := k.Member(*t.memberKey)
 		r = &rights{in: k, write: !s.OnlyReads()}
 		t.rights.Store(r)
 	}
@@ -114,33 +114,33 @@ func (t *mount) mayWrite() bool {
 }
 
 // identify notes whose session this is, if the mount says so.
-func (t *mount) identify(h *wire.Hello) error {
+func (t *mountStream) identify(h *wire.Hello) error {
 	if len(h.Member) == 0 {
 		return nil
 	}
-	claim := keys.Claim{CID: t.term.CID, Session: t.sid, Machine: t.member}
+	claim := keys.Claim{CID: t.term.CID, Session: t.sid, Machine: t.client}
 	if !claim.SignedBy(h.Member, h.Proof) {
 		return lcfs.Errorf("open session", lcfs.Unauthenticated, "the signature for its key is wrong")
 	}
 	key := [32]byte(h.Member)
-	t.key = &key
+	t.memberKey = &key
 	return nil
 }
 
 // checkKeyring puts the present keyring into a welcome, and decides whether the mount is served
 // under it.
-func (t *mount) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
+func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	k := t.all.ring.Load()
 	if k != nil {
 		w.Keyring = k.Bytes()
 	}
-	return k, checkMember(k, t.key)
+	return k, checkMember(k, t.memberKey)
 }
 
 // tellKeyring has a mount know the present keyring. It does nothing before the mount was greeted,
 // nor for one of the first release, which would not listen.
-func (t *mount) tellKeyring() {
-	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() || t.key == nil {
+func (t *mountStream) tellKeyring() {
+	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() || t.memberKey == nil {
 		return
 	}
 	t.telling.Lock()
@@ -153,13 +153,13 @@ func (t *mount) tellKeyring() {
 }
 
 // reply sends what was read. It may be sealed with a new key, which the mount has to know first.
-func (t *mount) reply(d *wire.Down) {
+func (t *mountStream) reply(d *wire.Down) {
 	t.tellKeyring()
 	t.out.put(d)
 }
 
 // know notes which keyring the mount has.
-func (t *mount) know(k *keys.Keyring) {
+func (t *mountStream) know(k *keys.Keyring) {
 	t.since.Store(time.Now().UnixNano())
 	t.knows.Store(k)
 }
@@ -169,7 +169,7 @@ const lag = time.Second
 
 // behind reports whether the mount may still send what it has sealed before it knew the present
 // keyring.
-func (t *mount) behind() bool {
+func (t *mountStream) behind() bool {
 	if t.knows.Load() != t.all.ring.Load() {
 		return true
 	}
@@ -182,7 +182,7 @@ func (t *mount) behind() bool {
 // enough for what was checked here, as no two keyrings that took effect have the same serial:
 // if another one was faster, this one is refused. A command that is repeated because its answer
 // was lost gets that answer.
-func (t *mount) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
+func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	next, err := keys.ParseKeyring(b)
 	if err != nil {
 		return nil, err
@@ -192,7 +192,7 @@ func (t *mount) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	var formatted, repeated, understood bool
 	t.term.View(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, understood = v.Answered(t.sid, seq), v.Understood(&state.Visit{})
+		repeated, understood = v.Answered(t.sid, seq), v.SupportsCommand(&state.LastMount{})
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {
@@ -200,12 +200,12 @@ func (t *mount) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 		}
 	}
 	if err := next.Succeeds(present); err != nil && !repeated {
-		t.all.log.Warn("keyring refused", "member", t.member, "err", err)
+		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
 	}
 	if next.Closed() && !understood && !repeated {
 		// for the next time: it asks the others
-		t.term.Go(func() { t.all.cfg.Understood(&state.Visit{}) })
+		t.term.Go(func() { t.all.cfg.Understood(&state.LastMount{}) })
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
 			"a master is of an older release, or has not answered since this one leads: it could lead, and would serve those who were taken out")
 	}

@@ -124,20 +124,20 @@ func dirsOf(c *meta.Commit) []lcfs.Ino {
 
 // enter asks whether a request may be worked on, as Table.Enter. If not, it may be asked
 // again when the gate is closed.
-func (t *mount) enter(write bool, dirs, made []lcfs.Ino) (visit *sessions.Visit, gate <-chan struct{}) {
+func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (visit *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	visit, actions := t.all.table.Enter(time.Now(), t.sid, write, dirs)
+	visit, actions := t.all.table.BeginAccess(time.Now(), t.sid, write, dirs)
 	t.all.tellLeases(actions)
 	if visit != nil {
-		t.all.table.Made(t.sid, made)
+		t.all.table.GrantNewDirs(t.sid, made)
 	}
 	return visit, t.all.gate
 }
 
 // leave ends what enter began; done tells whether the request took effect.
-func (t *mount) leave(v *sessions.Visit, done bool) {
+func (t *mountStream) leave(v *sessions.Access, done bool) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	t.all.tellLeases(t.all.table.Leave(time.Now(), v, done, t.all.opens.Elsewhere))
+	t.all.tellLeases(t.all.table.EndAccess(time.Now(), v, done, t.all.opens.Elsewhere))
 }

@@ -10,7 +10,7 @@ const stays = 100 * time.Millisecond
 
 // line is work that is done in its order, by a goroutine that is there while there is any: most
 // mounts do nothing most of the time, and there may be thousands.
-type line[T any] struct {
+type workQueue[T any] struct {
 	run  func(func()) // starts a goroutine
 	work func([]T)    // does what has gathered
 	// The goroutine of a busy line stays for a moment after its work, unless this is closed: the
@@ -24,7 +24,7 @@ type line[T any] struct {
 	more    chan struct{} // something was added; has room for one
 }
 
-func (l *line[T]) add(v T) {
+func (l *workQueue[T]) add(v T) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.todo = append(l.todo, v)
@@ -33,7 +33,7 @@ func (l *line[T]) add(v T) {
 
 // lend is add, but if the line is idle the work on v is left to the caller, who has to run rest.
 // Later work waits for that.
-func (l *line[T]) lend(v T) (rest func()) {
+func (l *workQueue[T]) lend(v T) (rest func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.working || len(l.todo) > 0 {
@@ -51,7 +51,7 @@ func (l *line[T]) lend(v T) (rest func()) {
 }
 
 // wake has the goroutine work if there is work that nobody else will look at. mu is held.
-func (l *line[T]) wake() {
+func (l *workQueue[T]) wake() {
 	switch {
 	case !l.due():
 	case !l.there:
@@ -65,9 +65,9 @@ func (l *line[T]) wake() {
 	}
 }
 
-func (l *line[T]) due() bool { return len(l.todo) > 0 && !l.working }
+func (l *workQueue[T]) due() bool { return len(l.todo) > 0 && !l.working }
 
-func (l *line[T]) all() {
+func (l *workQueue[T]) all() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for l.due() || l.done != nil && l.await() {
@@ -82,7 +82,7 @@ func (l *line[T]) all() {
 }
 
 // await reports whether there is more work within a moment. mu is held, but not while it waits.
-func (l *line[T]) await() bool {
+func (l *workQueue[T]) await() bool {
 	late := time.NewTimer(stays)
 	defer late.Stop()
 	for wait := true; wait && !l.due(); {

@@ -14,7 +14,7 @@ func TestLine(t *testing.T) {
 		var running sync.WaitGroup
 		var did []int
 		started, done := 0, make(chan struct{})
-		l := &line[int]{done: done, work: func(v []int) { did = append(did, v...) },
+		l := &workQueue[int]{done: done, work: func(v []int) { did = append(did, v...) },
 			run: func(f func()) { started++; running.Go(f) }}
 		var want []int
 		for i, step := range []struct {
@@ -48,7 +48,7 @@ func TestLine(t *testing.T) {
 func TestLineLends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var did []int
-		l := &line[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
+		l := &workQueue[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
 		rest := l.lend(1)
 		l.add(2)
 		if l.lend(3) != nil {

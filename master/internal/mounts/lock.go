@@ -21,7 +21,7 @@ const tests = 1 << 63
 // setLock does what a mount asks for a program that uses fcntl(2) or flock(2). No lease on a
 // directory matters here: a lock protects only what is read and written after it was given, and
 // that waits for the lease.
-func (t *mount) setLock(id uint64, s *wire.SetLock) {
+func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 	lock, err := s.Lock.Of(t.sid)
 	if err != nil {
 		t.refuse(id, err)
@@ -97,7 +97,7 @@ func dropStream(all *Mounts, sid lcfs.SessionID) (held []locks.Lock) {
 }
 
 // leaseLocks lets the mount decide about a file's locks, if no other mount has any.
-func (t *mount) leaseLocks(id uint64, l *wire.LockLease) {
+func (t *mountStream) leaseLocks(id uint64, l *wire.LockLease) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	d := &wire.Down{Id: id}
@@ -108,7 +108,7 @@ func (t *mount) leaseLocks(id uint64, l *wire.LockLease) {
 }
 
 // returnLocks takes a lease back. An error ends the stream: the next hello lists all locks.
-func (t *mount) returnLocks(l *wire.LockLease) error {
+func (t *mountStream) returnLocks(l *wire.LockLease) error {
 	held, err := readLocks(t.sid, l.Held)
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
@@ -122,7 +122,7 @@ func (t *mount) returnLocks(l *wire.LockLease) error {
 
 // conflicting returns what stands in the way of a lock, for a program of this mount; nil if
 // nothing does. all.mu is held.
-func (t *mount) conflicting(lock locks.Lock) *wire.Lock {
+func (t *mountStream) conflicting(lock locks.Lock) *wire.Lock {
 	other, found := t.all.locks.Test(lock)
 	if !found {
 		return nil
@@ -133,7 +133,7 @@ func (t *mount) conflicting(lock locks.Lock) *wire.Lock {
 	return wire.NewLock(other)
 }
 
-func (t *mount) cancelLock(id, number uint64) {
+func (t *mountStream) cancelLock(id, number uint64) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	t.all.tellLocks(t.all.locks.Cancel(t.sid, number))

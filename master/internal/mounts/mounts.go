@@ -51,7 +51,7 @@ type Chunks interface {
 	// OpenChunk chooses servers for a new one.
 	OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error)
 	// Complain notes that a chunk failed on servers.
-	Complain(chunk lcfs.ChunkID, on []string, d *placement.Doubts)
+	ReportFailures(chunk lcfs.ChunkID, on []string, d *placement.Doubts)
 	// StatFS returns how much there is and how much room.
 	StatFS() *wire.StatFSReply
 }
@@ -79,29 +79,29 @@ type Mounts struct {
 	renewal renewal
 	flushes atomic.Uint64 // how often all were asked to send what they have
 	changes atomic.Uint64
-	turns   turns
+	turns   changeQueues
 	hellos  chan func() // for greet
-	beats   line[beat]
-	begun   line[state.Session]
+	beats   workQueue[beat]
+	begun   workQueue[state.Session]
 
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
 	opens   *sessions.Opens
 	locks   *locks.Table
 	recalls map[locks.File]lockRecall
-	byID    map[lcfs.SessionID]*mount
+	byID    map[lcfs.SessionID]*mountStream
 	tallies tallies
-	news    News
+	news    MountEvents
 	gate    chan struct{} // closed and replaced when requests that wait should ask again
 }
 
 // New returns the sessions that are in the log, none of which has a stream yet.
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mount{}, tallies: tallies{of: map[lcfs.SessionID]*Tally{}},
-		news:    News{Ended: map[string]string{}, Undone: map[string]Undone{}},
+		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*Tally{}},
+		news:    MountEvents{Ended: map[string]string{}, Undone: map[string]Undone{}},
 		recalls: map[locks.File]lockRecall{},
-		gate:    make(chan struct{}), turns: turns{of: map[lcfs.Ino]*turn{}}, hellos: make(chan func())}
+		gate:    make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -130,7 +130,7 @@ func (all *Mounts) Start() {
 }
 
 // connected returns those that have a stream.
-func (all *Mounts) connected() []*mount {
+func (all *Mounts) connected() []*mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return slices.Collect(maps.Values(all.byID))
@@ -149,7 +149,7 @@ type Info struct {
 }
 
 // Look returns what is known of all sessions.
-func (all *Mounts) Look() (out []Info) {
+func (all *Mounts) ListSessions() (out []Info) {
 	all.term.View(func(v *state.View) {
 		for _, s := range v.Sessions() {
 			out = append(out, Info{Session: s})
@@ -194,7 +194,7 @@ func (all *Mounts) decideOn() {
 			return
 		case <-tick.C:
 			notes := false
-			all.term.View(func(v *state.View) { notes = v.Understood(&state.Sleep{}) })
+			all.term.View(func(v *state.View) { notes = v.SupportsCommand(&state.PutSleepNote{}) })
 			all.update(func(t *sessions.Table) {
 				t.Notes = notes
 				endLateLeases(all, time.Now())
@@ -232,7 +232,7 @@ func (all *Mounts) update(event func(t *sessions.Table)) {
 func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	var s state.Session
 	all.term.View(func(v *state.View) { s, _ = v.Session(sid) })
-	all.log.Warn("ending a session", "session", sid, "mount", s.Place(), "member", s.Member, "why", why)
+	all.log.Warn("ending a session", "session", sid, "mount", s.Place(), "member", s.Client, "why", why)
 	all.mu.Lock()
 	keep(all.news.Ended, sid.String(), why)
 	all.mu.Unlock()
@@ -240,11 +240,11 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 		all.log.Warn("session not ended", "session", sid, "err", err)
 		return
 	}
-	all.Ended(sid)
+	all.ForgetSession(sid)
 }
 
 // Ended forgets a session that has ended in the log.
-func (all *Mounts) Ended(sid lcfs.SessionID) {
+func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	all.mu.Lock()
 	all.opens.Replace(sid, nil)
 	all.tellLocks(all.locks.Replace(sid, nil))

@@ -13,7 +13,7 @@ const (
 )
 
 // News is what people should hear of mounts, as far as this leader knows it.
-type News struct {
+type MountEvents struct {
 	Ended  map[string]string // by session: why the masters ended it, not the mount
 	Undone map[string]Undone // by HOST:PATH, the last
 }
@@ -25,10 +25,10 @@ type Undone struct {
 }
 
 // News returns what there is.
-func (all *Mounts) News() News {
+func (all *Mounts) MountEvents() MountEvents {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return News{maps.Clone(all.news.Ended), maps.Clone(all.news.Undone)}
+	return MountEvents{maps.Clone(all.news.Ended), maps.Clone(all.news.Undone)}
 }
 
 // keep notes one more, and forgets all before if they are too many.
@@ -40,7 +40,7 @@ func keep[V any](news map[string]V, key string, v V) {
 }
 
 // tellUndone notes what the mount says of it in every keep-alive.
-func (t *mount) tellUndone(k *wire.KeepAlive) {
+func (t *mountStream) tellUndone(k *wire.KeepAlive) {
 	if k.Undone == t.told.Load().GetUndone() {
 		return
 	}

@@ -33,8 +33,8 @@ func TestLateOpen(t *testing.T) {
 	servers := &ending{}
 	all := &Mounts{cfg: Config{Servers: servers}, term: term.New(t.Context(), term.Config{State: machine}),
 		table: sessions.New(time.Now(), 1, nil), opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mount{}, gate: make(chan struct{})}
-	m := &mount{all: all, term: all.term, sid: lcfs.NewSessionID()}
+		byID: map[lcfs.SessionID]*mountStream{}, gate: make(chan struct{})}
+	m := &mountStream{all: all, term: all.term, sid: lcfs.NewSessionID()}
 	open := func() bool {
 		m.get(&wire.Get{Inodes: []uint64{7}, Open: true}, false)
 		return all.opens.Held(7)
@@ -44,7 +44,7 @@ func TestLateOpen(t *testing.T) {
 		t.Error("not open")
 	}
 	servers.meanwhile = open
-	all.Ended(m.sid)
+	all.ForgetSession(m.sid)
 	if all.opens.Held(7) || open() {
 		t.Error("open for ever")
 	}

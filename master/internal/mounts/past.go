@@ -11,7 +11,7 @@ import (
 // leases on them, and they are not open. For the same reason it may read them bit by bit: to find
 // what has changed since takes longer than to read what is there, and no command is applied
 // meanwhile.
-func (t *mount) answerPast(id uint64, g *wire.Get) {
+func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 	a := newAnswer(true)
 	there := true
 	read := func(f func()) {
@@ -54,7 +54,7 @@ func (t *mount) answerPast(id uint64, g *wire.Get) {
 }
 
 // answerChanges tells which inodes have changed between two snapshots, a page of rows at a time.
-func (t *mount) answerChanges(id uint64, c *wire.Changes) {
+func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 	r := &wire.ChangesReply{}
 	ok := false
 	t.term.View(func(v *state.View) {

@@ -36,7 +36,7 @@ func (r *renewal) note(asked *wire.Older, answer *wire.OlderReply) {
 
 // Renewal is there as long as records and names from before the present key of the volume are
 // accepted.
-type Renewal struct {
+type KeyRenewal struct {
 	Epoch  uint32 `json:"epoch"`  // of the present key
 	Looked uint64 `json:"looked"` // inodes that were sealed again or did not need it, in this pass
 	Inodes uint64 `json:"inodes"`
@@ -46,7 +46,7 @@ type Renewal struct {
 }
 
 // Renewal returns how far that is, nil if all is done.
-func (all *Mounts) Renewal(inodes uint64) *Renewal {
+func (all *Mounts) KeyRenewal(inodes uint64) *KeyRenewal {
 	k := all.ring.Load()
 	if k == nil {
 		return nil
@@ -58,6 +58,6 @@ func (all *Mounts) Renewal(inodes uint64) *Renewal {
 	behind := all.members().Behind
 	all.renewal.mu.Lock()
 	defer all.renewal.mu.Unlock()
-	return &Renewal{Epoch: epoch, Looked: min(all.renewal.looked, inodes), Inodes: inodes, Behind: behind,
+	return &KeyRenewal{Epoch: epoch, Looked: min(all.renewal.looked, inodes), Inodes: inodes, Behind: behind,
 		Waits: time.Since(all.renewal.at) > renewalPause}
 }

@@ -24,7 +24,7 @@ func (all *Mounts) endReplaced(begun []state.Session) {
 	var known []state.Session
 	all.term.View(func(v *state.View) { known = v.Sessions() })
 	type place struct{ member, host, mount string }
-	at := func(s state.Session) place { return place{s.Member, s.Host, s.Mount} }
+	at := func(s state.Session) place { return place{s.Client, s.Host, s.MountPoint} }
 	latest := map[place]int64{}
 	for _, s := range append(begun, known...) {
 		latest[at(s)] = max(latest[at(s)], s.Began)

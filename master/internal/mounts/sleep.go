@@ -15,7 +15,7 @@ import (
 // noteAsleep has the log note a session that is silent, with what it has, as a hello of its mount
 // would say it: so the next leader need not wait for one.
 func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
-	if !all.cfg.Understood(&state.Sleep{}) {
+	if !all.cfg.Understood(&state.PutSleepNote{}) {
 		return
 	}
 	now := time.Now()
@@ -25,7 +25,7 @@ func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 		all.noting.Unlock()
 		return
 	}
-	wait := all.term.Submit(&state.Sleep{SID: sid, Has: has})
+	wait := all.term.Submit(&state.PutSleepNote{SID: sid, Has: has})
 	all.noting.Unlock()
 	err := wait()
 	if err != nil {
@@ -65,7 +65,7 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 // noteAwake has the log hear that a session is back. After that the next leader waits for it.
 func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 	all.noting.Lock() // a note may be on its way
-	wait := all.term.Submit(&state.Sleep{SID: sid})
+	wait := all.term.Submit(&state.PutSleepNote{SID: sid})
 	all.noting.Unlock()
 	err := wait()
 	if err == nil {
@@ -76,8 +76,8 @@ func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 
 // readNotes takes over the notes in the log at the beginning of a term. Who has none is waited for.
 func (all *Mounts) readNotes(now time.Time) {
-	var list []state.Sleep
-	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.Understood(&state.Sleep{}) })
+	var list []state.PutSleepNote
+	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.SupportsCommand(&state.PutSleepNote{}) })
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)
@@ -89,7 +89,8 @@ func (all *Mounts) readNotes(now time.Time) {
 			all.log.Warn("a note of a silent session makes no sense", "session", s.SID, "err", err)
 			continue
 		}
-		all.table.Asleep(now, s.SID, sessions.Had{Lease: h.Lease, Leases: readLeases(h, false), Forgets: h.Forgets})
+		all.table.Asleep(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: readLeases(h, false),
+			Forgets: h.Forgets})
 		all.opens.Replace(s.SID, all.withDirs(h.Open))
 		all.locks.Replace(s.SID, held)
 	}

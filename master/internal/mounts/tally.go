@@ -23,7 +23,7 @@ type Tally struct {
 }
 
 // tell notes what programs have done in a mount.
-func (t *mount) tell(s *tally.Sum) {
+func (t *mountStream) tell(s *tally.Sum) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if t.all.byID[t.sid] == t { // else the session may have ended

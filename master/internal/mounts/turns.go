@@ -18,12 +18,12 @@ const (
 // change from the same record only one gets through; so who was refused waits for a turn before the
 // next try. Turns keep nobody from changing anything, and so cost next to nothing if they are not
 // used.
-type turns struct {
+type changeQueues struct {
 	mu sync.Mutex
-	of map[lcfs.Ino]*turn // that somebody waits for, or has just waited for
+	of map[lcfs.Ino]*inodeQueue // that somebody waits for, or has just waited for
 }
 
-type turn struct {
+type inodeQueue struct {
 	next    chan struct{} // taken by the one whose turn is next; the others wait in their order
 	changed chan struct{} // has one element if the inode was changed since the last turn
 	last    time.Time     // when that was; guarded by next
@@ -32,14 +32,14 @@ type turn struct {
 
 // await returns when it is somebody's turn to change inodes, or that takes too long, or ctx has
 // ended.
-func (all *turns) await(ctx context.Context, inos []lcfs.Ino) {
+func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, lineLimit)
 	defer cancel()
 	for _, ino := range inos {
 		all.mu.Lock()
 		t := all.of[ino]
 		if t == nil {
-			t = &turn{next: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+			t = &inodeQueue{next: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 			all.of[ino] = t
 		}
 		t.users++
@@ -55,7 +55,7 @@ func (all *turns) await(ctx context.Context, inos []lcfs.Ino) {
 	}
 }
 
-func (t *turn) await(ctx context.Context) {
+func (t *inodeQueue) await(ctx context.Context) {
 	select {
 	case t.next <- struct{}{}:
 	case <-ctx.Done():
@@ -73,7 +73,7 @@ func (t *turn) await(ctx context.Context) {
 }
 
 // changed lets the next ones have their turn.
-func (all *turns) changed(c *meta.Commit) {
+func (all *changeQueues) changed(c *meta.Commit) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for i := range c.Inodes {

@@ -13,7 +13,7 @@ import (
 // one try, and who tries nothing is not waited for.
 func TestOneAfterAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		all := turns{of: map[lcfs.Ino]*turn{}}
+		all := changeQueues{of: map[lcfs.Ino]*inodeQueue{}}
 		const many = 10
 		went := make(chan int, many)
 		for i := range many {

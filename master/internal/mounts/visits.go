@@ -7,24 +7,25 @@ import (
 
 // noteVisit has the log know where a member has mounted the volume: for whoever wonders whose a
 // slot is, and to find the sessions of somebody who is taken out while he is away.
-func (t *mount) noteVisit() {
-	if t.key == nil || t.all.ring.Load() == nil {
+func (t *mountStream) noteVisit() {
+	if t.memberKey == nil || t.all.ring.Load() == nil {
 		return
 	}
 	var own state.Session
-	var last state.Visit
-	t.term.View(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.Visit(*t.key) })
+	var last state.LastMount
+	t.term.View(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.Visit(*t.memberKey) })
 	if last.At >= own.Began {
 		// else the session is new, or began when the masters could not note it
 		return
 	}
-	v := &state.Visit{Member: *t.key, Machine: t.member, Host: own.Host, Mount: own.Mount, At: own.Began}
+	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
+		At: own.Began}
 	t.term.Go(func() {
-		if !t.all.cfg.Understood(&state.Visit{}) {
+		if !t.all.cfg.Understood(&state.LastMount{}) {
 			return
 		}
 		if _, err := t.term.Propose(v); err != nil {
-			t.all.log.Debug("a visit is not noted", "member", t.member, "err", err)
+			t.all.log.Debug("a visit is not noted", "member", t.client, "err", err)
 		}
 	})
 }
@@ -32,19 +33,19 @@ func (t *mount) noteVisit() {
 // sharedMachines are those that members use who are in the keyring.
 func sharedMachines(all *Mounts) map[string]bool {
 	k := all.ring.Load()
-	var visits []state.Visit
+	var visits []state.LastMount
 	all.term.View(func(v *state.View) { visits = v.Visits() })
 	machines := map[string]bool{}
 	for _, v := range visits {
-		if checkMember(k, &v.Member) == nil {
-			machines[v.Machine] = true
+		if checkMember(k, &v.MemberKey) == nil {
+			machines[v.Client] = true
 		}
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, t := range all.byID {
-		if t.key != nil && checkMember(k, t.key) == nil {
-			machines[t.member] = true
+		if t.memberKey != nil && checkMember(k, t.memberKey) == nil {
+			machines[t.client] = true
 		}
 	}
 	return machines
@@ -54,29 +55,29 @@ func sharedMachines(all *Mounts) map[string]bool {
 // shared are machines that others use too, whose sessions these may be.
 func (all *Mounts) endAway(shared map[string]bool) {
 	k := all.ring.Load()
-	var visits []state.Visit
+	var visits []state.LastMount
 	var known []state.Session
 	all.term.View(func(v *state.View) { visits, known = v.Visits(), v.Sessions() })
 	for _, v := range visits {
-		if checkMember(k, &v.Member) == nil {
+		if checkMember(k, &v.MemberKey) == nil {
 			continue
 		}
 		for _, s := range known {
-			if shared[s.Member] {
+			if shared[s.Client] {
 				continue
 			}
 			all.mu.Lock()
 			connected := all.byID[s.SID] != nil
 			all.mu.Unlock()
-			if s.Member == v.Machine && !connected {
+			if s.Client == v.Client && !connected {
 				all.End(s.SID, removedKey)
 			}
 		}
-		if !shared[v.Machine] && !all.cfg.ShutOut(v.Machine) {
+		if !shared[v.Client] && !all.cfg.ShutOut(v.Client) {
 			continue // the next leader tries it again
 		}
-		if _, err := all.term.Propose(&state.Visit{Member: v.Member}); err != nil {
-			all.log.Warn("a visit is not forgotten", "member", v.Machine, "err", err)
+		if _, err := all.term.Propose(&state.LastMount{MemberKey: v.MemberKey}); err != nil {
+			all.log.Warn("a visit is not forgotten", "member", v.Client, "err", err)
 		}
 	}
 }
@@ -86,12 +87,12 @@ func (all *Mounts) endAway(shared map[string]bool) {
 // long as those are served.
 func (all *Mounts) members() *wire.MembersReply {
 	r := &wire.MembersReply{}
-	var visits []state.Visit
+	var visits []state.LastMount
 	var known []state.Session
 	all.term.View(func(v *state.View) { visits, known = v.Visits(), v.Sessions() })
 	k, present, named := all.ring.Load(), map[[32]byte]bool{}, map[string]bool{}
 	for _, v := range visits {
-		named[v.Machine] = true
+		named[v.Client] = true
 	}
 	for _, s := range known {
 		all.mu.Lock()
@@ -100,18 +101,19 @@ func (all *Mounts) members() *wire.MembersReply {
 		if t == nil || t.behind() {
 			r.Behind++
 		}
-		if t == nil && (named[s.Member] || k == nil || k.Closed()) {
+		if t == nil && (named[s.Client] || k == nil || k.Closed()) {
 			continue
 		}
-		p := &wire.Place{Host: s.Host, Mount: s.Mount, At: s.Began, Now: t != nil}
-		if t != nil && t.key != nil {
-			p.Member, present[*t.key] = t.key[:], true
+		p := &wire.Place{Host: s.Host, Mount: s.MountPoint, At: s.Began, Now: t != nil}
+		if t != nil && t.memberKey != nil {
+			p.Member, present[*t.memberKey] = t.memberKey[:], true
 		}
 		r.Places = append(r.Places, p)
 	}
 	for _, v := range visits {
-		if !present[v.Member] {
-			r.Places = append(r.Places, &wire.Place{Member: v.Member[:], Host: v.Host, Mount: v.Mount, At: v.At})
+		if !present[v.MemberKey] {
+			r.Places = append(r.Places, &wire.Place{Member: v.MemberKey[:], Host: v.Host, Mount: v.MountPoint,
+				At: v.At})
 		}
 	}
 	return r

@@ -45,7 +45,7 @@ type Balance struct {
 // away of which there is the least need. So there are never fewer than are wanted. Repair comes
 // first.
 type balance struct {
-	k     *Keeper
+	k     *Manager
 	moves map[lcfs.ChunkID]move
 	after map[lcfs.ServerID]lcfs.ChunkID // how far its chunks have been looked through
 	gone  map[lcfs.ServerID]int64        // bytes that it had yet to erase a round ago
@@ -62,7 +62,7 @@ type move struct {
 }
 
 // balance runs until the term ends.
-func (k *Keeper) balance() {
+func (k *Manager) balance() {
 	b := &balance{k: k, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
 	for {
 		select {
@@ -109,19 +109,19 @@ func (b *balance) round() *Balance {
 
 // repairs reports whether chunks have too few replicas, and repair can do something about it. Where
 // it finds no room, moving others may make some.
-func (k *Keeper) repairs() bool {
+func (k *Manager) repairs() bool {
 	var under uint64
 	k.term.View(func(v *state.View) {
 		n := v.Counters()
 		_, under = n.Healthy(k.term.Cluster().Settings.Replicas)
 	})
-	return under > k.Missing().Stuck()
+	return under > k.Backlog().Stuck()
 }
 
 // shelves returns the servers that chunks can move between. nil: they differ little, or one is to
 // erase so much that it is better to wait.
-func (b *balance) shelves() (all []shelf) {
-	known, streams := b.k.servers.Look(), b.k.servers.Streams()
+func (b *balance) shelves() (all []serverFill) {
+	known, streams := b.k.servers.ListServers(), b.k.servers.Streams()
 	least, most := 1.0, 0.0
 	for _, s := range b.k.Candidates() {
 		u := known[s.ID].Usage
@@ -129,7 +129,7 @@ func (b *balance) shelves() (all []shelf) {
 			continue
 		}
 		least, most = min(least, fullness(known[s.ID])), max(most, fullness(known[s.ID]))
-		all = append(all, shelf{s.ID, int64(u.Capacity) - int64(u.Free), int64(u.Capacity)})
+		all = append(all, serverFill{s.ID, int64(u.Capacity) - int64(u.Free), int64(u.Capacity)})
 	}
 	if most-least < evenEnough && len(b.moves) == 0 {
 		return nil
@@ -225,9 +225,9 @@ func (b *balance) finish() {
 func (m *move) settled() bool { return !m.arrived.IsZero() && time.Since(m.arrived) > usageAfter }
 
 // even begins moves from full servers to empty ones.
-func (b *balance) even(all []shelf, setting string) {
+func (b *balance) even(all []serverFill, setting string) {
 	pace, zones := paces[setting], b.k.zones()
-	slices.SortFunc(all, func(a, b shelf) int { return cmp.Compare(a.full(), b.full()) })
+	slices.SortFunc(all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 	for i := range all {
 		to := &all[i]
 		n := 0
@@ -238,7 +238,7 @@ func (b *balance) even(all []shelf, setting string) {
 		}
 		givers := all[i+1:] // the fullest last, as it is after each move
 		for len(givers) > 0 && n < pace.moves && to.used+2*lcfs.MaxChunkSize < to.capacity {
-			slices.SortFunc(givers, func(a, b shelf) int { return cmp.Compare(a.full(), b.full()) })
+			slices.SortFunc(givers, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 			if from := &givers[len(givers)-1]; !from.gives(to) {
 				break
 			} else if b.begin(from, to, zones) {
@@ -252,7 +252,7 @@ func (b *balance) even(all []shelf, setting string) {
 
 // begin moves a chunk from one server to another, and reports whether it has found one that is
 // worth it.
-func (b *balance) begin(from, to *shelf, zones map[lcfs.ServerID]string) bool {
+func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bool {
 	wanted := int(b.k.term.Cluster().Settings.Replicas)
 	var page []state.Chunk
 	b.k.term.View(func(v *state.View) { page = v.ChunksOn(from.id, b.after[from.id], term.PageSize) })
@@ -262,7 +262,7 @@ func (b *balance) begin(from, to *shelf, zones map[lcfs.ServerID]string) bool {
 		if _, moving := b.moves[c.ID]; moving || !b.worthMoving(c, from.id, to.id, wanted, zones) {
 			continue
 		}
-		if _, err := b.k.term.Propose(&state.Place{Chunk: c.ID, Server: to.id}); err != nil {
+		if _, err := b.k.term.Propose(&state.AddReplica{Chunk: c.ID, Server: to.id}); err != nil {
 			return false
 		}
 		b.k.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })

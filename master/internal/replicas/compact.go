@@ -33,14 +33,14 @@ const (
 // compactor has chunks emptied that are mostly dead: a mount seals elsewhere what is left in them,
 // as only mounts have keys. A chunk without live bytes goes by itself.
 type compactor struct {
-	k       *Keeper
+	k       *Manager
 	refused chan struct{} // has one if there was no room for a chunk since it has looked
 	moving  atomic.Int64  // most bytes that a mount has to move now; 0: not known yet
 	demand  demand
 	gain    gain
 }
 
-func newCompactor(k *Keeper) *compactor { return &compactor{k: k, refused: make(chan struct{}, 1)} }
+func newCompactor(k *Manager) *compactor { return &compactor{k: k, refused: make(chan struct{}, 1)} }
 
 // run goes on until the term ends.
 func (c *compactor) run() {
@@ -67,7 +67,7 @@ func (c *compactor) run() {
 			c.pause(lookShare * time.Since(began))
 			continue
 		}
-		if !k.Short() || !c.emptied(chunks, asks) {
+		if !k.LowOnSpace() || !c.emptied(chunks, asks) {
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
@@ -103,7 +103,7 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done boo
 			for _, id := range chunks {
 				row, _ := v.Chunk(id)
 				live += row.Live
-				left := state.Uses(v, id, state.Window{}, 1)
+				left := state.WindowsUsingChunk(v, id, state.Window{}, 1)
 				done = done && (len(left) == 0 || compareWindows(left[0], last) > 0)
 			}
 		})
@@ -145,10 +145,10 @@ func freeOnEach(candidates []placement.Server, replicas uint8) int64 {
 
 // lacksSpace reports whether some server is nearly full, or too many to make new chunks.
 func (c *compactor) lacksSpace() bool {
-	if c.k.Short() {
+	if c.k.LowOnSpace() {
 		return true
 	}
-	for _, s := range c.k.servers.Look() {
+	for _, s := range c.k.servers.ListServers() {
 		if s.Here && s.Usage != nil && s.Usage.Free < s.Usage.Capacity/littleFree {
 			return true
 		}
@@ -166,7 +166,7 @@ const deadPages, noPages = 8, 100
 func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	k := d.c.k
 	if tight != d.tight || d.over() {
-		k.term.View(func(v *state.View) { d.tour = withDead(v, tight) })
+		k.term.View(func(v *state.View) { d.chunkScan = withDead(v, tight) })
 		d.tight, d.pinned = tight, 0
 	}
 	var best []*state.Chunk
@@ -195,7 +195,7 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	}
 	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(b.Dead(), a.Dead()) })
 	most := maxCompact
-	if k.Short() && len(best) > 0 { // only a chunk that is empty makes room for the next
+	if k.LowOnSpace() && len(best) > 0 { // only a chunk that is empty makes room for the next
 		most, d.live = 1, best[0].Live
 	}
 	for _, c := range best[:min(len(best), most)] {
@@ -206,7 +206,7 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 
 // deadTour is a tour of chunks with dead bytes.
 type deadTour struct {
-	tour
+	chunkScan
 	c      *compactor
 	tight  bool
 	pinned int64 // see Pinned
@@ -237,7 +237,7 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	uses := map[state.Window]bool{}
 	for _, id := range chunks {
 		c.k.term.View(func(v *state.View) {
-			for _, w := range state.Uses(v, id, state.Window{}, maxWindows-len(uses)) {
+			for _, w := range state.WindowsUsingChunk(v, id, state.Window{}, maxWindows-len(uses)) {
 				uses[w] = true
 			}
 		})

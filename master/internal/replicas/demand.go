@@ -56,7 +56,7 @@ func (c *compactor) makesRoom() bool {
 	}
 	c.k.term.Wake()
 	var free uint64
-	for _, s := range c.k.servers.Look() {
+	for _, s := range c.k.servers.ListServers() {
 		if s.Here && s.Usage != nil {
 			free += s.Usage.Free
 		}
@@ -87,7 +87,7 @@ func (g *gain) enough(c *compactor) bool {
 // canGain reports whether so many dead bytes lie in chunks that can be emptied, one after the
 // other: there is room to move what is left in one of them.
 func (c *compactor) canGain(bytes int64) bool {
-	k, t := c.k, tour{}
+	k, t := c.k, chunkScan{}
 	k.term.View(func(v *state.View) { t = withDead(v, true) })
 	pins, room, begins := k.pins(), c.roomToMove(), false
 	for n := 0; n < noPages && !t.over() && !k.term.Over(); n++ {

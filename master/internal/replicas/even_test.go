@@ -15,17 +15,17 @@ func TestEven(t *testing.T) {
 	const gib = 1 << 30
 	for _, c := range []struct {
 		what string
-		all  []shelf
+		all  []serverFill
 	}{
-		{"two empty ones join on small disks", []shelf{{"a", 18 * gib / 10, 2 * gib}, {"b", 17 * gib / 10, 2 * gib},
+		{"two empty ones join on small disks", []serverFill{{"a", 18 * gib / 10, 2 * gib}, {"b", 17 * gib / 10, 2 * gib},
 			{"c", 18 * gib / 10, 2 * gib}, {"d", 0, 2 * gib}, {"e", 0, 2 * gib}}},
-		{"disks of different sizes", []shelf{{"a", 90 * gib, 100 * gib}, {"b", 100 * gib, 400 * gib}, {"c", 0, 50 * gib}}},
-		{"nearly even", []shelf{{"a", 50 * gib, 100 * gib}, {"b", 46 * gib, 100 * gib}}},
+		{"disks of different sizes", []serverFill{{"a", 90 * gib, 100 * gib}, {"b", 100 * gib, 400 * gib}, {"c", 0, 50 * gib}}},
+		{"nearly even", []serverFill{{"a", 50 * gib, 100 * gib}, {"b", 46 * gib, 100 * gib}}},
 	} {
 		should, moved := uneven(c.all), int64(0)
 		for {
-			from := slices.MaxFunc(c.all, func(a, b shelf) int { return cmp.Compare(a.full(), b.full()) })
-			to := slices.MinFunc(c.all, func(a, b shelf) int { return cmp.Compare(a.full(), b.full()) })
+			from := slices.MaxFunc(c.all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
+			to := slices.MinFunc(c.all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 			if !from.gives(&to) {
 				if from.full()-to.full() > 0.1 {
 					t.Errorf("%s: ends with %s", c.what, fullnesses(c.all))
@@ -50,7 +50,7 @@ func TestEven(t *testing.T) {
 	}
 }
 
-func fullnesses(all []shelf) (text string) {
+func fullnesses(all []serverFill) (text string) {
 	for _, s := range all {
 		text += fmt.Sprintf("%s %.0f%% ", s.id, 100*s.full())
 	}

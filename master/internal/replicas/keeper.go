@@ -18,11 +18,11 @@ type Servers interface {
 	// Streams returns those that can be given orders now.
 	Streams() map[lcfs.ServerID]*chunkservers.Stream
 	// Look returns what is known of all.
-	Look() map[lcfs.ServerID]chunkservers.Info
+	ListServers() map[lcfs.ServerID]chunkservers.Info
 	// Suspect has them looked at, as they may be dead.
 	Suspect(ids []string)
 	// Greet has one answer, if it works.
-	Greet(id lcfs.ServerID) error
+	PingServer(id lcfs.ServerID) error
 	// Prove has one show that its disk has a chunk as it was committed.
 	Prove(c *state.Chunk, p state.Replica, which uint32) error
 }
@@ -34,7 +34,7 @@ type Mounts interface {
 }
 
 // Keeper keeps as many replicas of each chunk as are wanted, and no others.
-type Keeper struct {
+type Manager struct {
 	term    *term.Term
 	log     *slog.Logger
 	servers Servers
@@ -49,10 +49,10 @@ type Keeper struct {
 	compactor *compactor
 	opened    opened
 
-	missing  atomic.Pointer[Missing]
+	missing  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
 	origins  sync.Map // of chunks that balance moves: the server that is to lose its replica
-	pace     pace
+	pace     copyRate
 
 	// Of Round alone.
 	repair         *repair
@@ -66,9 +66,9 @@ type Keeper struct {
 
 // New returns a keeper that has yet to be started.
 // copied counts the bytes of replicas that were made anew.
-func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Keeper {
-	k := &Keeper{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
-		pace: pace{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
+func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Manager {
+	k := &Manager{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
+		pace: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	k.missing.Store(newMissing())
 	k.balanced.Store(&Balance{Setting: Paces[0]})
 	k.repair, k.compactor = newRepair(k), newCompactor(k)
@@ -76,7 +76,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Keeper {
 }
 
 // Start begins to trim, compact and move chunks, until the term ends.
-func (k *Keeper) Start(mounts Mounts, snapshots Snapshots) {
+func (k *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	k.mounts, k.snapshots = mounts, snapshots
 	k.term.Go(k.trim)
 	k.term.Go(k.compactor.run)
@@ -84,13 +84,13 @@ func (k *Keeper) Start(mounts Mounts, snapshots Snapshots) {
 }
 
 // Damaged returns how many chunks have no replica that is whole, as far as repair has looked.
-func (k *Keeper) Damaged() int64 { return k.damaged.Load() }
+func (k *Manager) Damaged() int64 { return k.damaged.Load() }
 
 // Balance returns how far chunkservers are from being equally full.
-func (k *Keeper) Balance() *Balance { return k.balanced.Load() }
+func (k *Manager) Balance() *Balance { return k.balanced.Load() }
 
 // Draining returns the server that is being emptied, "" if there is none.
-func (k *Keeper) Draining() lcfs.ServerID {
+func (k *Manager) Draining() lcfs.ServerID {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.draining

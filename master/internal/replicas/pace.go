@@ -12,7 +12,7 @@ const (
 )
 
 // pace is how fast replicas are being made anew.
-type pace struct {
+type copyRate struct {
 	copied *atomic.Uint64 // bytes
 
 	mu    sync.Mutex
@@ -25,7 +25,7 @@ type mark struct {
 }
 
 // note is called over and over. busy: copies are being made.
-func (p *pace) note(now time.Time, busy bool) {
+func (p *copyRate) note(now time.Time, busy bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch n := len(p.marks); {
@@ -38,7 +38,7 @@ func (p *pace) note(now time.Time, busy bool) {
 }
 
 // PerSecond returns how many bytes a second are being copied. 0: nobody knows.
-func (k *Keeper) PerSecond() uint64 {
+func (k *Manager) PerSecond() uint64 {
 	p := &k.pace
 	p.mu.Lock()
 	defer p.mu.Unlock()

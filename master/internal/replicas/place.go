@@ -21,11 +21,11 @@ const attachAfter = 8 * time.Second
 func keptFree(capacity uint64) int64 { return int64(min(2*lcfs.MaxChunkSize, capacity/16)) }
 
 // Complain notes the servers that a chunk of a mount has failed on, and has them looked at.
-func (k *Keeper) Complain(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
+func (k *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
 	k.servers.Suspect(servers)
 	var row state.Chunk
 	k.term.View(func(v *state.View) { row, _ = v.Chunk(chunk) })
-	known := k.servers.Look()
+	known := k.servers.ListServers()
 	for _, id := range servers {
 		if _, ok := known[lcfs.ServerID(id)]; ok {
 			d.Failed(time.Now(), lcfs.ServerID(id), time.Unix(0, row.Changed))
@@ -38,7 +38,7 @@ func (k *Keeper) Complain(chunk lcfs.ChunkID, servers []string, d *placement.Dou
 // number of copies. One that answers and fails again and again is left out for a while, so that
 // this comes to an end. Blocks for a second at most, if o avoids any. Kinds: Busy if there are
 // too few servers, or snapshots make room; NoSpace if they are full.
-func (k *Keeper) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
+func (k *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
 	const op = "open chunk"
 	if len(o.Salt) != 16 || len(o.Vid) != 16 || o.Suite > 255 {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "salt of %d bytes, volume of %d, suite %d", len(o.Salt), len(o.Vid),
@@ -65,7 +65,7 @@ func (k *Keeper) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenC
 
 // choose gives a chunk its servers. doubted are the candidates with what speaks against them: the
 // room may have gone to other chunks meanwhile.
-func (k *Keeper) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
+func (k *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
 	wish placement.Wish) (err error) {
 	doubts := make(map[lcfs.ServerID]placement.Doubt, len(doubted))
 	for i := range doubted {
@@ -85,7 +85,7 @@ func (k *Keeper) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []plac
 }
 
 // candidatesFor returns them with as much room as there is for a chunk.
-func (k *Keeper) candidatesFor(o *wire.OpenChunk) []placement.Server {
+func (k *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
 	candidates := k.Candidates()
 	if o.Compact { // this frees more than it takes
 		for i := range candidates {
@@ -96,7 +96,7 @@ func (k *Keeper) candidatesFor(o *wire.OpenChunk) []placement.Server {
 }
 
 // applyDoubts enters in candidates what speaks against those that the mount avoids.
-func (k *Keeper) applyDoubts(candidates []placement.Server, avoid []string, d *placement.Doubts, wish placement.Wish) {
+func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *placement.Doubts, wish placement.Wish) {
 	if len(avoid) == 0 {
 		return
 	}
@@ -120,7 +120,7 @@ func (k *Keeper) applyDoubts(candidates []placement.Server, avoid []string, d *p
 	for i := range candidates {
 		if c := &candidates[i]; c.Doubt == placement.Avoided || c.Doubt == placement.Shunned {
 			probes.Go(func() {
-				if err := k.servers.Greet(c.ID); err != nil {
+				if err := k.servers.PingServer(c.ID); err != nil {
 					c.Doubt = placement.Suspect
 				}
 			})
@@ -131,13 +131,13 @@ func (k *Keeper) applyDoubts(candidates []placement.Server, avoid []string, d *p
 
 // awaitsServers reports whether this term has just begun and chunkservers have yet to attach.
 // Without them a chunk would have too few replicas from the start.
-func (k *Keeper) awaitsServers() bool {
+func (k *Manager) awaitsServers() bool {
 	if k.term.Now().Sub(k.term.Began) > attachAfter {
 		return false
 	}
 	var rows []state.Server
 	k.term.View(func(v *state.View) { rows = v.Servers() })
-	known := k.servers.Look()
+	known := k.servers.ListServers()
 	return slices.ContainsFunc(rows, func(row state.Server) bool {
 		return row.Role == lcfs.RoleChunkserver && row.State == state.ServerAlive && !known[row.ID].Attached
 	})
@@ -147,11 +147,11 @@ func (k *Keeper) awaitsServers() bool {
 // their full size; of very many only a part is looked at, as this is asked for with each new chunk.
 // What chunkservers have said of their room is up to a second old: what was written since is gone,
 // too, and copies are on their way.
-func (k *Keeper) Candidates() []placement.Server {
+func (k *Manager) Candidates() []placement.Server {
 	var rows []state.Server
 	var open map[lcfs.ServerID]int
 	var promised map[lcfs.ServerID]int64
-	known, draining := k.servers.Look(), k.Draining() // before the state, so that nothing is missed between
+	known, draining := k.servers.ListServers(), k.Draining() // before the state, so that nothing is missed between
 	written, streams := map[lcfs.ServerID]int64{}, k.servers.Streams()
 	k.term.View(func(v *state.View) {
 		rows = v.Servers()
@@ -190,7 +190,7 @@ func (k *Keeper) Candidates() []placement.Server {
 }
 
 // StatFS says how much the cluster holds and can take, in bytes of files.
-func (k *Keeper) StatFS() *wire.StatFSReply {
+func (k *Manager) StatFS() *wire.StatFSReply {
 	r := &wire.StatFSReply{}
 	k.term.View(func(v *state.View) {
 		n := v.Counters()
@@ -202,7 +202,7 @@ func (k *Keeper) StatFS() *wire.StatFSReply {
 		}
 	})
 	alive := 0
-	for _, s := range k.servers.Look() {
+	for _, s := range k.servers.ListServers() {
 		if s.Here && s.Usage != nil {
 			alive++
 			r.Capacity += s.Usage.Capacity

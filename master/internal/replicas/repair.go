@@ -38,11 +38,11 @@ const (
 // trim. It tours them, a page at a time, as long as the counters say that there are any. Chunks
 // that something has happened to are looked at first.
 type repair struct {
-	k       *Keeper
-	tour    tour
+	k       *Manager
+	tour    chunkScan
 	rested  time.Time // when the last tour ended
 	acted   bool      // in this tour
-	found   *Missing  // in this tour
+	found   *Backlog  // in this tour
 	copying uint64    // replicas that were being made, as seen in this tour
 	seen    situation // at its beginning
 	risky   time.Time // when a chunk with at most one live replica was last placed
@@ -84,12 +84,12 @@ func (w *shortage) failures(c *state.Chunk) (n int) {
 	return n
 }
 
-func newRepair(k *Keeper) *repair {
+func newRepair(k *Manager) *repair {
 	return &repair{k: k, found: newMissing(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
 }
 
 // CheckSoon has repair look at a chunk soon.
-func (k *Keeper) CheckSoon(id lcfs.ChunkID) {
+func (k *Manager) CheckSoon(id lcfs.ChunkID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(k.urgent) < maxUrgent { // the tour comes to the others
@@ -183,7 +183,7 @@ func (r *repair) due(n *state.Counters) bool {
 
 // visit looks at a chunk, and notes whether it is damaged: no replica is whole, though its servers
 // have had the time to say what they have and to mend it from one another.
-func (r *repair) visit(c *state.Chunk) Wait {
+func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
 	copying := false
 	for _, p := range c.Replicas {
@@ -208,7 +208,7 @@ func (r *repair) visit(c *state.Chunk) Wait {
 
 // look goes on with copies of a chunk that have begun, and begins others if there are too few
 // replicas and nothing speaks against it.
-func (r *repair) look(c *state.Chunk) Wait {
+func (r *repair) look(c *state.Chunk) WaitReason {
 	live, stale := 0, 0
 	for _, p := range c.Replicas {
 		good := p.State == state.ReplicaGood || p.State == state.ReplicaWriting
@@ -320,7 +320,7 @@ func (r *repair) mayFinish(c *state.Chunk, id lcfs.ServerID) bool {
 
 // place gives the chunk one more replica: where an earlier one can be mended, or else where
 // there is room. false: not now, because of why.
-func (r *repair) place(c *state.Chunk, w *shortage, live int) (why Wait, ok bool) {
+func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, ok bool) {
 	wish := placement.Wish{Replicas: 1, Least: 1, Size: int64(c.Length)}
 	var mend []placement.Server
 	readable, writing, away := false, false, lcfs.ServerID("")
@@ -368,7 +368,7 @@ func (r *repair) place(c *state.Chunk, w *shortage, live int) (why Wait, ok bool
 	if live <= 1 {
 		r.risky = time.Now()
 	}
-	if _, err := r.k.term.Propose(&state.Place{Chunk: c.ID, Server: target[0]}); err != nil {
+	if _, err := r.k.term.Propose(&state.AddReplica{Chunk: c.ID, Server: target[0]}); err != nil {
 		r.k.log.Warn("no new replica placed", "chunk", c.ID, "server", target[0], "err", err)
 		return Nothing, false
 	}

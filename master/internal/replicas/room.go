@@ -19,8 +19,8 @@ func spare(capacity uint64) int64 {
 
 // Short reports whether so many chunkservers run full that new chunks could soon have fewer
 // replicas than are wanted, or none.
-func (k *Keeper) Short() bool {
-	known := k.servers.Look()
+func (k *Manager) LowOnSpace() bool {
+	known := k.servers.ListServers()
 	full, others := 0, 0
 	for _, s := range k.Candidates() {
 		if u := known[s.ID].Usage; u != nil && s.Free < spare(u.Capacity) {
@@ -33,7 +33,7 @@ func (k *Keeper) Short() bool {
 }
 
 // Erasing reports whether some chunkserver that is here has still to erase replicas.
-func (k *Keeper) Erasing() (yes bool) {
+func (k *Manager) Erasing() (yes bool) {
 	for id := range k.servers.Streams() {
 		k.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
 	}
@@ -42,7 +42,7 @@ func (k *Keeper) Erasing() (yes bool) {
 
 // Pinned returns how many bytes that nobody needs lie in chunks that are worth emptying, but for
 // snapshots that go by themselves: see pins.
-func (k *Keeper) Pinned() int64 { return k.pinned.Load() }
+func (k *Manager) Pinned() int64 { return k.pinned.Load() }
 
 // pins says what snapshots do to compaction. A chunk that was closed before one was taken has files
 // that are in that, too: sealed again elsewhere, they would be there twice for as long as it stays.
@@ -56,7 +56,7 @@ func (p pins) wins(c *state.Chunk, tight bool) (now, later bool) {
 	return later && c.Kept == 0 && (!tight || c.Changed > p.goes), later
 }
 
-func (k *Keeper) pins() (p pins) {
+func (k *Manager) pins() (p pins) {
 	k.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if s.Scheduled || s.Going {
@@ -71,7 +71,7 @@ func (k *Keeper) pins() (p pins) {
 
 // refusal turns the refusal of a new chunk into one that the mount does not pass on to programs, if
 // there may be room soon.
-func (k *Keeper) refusal(op string, err error) error {
+func (k *Manager) refusal(op string, err error) error {
 	kind := lcfs.KindOf(err)
 	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (k.compactor.makesRoom() || k.snapshots.Yield()) {
 		// the master is there: a repetition on another stream would not help

@@ -23,7 +23,7 @@ const (
 
 // scrubbing is one run of scrub.
 type scrubbing struct {
-	k                                 *Keeper
+	k                                 *Manager
 	ctx                               context.Context
 	places                            chan struct{}                   // one for each replica that is being read
 	queues                            map[lcfs.ServerID]chan scrubbed // of the goroutine in all
@@ -36,14 +36,14 @@ type scrubbed struct {
 	replica state.Replica
 }
 
-func newScrubbing(ctx context.Context, k *Keeper) *scrubbing {
+func newScrubbing(ctx context.Context, k *Manager) *scrubbing {
 	return &scrubbing{k: k, ctx: ctx, places: make(chan struct{}, scrubAtOnce),
 		queues: map[lcfs.ServerID]chan scrubbed{}}
 }
 
 // Scrub has all disks of all chunkservers read their replicas, at the same time, until ctx or the
 // term ends.
-func (k *Keeper) Scrub(ctx context.Context, send func(*wire.ScrubProgress) error) error {
+func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(k.term.Context(), cancel)()
@@ -116,7 +116,7 @@ func (s *scrubbing) queue(id lcfs.ServerID) chan<- scrubbed {
 	if q == nil {
 		q = make(chan scrubbed, scrubQueue)
 		s.queues[id] = q
-		disks := min(max(s.k.servers.Look()[id].Usage.GetDisks(), 1), scrubQueue)
+		disks := min(max(s.k.servers.ListServers()[id].Usage.GetDisks(), 1), scrubQueue)
 		for range scrubPerDisk * disks {
 			s.readers.Go(func() { s.each(q) })
 		}

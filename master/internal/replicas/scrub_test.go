@@ -34,7 +34,7 @@ func TestScrubAllDisks(t *testing.T) {
 	for _, disks := range []uint32{1, 10} {
 		synctest.Test(t, func(t *testing.T) {
 			r := &reading{disks: disks, release: make(chan struct{})}
-			s := newScrubbing(t.Context(), &Keeper{servers: r})
+			s := newScrubbing(t.Context(), &Manager{servers: r})
 			for range 50 {
 				s.queue("cs-0") <- scrubbed{}
 			}

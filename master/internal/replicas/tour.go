@@ -7,7 +7,7 @@ import (
 
 // tour goes through the chunks that may need something, a page at a time: through lists of them
 // that the state has, or as long as it has none, through all. A chunk may be in several lists.
-type tour struct {
+type chunkScan struct {
 	lists []list
 	after lcfs.ChunkID // in the first of them
 }
@@ -42,10 +42,10 @@ func class(why reason, k state.Class) list {
 }
 
 // over reports whether the tour has come to its end, or has not begun.
-func (t *tour) over() bool { return len(t.lists) == 0 }
+func (t *chunkScan) over() bool { return len(t.lists) == 0 }
 
 // next returns the next chunks, at most limit, and why they are there. None: the tour is over.
-func (t *tour) next(v *state.View, limit int) (page []state.Chunk, why reason) {
+func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reason) {
 	for len(t.lists) > 0 && len(page) == 0 {
 		why = t.lists[0].why
 		if page = t.lists[0].page(v, t.after, limit); len(page) < limit {
@@ -60,9 +60,9 @@ func (t *tour) next(v *state.View, limit int) (page []state.Chunk, why reason) {
 // wanting begins a tour of the chunks that have too few or too many replicas, those with the fewest
 // first, then of those with replicas that are being made or are no good, and last of those on the
 // server that is to leave.
-func (r *repair) wanting(v *state.View) tour {
+func (r *repair) wanting(v *state.View) chunkScan {
 	if !state.HeldRangesKnown(v) {
-		return tour{lists: []list{everyChunk()}}
+		return chunkScan{lists: []list{everyChunk()}}
 	}
 	var lists []list
 	for n := range lcfs.MaxReplicas + 1 {
@@ -76,7 +76,7 @@ func (r *repair) wanting(v *state.View) tour {
 			return v.ChunksOn(id, after, limit)
 		}})
 	}
-	return tour{lists: lists}
+	return chunkScan{lists: lists}
 }
 
 // again reports whether a chunk was in an earlier list of the tour.
@@ -95,13 +95,13 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 }
 
 // withDead begins a tour of the chunks that have many bytes nobody needs.
-func withDead(v *state.View, tight bool) tour {
+func withDead(v *state.View, tight bool) chunkScan {
 	if !state.HeldRangesKnown(v) {
-		return tour{lists: []list{everyChunk()}}
+		return chunkScan{lists: []list{everyChunk()}}
 	}
 	lists := []list{class(byDead, state.ClassHalfDead)}
 	if tight {
 		lists = append(lists, class(byDead, state.ClassPartlyDead))
 	}
-	return tour{lists: lists}
+	return chunkScan{lists: lists}
 }

@@ -23,7 +23,7 @@ func (t trims) offer(id lcfs.ChunkID) {
 }
 
 // trim has replicas erased that are not needed, until the term ends.
-func (k *Keeper) trim() {
+func (k *Manager) trim() {
 	for {
 		select {
 		case <-k.term.Done():
@@ -38,20 +38,21 @@ func (k *Keeper) trim() {
 
 // trimOne erases one replica of a chunk once as many others as are wanted have shown in this term
 // that they have the committed root on their disks. The state refuses it otherwise.
-func (k *Keeper) trimOne(id lcfs.ChunkID) error {
+func (k *Manager) trimOne(id lcfs.ChunkID) error {
 	var c state.Chunk
 	k.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
 	victim, proven := k.surplus(&c, k.zones(), int(k.term.Cluster().Settings.Replicas))
 	if victim == nil {
 		return nil
 	}
-	_, err := k.term.Propose(&state.Trim{Chunk: c.ID, Server: victim.Server, Epoch: victim.Epoch, Proven: proven})
+	_, err := k.term.Propose(&state.EraseReplica{Chunk: c.ID, Server: victim.Server, Epoch: victim.Epoch,
+		Proven: proven})
 	k.term.Wake()
 	return err
 }
 
 // zones returns those of the servers that live.
-func (k *Keeper) zones() map[lcfs.ServerID]string {
+func (k *Manager) zones() map[lcfs.ServerID]string {
 	zones := map[lcfs.ServerID]string{}
 	k.term.View(func(v *state.View) {
 		for _, s := range v.Servers() {
@@ -64,7 +65,7 @@ func (k *Keeper) zones() map[lcfs.ServerID]string {
 }
 
 // origin returns the server that a chunk is moving away from, "" if it is not.
-func (k *Keeper) origin(id lcfs.ChunkID) lcfs.ServerID {
+func (k *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
 	from, _ := k.origins.Load(id)
 	s, _ := from.(lcfs.ServerID)
 	return s
@@ -72,7 +73,8 @@ func (k *Keeper) origin(id lcfs.ChunkID) lcfs.ServerID {
 
 // surplus returns a replica that is not needed, nil if there is none, and the servers that have
 // shown that they have the chunk. alive are those that live, with their zones.
-func (k *Keeper) surplus(c *state.Chunk, alive map[lcfs.ServerID]string, wanted int) (*state.Replica, []lcfs.ServerID) {
+func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
+	wanted int) (*state.Replica, []lcfs.ServerID) {
 	victim, others := k.leastNeeded(c, alive, k.origin(c.ID))
 	if victim == nil || c.State != state.ChunkClosed || len(others) < wanted {
 		return nil, nil
@@ -94,12 +96,12 @@ func (k *Keeper) surplus(c *state.Chunk, alive map[lcfs.ServerID]string, wanted 
 // leastNeeded returns the replica to go without: one that is STALE, or else one whose zone has
 // others and that is on the server from, or else on the fullest; and the good ones that would stay.
 // nil: there is none on a server that lives.
-func (k *Keeper) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
+func (k *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
 	victim *state.Replica, others []state.Replica) {
 	zones := map[string]int{}
 	full := map[lcfs.ServerID]float64{}
 	var choice []state.Replica
-	known := k.servers.Look()
+	known := k.servers.ListServers()
 	for _, p := range c.Replicas {
 		if zone, ok := alive[p.Server]; ok && (p.State == state.ReplicaGood || p.State == state.ReplicaStale) {
 			choice = append(choice, p)

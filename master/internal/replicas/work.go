@@ -19,7 +19,7 @@ const (
 
 // Round compares what should be with what is, as the leader does over and over: a lost message, a
 // restart or a new leader changes nothing. It is never called twice at the same time.
-func (k *Keeper) Round() {
+func (k *Manager) Reconcile() {
 	busy := false
 	for _, s := range k.servers.Streams() {
 		busy = busy || s.Copying() > 0
@@ -41,7 +41,7 @@ func (k *Keeper) Round() {
 }
 
 // finalize has replicas of closed chunks brought to their final length and checked.
-func (k *Keeper) finalize() {
+func (k *Manager) finalize() {
 	streams := k.servers.Streams()
 	if len(streams) == 0 {
 		return
@@ -67,15 +67,15 @@ func (k *Keeper) finalize() {
 // erase has replicas deleted that nobody needs, after a while in which somebody may still read
 // them. Where nothing was ever committed, or room is short, there is no such while. It reports
 // whether room is short.
-func (k *Keeper) erase() (short bool) {
-	known := k.servers.Look()
-	short = k.Short()
+func (k *Manager) erase() (short bool) {
+	known := k.servers.ListServers()
+	short = k.LowOnSpace()
 	for id, s := range k.servers.Streams() {
 		usage := known[id].Usage
 		now := time.Now().UnixNano()
 		hurry := short || usage != nil && usage.Free < usage.Capacity/nearlyFull
 		for after, more := lcfs.ChunkID(0), true; more && !k.term.Over(); {
-			var due []state.Erase
+			var due []state.EraseOrder
 			k.term.View(func(v *state.View) {
 				page := v.Erases(id, after, term.PageSize)
 				more = len(page) == term.PageSize
@@ -104,7 +104,7 @@ type idleness struct {
 
 // closeIdle closes open chunks that have not grown for long, so that they can be checked and
 // copied.
-func (k *Keeper) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
+func (k *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
 	now := map[lcfs.ChunkID]idleness{}
 	for last, more := (state.Chunk{}), true; more && !k.term.Over(); {
 		var page []state.Chunk

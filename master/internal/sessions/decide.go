@@ -11,7 +11,7 @@ import (
 
 // crowd is what the sessions are together: what decisions need to know of all others without
 // looking at them.
-type crowd struct {
+type sessionTotals struct {
 	are      [traits]int // sessions with each trait
 	awake    []*session  // said hello and heard within SilentLimit, at the last Decide
 	due      deadlines   // all sessions
@@ -74,13 +74,13 @@ func (d *deadlines) Pop() any {
 	return s
 }
 
-func (c *crowd) enlist(sid lcfs.SessionID, s *session) {
+func (c *sessionTotals) enlist(sid lcfs.SessionID, s *session) {
 	s.place = place{sid: sid, awake: -1}
 	heap.Push(&c.due, s)
 	c.changed(s)
 }
 
-func (c *crowd) strike(s *session) {
+func (c *sessionTotals) strike(s *session) {
 	heap.Remove(&c.due, s.at)
 	c.rouse(s, false)
 	c.count(s, [traits]bool{})
@@ -88,7 +88,7 @@ func (c *crowd) strike(s *session) {
 
 // changed is called after each event that concerns one session. If it is silent, the next Decide
 // looks at it: nothing is decided about one that is awake.
-func (c *crowd) changed(s *session) {
+func (c *sessionTotals) changed(s *session) {
 	c.count(s, [traits]bool{unheard: !s.hello, working: s.busy+len(s.leases) > 0, owing: len(s.recalled) > 0,
 		ending: !s.ending.IsZero()})
 	if s.awake < 0 && s.at >= 0 && !s.due.IsZero() {
@@ -97,7 +97,7 @@ func (c *crowd) changed(s *session) {
 	}
 }
 
-func (c *crowd) count(s *session, is [traits]bool) {
+func (c *sessionTotals) count(s *session, is [traits]bool) {
 	if is == s.is {
 		return
 	}
@@ -113,7 +113,7 @@ func (c *crowd) count(s *session, is [traits]bool) {
 }
 
 // rouse notes whether a session is awake.
-func (c *crowd) rouse(s *session, awake bool) {
+func (c *sessionTotals) rouse(s *session, awake bool) {
 	switch {
 	case awake && s.awake < 0:
 		s.awake = len(c.awake)
@@ -156,7 +156,7 @@ func (t *Table) Decide(now time.Time) []Action {
 }
 
 // come adds those whose time has come.
-func (c *crowd) come(now time.Time, due []*session) []*session {
+func (c *sessionTotals) come(now time.Time, due []*session) []*session {
 	for len(c.due) > 0 && !c.due[0].due.After(now) {
 		s := heap.Pop(&c.due).(*session)
 		c.rouse(s, s.hello && now.Sub(s.heard) < SilentLimit)
@@ -182,7 +182,7 @@ func latest(a, b time.Time) time.Time {
 
 // missed returns how long a session has been silent. Thousands that look for a new leader at once
 // take their time: as long as others find it, however slowly, one that has not may be among them.
-func (c *crowd) missed(now time.Time, s *session) time.Duration {
+func (c *sessionTotals) missed(now time.Time, s *session) time.Duration {
 	silent := now.Sub(s.heard)
 	if !s.hello && silent < absentLimit {
 		silent = min(silent, now.Sub(c.found))
@@ -191,7 +191,7 @@ func (c *crowd) missed(now time.Time, s *session) time.Duration {
 }
 
 // next returns when time alone may make a difference for a session that was just looked at.
-func (c *crowd) next(now time.Time, s *session) time.Time {
+func (c *sessionTotals) next(now time.Time, s *session) time.Time {
 	next := now.Add(absentLimit)
 	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), s.heard.Add(noteAfter), s.heard.Add(absentLimit),
 		c.found.Add(SilentLimit),

@@ -71,11 +71,11 @@ func meet(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []lcfs.In
 		t.Claim(now, sid, nil)
 	case event < 7 && t.Admit(now, sid, nil):
 		defer t.Done(sid)
-		v, recalls := t.Enter(now, sid, write, dirs)
+		v, recalls := t.BeginAccess(now, sid, write, dirs)
 		if v == nil {
 			return recalls
 		}
-		return t.Leave(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		return t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	case event == 7 && known:
 		t.Returned(now, sid, t.number, dirs)
 	case event == 8:

@@ -33,7 +33,7 @@ type use struct {
 
 // Visit is a request that reads, or changes, what leases on some directories cover, while it is
 // worked on.
-type Visit struct {
+type Access struct {
 	sid   lcfs.SessionID
 	write bool
 	alone bool
@@ -41,7 +41,7 @@ type Visit struct {
 }
 
 // Alone reports whether nobody else has any lease meanwhile.
-func (v *Visit) Alone() bool { return v.alone }
+func (v *Access) Alone() bool { return v.alone }
 
 // Lease is one that a mount says it holds.
 type Lease struct {
@@ -55,7 +55,7 @@ type Lease struct {
 // leases on dirs cover, or with write changes it. If so, Leave has to follow. If not, the
 // visit is nil: others were asked for their leases, or have yet to say which they have. It may be
 // tried again after each change. dirs has none twice.
-func (t *Table) Enter(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Visit, []Action) {
+func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
 	if t.alone != (lcfs.SessionID{}) {
 		dirs = []lcfs.Ino{lcfs.WholeVolume} // its lease covers them all
 	}
@@ -66,7 +66,7 @@ func (t *Table) Enter(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs
 	if !free {
 		return nil, recalls
 	}
-	v := &Visit{sid: sid, write: write, alone: t.alone == sid, dirs: dirs}
+	v := &Access{sid: sid, write: write, alone: t.alone == sid, dirs: dirs}
 	for _, ino := range dirs {
 		d := t.dirs[ino]
 		if d == nil {
@@ -136,7 +136,7 @@ func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder)
 // Made notes that a request which was let in makes directories on which its session keeps a
 // lease to write: nobody else can know of them yet. If it fails they never exist, and the
 // leases stand in nobody's way.
-func (t *Table) Made(sid lcfs.SessionID, dirs []lcfs.Ino) {
+func (t *Table) GrantNewDirs(sid lcfs.SessionID, dirs []lcfs.Ino) {
 	if t.alone == (lcfs.SessionID{}) && t.sessions[sid] != nil {
 		for _, ino := range dirs {
 			t.grant(ino, sid, true)
@@ -148,7 +148,8 @@ func (t *Table) Made(sid lcfs.SessionID, dirs []lcfs.Ino) {
 // gets leases on the directories, if it alone uses them. open tells whether another session
 // holds anything open there: it may have data that it has not sent, and must not have to
 // wait for a lease when it does.
-func (t *Table) Leave(now time.Time, v *Visit, done bool, open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
+func (t *Table) EndAccess(now time.Time, v *Access, done bool,
+	open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
 	for _, ino := range v.dirs {
 		d := t.dirs[ino]
 		i := slices.Index(d.uses, use{v.sid, v.write})
@@ -177,7 +178,7 @@ func (t *Table) Leave(now time.Time, v *Visit, done bool, open func(lcfs.Ino, lc
 
 // free reports whether the session of a visit may have a lease like it on a directory, and has
 // none.
-func (t *Table) free(now time.Time, ino lcfs.Ino, v *Visit) bool {
+func (t *Table) free(now time.Time, ino lcfs.Ino, v *Access) bool {
 	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid {
 		return false
 	}

@@ -44,7 +44,7 @@ func (w *world) pass(d time.Duration) {
 }
 
 type visit struct {
-	*Visit
+	*Access
 	from *node
 	ask  message
 }
@@ -116,7 +116,7 @@ func (w *world) lead(m *node) {
 		return
 	}
 	write := ask.kind != "get"
-	v, actions := w.table.Enter(w.now, m.sid, write, []lcfs.Ino{ask.dir})
+	v, actions := w.table.BeginAccess(w.now, m.sid, write, []lcfs.Ino{ask.dir})
 	w.tell(actions)
 	switch {
 	case v != nil:
@@ -146,7 +146,7 @@ func (w *world) finish(i int) {
 	}
 	answer.value = w.applied[v.ask.dir]
 	v.from.down = append(v.from.down, answer)
-	w.tell(w.table.Leave(w.now, v.Visit, ok, func(lcfs.Ino, lcfs.SessionID) bool { return false }))
+	w.tell(w.table.EndAccess(w.now, v.Access, ok, func(lcfs.Ino, lcfs.SessionID) bool { return false }))
 }
 
 // hear has a mount take its next message.

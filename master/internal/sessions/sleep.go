@@ -21,7 +21,7 @@ type sleep struct {
 }
 
 // Had is what a session that sleeps still has.
-type Had struct {
+type SleepNote struct {
 	Lease   uint64  // on the volume, 0 = none
 	Leases  []Lease // on directories
 	Forgets bool    // the others, to read, are over
@@ -29,7 +29,7 @@ type Had struct {
 
 // Note returns what to note of a session, for which Sleep has asked. ok = false: it has been heard
 // since. Nothing that it says on its present stream may count from now on.
-func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had Had, ok bool) {
+func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool) {
 	s := t.sessions[sid]
 	if s == nil || !s.hello || s.asleep || now.Sub(s.heard) < SilentLimit {
 		return had, false
@@ -69,7 +69,7 @@ func (t *Table) Noted(made time.Time, sid lcfs.SessionID, logged bool) {
 
 // Asleep begins a term for a session of which the log has a note: it is known what it has, and
 // that it believes nothing.
-func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had Had) {
+func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	s := t.add(sid, now.Add(-SilentLimit))
 	s.hello, s.sleep = true, sleep{forgets: had.Forgets, noted: now, logged: true, asleep: true}
 	t.changed(s)

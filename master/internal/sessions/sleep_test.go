@@ -22,8 +22,8 @@ func sleeping(silent time.Duration, notes bool) (*Table, time.Time) {
 		t.Claim(now, sid, nil)
 	}
 	for dir, write := range map[lcfs.Ino]bool{1: false, 2: true} {
-		v, _ := t.Enter(now, sleeper, write, []lcfs.Ino{dir})
-		t.Leave(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		v, _ := t.BeginAccess(now, sleeper, write, []lcfs.Ino{dir})
+		t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	}
 	now = now.Add(silent)
 	t.Heard(now, worker, false)
@@ -45,7 +45,7 @@ func decides(t *testing.T, tab *Table, now time.Time, want ...ActionKind) {
 }
 
 func enters(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
-	v, _ := tab.Enter(now, worker, write, []lcfs.Ino{dir})
+	v, _ := tab.BeginAccess(now, worker, write, []lcfs.Ino{dir})
 	return v != nil
 }
 
@@ -108,11 +108,11 @@ func TestBackWhileNoted(t *testing.T) {
 // and nobody can give it back.
 func TestNoGiftAsleep(t *testing.T) {
 	tab, now := sleeping(noteAfter, true)
-	v, _ := tab.Enter(now, sleeper, false, []lcfs.Ino{3})
+	v, _ := tab.BeginAccess(now, sleeper, false, []lcfs.Ino{3})
 	decides(t, tab, now, Sleep)
 	tab.Note(now, sleeper)
 	tab.Noted(now, sleeper, true)
-	if gifts := tab.Leave(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false }); len(gifts) > 0 ||
+	if gifts := tab.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false }); len(gifts) > 0 ||
 		!enters(tab, now, true, 3) {
 		t.Errorf("a session that sleeps gets leases: %+v", gifts)
 	}

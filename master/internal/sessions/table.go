@@ -67,7 +67,7 @@ func (t *Table) add(sid lcfs.SessionID, heard time.Time) *session {
 // Table is what one leader knows of the sessions, from the beginning of its term to its end.
 type Table struct {
 	sessions map[lcfs.SessionID]*session
-	crowd
+	sessionTotals
 	Notes bool // all masters understand notes of sessions that sleep
 	retry bool // see Retry
 	woken bool // so is one that slept

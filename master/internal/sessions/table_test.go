@@ -90,9 +90,9 @@ func happen(tab *Table, now time.Time, event string, who lcfs.SessionID, lease s
 	case "claims":
 		got = append(got, fmt.Sprint(tab.Claim(now, who, []Lease{{Dir: 1, Write: lease == "write"}})))
 	case "reads", "writes":
-		var visit *Visit
-		if visit, actions = tab.Enter(now, who, event == "writes", []lcfs.Ino{1}); visit != nil {
-			tab.Leave(now, visit, false, nil)
+		var visit *Access
+		if visit, actions = tab.BeginAccess(now, who, event == "writes", []lcfs.Ino{1}); visit != nil {
+			tab.EndAccess(now, visit, false, nil)
 		}
 		got = append(got, fmt.Sprint(visit != nil))
 	case "ended":
@@ -386,19 +386,19 @@ func TestNoLeaseBesideOldRequests(t *testing.T) {
 	tab := New(now, 1, nil)
 	tab.Hello(now, a, 0)
 	grant := tab.Decide(now)
-	change, _ := tab.Enter(now, a, true, []lcfs.Ino{7})
+	change, _ := tab.BeginAccess(now, a, true, []lcfs.Ino{7})
 	tab.Hello(now, b, 0)
 	tab.Claim(now, b, nil)
 	tab.Returned(now, a, grant[0].Number, nil)
 	nowhere := func(lcfs.Ino, lcfs.SessionID) bool { return false }
 	read := func() []Action {
-		visit, _ := tab.Enter(now, b, false, []lcfs.Ino{7})
-		return tab.Leave(now, visit, true, nowhere)
+		visit, _ := tab.BeginAccess(now, b, false, []lcfs.Ino{7})
+		return tab.EndAccess(now, visit, true, nowhere)
 	}
 	if gifts := read(); len(gifts) > 0 {
 		t.Errorf("granted: %+v", gifts)
 	}
-	tab.Leave(now, change, true, nowhere)
+	tab.EndAccess(now, change, true, nowhere)
 	if gifts := read(); len(gifts) != 1 {
 		t.Errorf("granted afterwards: %+v", gifts)
 	}
@@ -459,13 +459,13 @@ func TestWholeTreeAtOnce(t *testing.T) {
 	}
 	waits := 0
 	for _, l := range made {
-		visit, recalls := tab.Enter(now, reader, false, []lcfs.Ino{l.Dir})
+		visit, recalls := tab.BeginAccess(now, reader, false, []lcfs.Ino{l.Dir})
 		for visit == nil {
 			waits++
 			tab.Returned(now, maker, 0, recalls[0].Dirs)
-			visit, recalls = tab.Enter(now, reader, false, []lcfs.Ino{l.Dir})
+			visit, recalls = tab.BeginAccess(now, reader, false, []lcfs.Ino{l.Dir})
 		}
-		tab.Leave(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	}
 	if waits != several {
 		t.Errorf("waited %d times for leases, want %d", waits, several)
@@ -480,8 +480,8 @@ func TestReturningLease(t *testing.T) {
 	tab.Hello(now, sid, 0)
 	tab.Claim(now, sid, []Lease{{Dir: 7, Returning: true}})
 	change := func() []Action {
-		visit, _ := tab.Enter(now, sid, true, []lcfs.Ino{7})
-		return tab.Leave(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
+		visit, _ := tab.BeginAccess(now, sid, true, []lcfs.Ino{7})
+		return tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	}
 	if gifts := change(); len(gifts) > 0 {
 		t.Errorf("given while another is on its way back: %+v", gifts)
@@ -503,14 +503,14 @@ func TestReaderGivesWay(t *testing.T) {
 	tab.Claim(now, writer, []Lease{{Dir: 7, Write: true}})
 	tab.Claim(now, reader, nil)
 	try := func(who, other lcfs.SessionID, write bool) bool {
-		visit, recalls := tab.Enter(now, who, write, []lcfs.Ino{7})
+		visit, recalls := tab.BeginAccess(now, who, write, []lcfs.Ino{7})
 		if visit == nil {
 			for _, a := range recalls {
 				tab.Returned(now, other, 0, a.Dirs)
 			}
 			return false
 		}
-		tab.Leave(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return true })
+		tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return true })
 		return true
 	}
 	changes := 0

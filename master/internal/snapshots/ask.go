@@ -58,7 +58,7 @@ func onWire(s state.Snapshot) *wire.Snapshot {
 // It has what programs had been told was done, but for mounts that have not sent that in time:
 // without names them. Kinds: Exist; Invalid: no directory can have this name, or no person should;
 // Limit: there are too many; NotFound: there is no volume yet; Unsupported: a master is older.
-func (k *Keeper) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
+func (k *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
 	if !k.isVolume() {
 		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet; the first mount makes it")
 	}
@@ -120,7 +120,7 @@ func checkName(name string) error {
 }
 
 // take has the log take a snapshot. One without a name gets the time, with a number if need be.
-func (k *Keeper) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
+func (k *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
 	if err := k.understood(); err != nil {
 		return s, err
 	}
@@ -146,7 +146,7 @@ func (k *Keeper) take(name string, scheduled bool, now time.Time) (s state.Snaps
 }
 
 // understood refuses what an older master would stop at.
-func (k *Keeper) understood() error {
+func (k *Manager) understood() error {
 	if k.Understood(&state.SetSchedule{}) { // the newest of these commands
 		return nil
 	}
@@ -154,7 +154,7 @@ func (k *Keeper) understood() error {
 		"a master is of an older release, or has not answered since this one leads")
 }
 
-func (k *Keeper) find(name string) (state.Snapshot, error) {
+func (k *Manager) find(name string) (state.Snapshot, error) {
 	_, all := k.look()
 	for _, s := range all {
 		if s.Name == name && !s.Going {
@@ -165,7 +165,7 @@ func (k *Keeper) find(name string) (state.Snapshot, error) {
 }
 
 // Delete drops a snapshot, of whichever kind. Kind NotFound.
-func (k *Keeper) Delete(name string) error {
+func (k *Manager) Delete(name string) error {
 	s, err := k.find(name)
 	if err != nil {
 		return err
@@ -174,7 +174,7 @@ func (k *Keeper) Delete(name string) error {
 }
 
 // Schedule returns how snapshots are taken, as SetSchedule has it.
-func (k *Keeper) Schedule() map[string]string {
+func (k *Manager) Schedule() map[string]string {
 	s, _ := k.look()
 	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily),
 		"weekly": fmt.Sprint(s.Weekly), "dir": s.Dir}
@@ -182,7 +182,7 @@ func (k *Keeper) Schedule() map[string]string {
 
 // SetSchedule changes how snapshots are taken: hourly, daily and weekly are how many are kept, dir
 // is the name of the directory that has them. Kinds: Invalid, Unsupported.
-func (k *Keeper) SetSchedule(values map[string]string) error {
+func (k *Manager) SetSchedule(values map[string]string) error {
 	const op = "change schedule"
 	s, _ := k.look()
 	counts := map[string]*uint32{"hourly": &s.Hourly, "daily": &s.Daily, "weekly": &s.Weekly}

@@ -34,7 +34,7 @@ type Mounts interface {
 }
 
 // Keeper sees to it that there are the snapshots that somebody wants, and no others.
-type Keeper struct {
+type Manager struct {
 	Config
 	log   *slog.Logger
 	began time.Time
@@ -52,12 +52,12 @@ type Keeper struct {
 }
 
 // New returns a keeper that has yet to be started.
-func New(c Config) *Keeper {
-	return &Keeper{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1)}
+func New(c Config) *Manager {
+	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1)}
 }
 
 // Start keeps the schedule and frees what was dropped, until the term ends.
-func (k *Keeper) Start() {
+func (k *Manager) Start() {
 	k.first = k.Term.Began.Add(firstAfter)
 	if k.isVolume() {
 		k.first = k.Term.Began.Add(firstAfterSoon)
@@ -84,7 +84,7 @@ func (k *Keeper) Start() {
 
 // attend does what is to be done now. Room is made also where the schedule cannot be kept: programs
 // may wait for it.
-func (k *Keeper) attend(now time.Time) {
+func (k *Manager) attend(now time.Time) {
 	if err := k.makeRoom(now); err != nil && !k.Term.Over() {
 		k.log.Warn("no snapshot goes to make room", "err", err)
 	}
@@ -98,7 +98,7 @@ func (k *Keeper) attend(now time.Time) {
 }
 
 // round does what the schedule wants at some moment.
-func (k *Keeper) round(now time.Time) error {
+func (k *Manager) round(now time.Time) error {
 	schedule, all := k.look()
 	var scheduled []state.Snapshot
 	for _, s := range all {
@@ -125,18 +125,18 @@ func (k *Keeper) round(now time.Time) error {
 }
 
 // look returns the schedule and all snapshots, the oldest first, also those that are going.
-func (k *Keeper) look() (schedule state.Schedule, all []state.Snapshot) {
+func (k *Manager) look() (schedule state.Schedule, all []state.Snapshot) {
 	k.Term.View(func(v *state.View) { schedule, all = v.Schedule(), v.Snapshots() })
 	return schedule, all
 }
 
 // isVolume reports whether there is anything to take a snapshot of.
-func (k *Keeper) isVolume() (is bool) {
+func (k *Manager) isVolume() (is bool) {
 	k.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
 	return is
 }
 
-func (k *Keeper) drop(s state.Snapshot) error {
+func (k *Manager) drop(s state.Snapshot) error {
 	if _, err := k.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (k *Keeper) drop(s state.Snapshot) error {
 
 // free does a part of freeing the first snapshot that was dropped, and returns how long that took.
 // 0: there is none.
-func (k *Keeper) free() time.Duration {
+func (k *Manager) free() time.Duration {
 	_, all := k.look()
 	for _, s := range all {
 		if !s.Going {

@@ -25,7 +25,7 @@ const (
 // Room is where files' bytes are.
 type Room interface {
 	// Short reports whether chunkservers run full.
-	Short() bool
+	LowOnSpace() bool
 	// Erasing reports whether some are still to erase what nobody needs.
 	Erasing() bool
 	// Pinned returns how many bytes of no use lie in chunks that are not emptied because of
@@ -41,7 +41,7 @@ type Yielded struct {
 }
 
 // Yielded returns what has had to go.
-func (k *Keeper) Yielded() Yielded {
+func (k *Manager) Yielded() Yielded {
 	if y := k.yielded.Load(); y != nil {
 		return *y
 	}
@@ -50,7 +50,7 @@ func (k *Keeper) Yielded() Yielded {
 
 // Yield is called when there is no room for something. It has the oldest snapshots go that would go
 // by themselves one day, and reports whether there will be room soon, perhaps.
-func (k *Keeper) Yield() bool {
+func (k *Manager) Yield() bool {
 	_, all := k.look()
 	if !k.gain(all) && k.sinceFreed() > tellEvery {
 		return false
@@ -60,13 +60,13 @@ func (k *Keeper) Yield() bool {
 }
 
 // sinceFreed is not more than this leader knows.
-func (k *Keeper) sinceFreed() time.Duration {
+func (k *Manager) sinceFreed() time.Duration {
 	return time.Since(k.began) - time.Duration(k.freed.Load())
 }
 
 // gain reports whether much becomes free when snapshots go that go by themselves, or is about to.
 // The newest that has something is charged for it, so what one that stays is charged for stays.
-func (k *Keeper) gain(all []state.Snapshot) bool {
+func (k *Manager) gain(all []state.Snapshot) bool {
 	bytes, some := k.Room.Pinned(), false
 	for _, s := range all {
 		if s.Scheduled || s.Going {
@@ -78,9 +78,9 @@ func (k *Keeper) gain(all []state.Snapshot) bool {
 
 // makeRoom drops the oldest snapshot that was taken by itself if room runs short, and nothing is
 // about to become free anyway. Names that only snapshots have take room on the masters' own disks.
-func (k *Keeper) makeRoom(now time.Time) error {
+func (k *Manager) makeRoom(now time.Time) error {
 	refused, full := k.refused.Swap(false), k.Term.State.Full()
-	if !refused && !full && !k.Room.Short() {
+	if !refused && !full && !k.Room.LowOnSpace() {
 		k.short = time.Time{}
 		return nil
 	}

@@ -19,10 +19,10 @@ type tx struct {
 // apply applies one command.
 func (t *tx) apply(index uint64, e entry) *Result {
 	t.begin(index, e.Time)
-	if k, ok := e.Cmd.(*Mount); ok && t.m.sys.initialized() {
+	if k, ok := e.Cmd.(*SessionCommand); ok && t.m.sys.initialized() {
 		return t.mount(k)
 	}
-	return t.whole(func() *Result { return t.command(e.Cmd) })
+	return t.applyOrUndo(func() *Result { return t.command(e.Cmd) })
 }
 
 func (t *tx) begin(index uint64, now int64) {
@@ -31,7 +31,7 @@ func (t *tx) begin(index uint64, now int64) {
 }
 
 // whole undoes what f did if it refuses, and otherwise puts the chunks that it changed.
-func (t *tx) whole(f func() *Result) *Result {
+func (t *tx) applyOrUndo(f func() *Result) *Result {
 	undo, before := len(t.undo), t.m.sys
 	r := f()
 	r.Index = t.index
@@ -56,7 +56,7 @@ func (t *tx) command(cmd Command) *Result {
 		return refuse(lcfs.Unavailable, "there is no cluster yet")
 	}
 	switch k := cmd.(type) {
-	case *Set:
+	case *PutSettings:
 		return t.set(k.Settings)
 	case *CreateToken:
 		return t.createToken(&k.Token)
@@ -70,29 +70,29 @@ func (t *tx) command(cmd Command) *Result {
 		return t.endSession(k.SID)
 	case *CloseChunk:
 		return t.closeChunk(k.Chunk)
-	case *Finalized:
+	case *ReportReplica:
 		return t.finalized(k)
-	case *Erased:
+	case *ConfirmErase:
 		return t.erased(k)
-	case *Place:
+	case *AddReplica:
 		return t.place(k)
 	case *MarkStale:
 		return t.markStale(k)
-	case *Trim:
+	case *EraseReplica:
 		return t.trim(k)
 	case *FreeOrphan:
 		return t.freeOrphan(k.Ino)
 	case *FreeOrphans:
 		return freeOrphans(t, k.Inos)
-	case *Compare:
+	case *CompareChecksum:
 		return t.compare(k)
-	case *Restored:
+	case *BeginIncarnation:
 		return t.restored(k)
-	case *Understood:
+	case *RaiseCommandLevel:
 		return t.understood(k)
-	case *Sleep:
+	case *PutSleepNote:
 		return t.sleep(k)
-	case *Visit:
+	case *LastMount:
 		return t.visit(k)
 	case *TakeSnapshot:
 		return t.takeSnapshot(k)
@@ -105,7 +105,7 @@ func (t *tx) command(cmd Command) *Result {
 		return &Result{}
 	case *SetOption:
 		return t.setOption(k)
-	case *Note:
+	case *RecordEvents:
 		return t.note(k)
 	case *Sweep:
 		return sweeper{t}.sweep()
@@ -191,7 +191,7 @@ func (t *tx) enrol(k *Enrol) *Result {
 	return &Result{}
 }
 
-func (t *tx) understood(k *Understood) *Result {
+func (t *tx) understood(k *RaiseCommandLevel) *Result {
 	if k.Newest > t.newest() {
 		t.put(key(tNewest), []byte{version, k.Newest})
 		t.m.sys.format = max(t.m.sys.format, newerSys)
@@ -201,7 +201,7 @@ func (t *tx) understood(k *Understood) *Result {
 
 // compare changes nothing: the leader may be the one whose state is wrong. The masters ask one
 // another (Machine.Sum), and the majority decides.
-func (t *tx) compare(k *Compare) *Result {
+func (t *tx) compare(k *CompareChecksum) *Result {
 	if have := t.m.sys.Mark; have.Index == k.Index && have.Sum != k.Sum {
 		t.m.cfg.Log.Error("this master's state differs from the leader's", "entry", k.Index)
 	}

@@ -55,7 +55,7 @@ func BenchmarkAppend(b *testing.B) {
 	}
 	mount := func(body Command) consensus.Entry {
 		seq++
-		return encode(&Mount{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Body: body})
+		return encode(&SessionCommand{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Body: body})
 	}
 	apply(encode(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}}))
 	apply(encode(&Enrol{Token: [32]byte{1}, Server: Server{ID: "a", Role: lcfs.RoleChunkserver}}))
@@ -92,8 +92,8 @@ func formatted(t testing.TB) (m *Machine, index uint64) {
 	for _, k := range []Command{
 		&Init{Cluster{Incarnation: inc, Settings: Settings{Replicas: 1, MinReplicas: 1}}},
 		&BeginSession{Session{SID: sidOf("A")}},
-		&Mount{SID: sidOf("A"), Seq: 1, Body: &PutKeyring{Keyring{Serial: 1}}},
-		&Mount{SID: sidOf("A"), Seq: 2, Acked: 1,
+		&SessionCommand{SID: sidOf("A"), Seq: 1, Body: &PutKeyring{Keyring{Serial: 1}}},
+		&SessionCommand{SID: sidOf("A"), Seq: 2, Acked: 1,
 			Body: &Commit{Rows: (&meta.Commit{Inodes: []meta.Inode{rootAt(1)}}).Append(nil)}},
 	} {
 		index++
@@ -115,7 +115,7 @@ func createEntries(b testing.TB, index uint64, files, batch int) (entries []cons
 	add := func(cmd Command) {
 		seq++
 		index++
-		data, err := Encode(int64(index), &Mount{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Body: cmd})
+		data, err := Encode(int64(index), &SessionCommand{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Body: cmd})
 		if err != nil {
 			b.Fatal(err)
 		}

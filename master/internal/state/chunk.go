@@ -14,11 +14,11 @@ import (
 // accepted, save writes each of them with what follows from it: indexes, totals, orders to erase.
 type chunkSet struct {
 	writer
-	now    int64                   // time of the log entry
-	loaded map[lcfs.ChunkID]*Chunk // by the present command; see tx.whole
-	used   lcfs.ChunkID            // of the extent that use was last given
-	fresh  bool                    // the extents that come now are of an inode that the command makes
-	lives  map[lcfs.ServerID]*Turn // see alive
+	now    int64                               // time of the log entry
+	loaded map[lcfs.ChunkID]*Chunk             // by the present command; see tx.whole
+	used   lcfs.ChunkID                        // of the extent that use was last given
+	fresh  bool                                // the extents that come now are of an inode that the command makes
+	lives  map[lcfs.ServerID]*ServerTransition // see alive
 }
 
 // id48 joins the incarnation and a counter to a chunk id or an epoch.
@@ -156,7 +156,7 @@ func (cs *chunkSet) erase(c *Chunk, r *Replica) {
 		corrupt(chunkKey(c.ID), err)
 	}
 	cluster, _ := cs.cluster()
-	cs.putRecord(serverChunkKey(tErase, r.Server, c.ID), &Erase{Server: r.Server, Chunk: c.ID, Salt: h.Salt,
+	cs.putRecord(serverChunkKey(tErase, r.Server, c.ID), &EraseOrder{Server: r.Server, Chunk: c.ID, Salt: h.Salt,
 		Epoch: r.Epoch,
 		After: cs.now + cluster.Settings.EraseAfter})
 }

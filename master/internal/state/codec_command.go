@@ -40,36 +40,36 @@ func command(c *codec, p *Command) {
 // commands makes an empty command of each kind.
 var commands = [...]func() Command{
 	kindInit:         empty[Init],
-	kindSet:          empty[Set],
+	kindSet:          empty[PutSettings],
 	kindCreateToken:  empty[CreateToken],
 	kindEnrol:        empty[Enrol],
 	kindPutServer:    empty[PutServer],
 	kindBeginSession: empty[BeginSession],
-	kindMount:        empty[Mount],
+	kindMount:        empty[SessionCommand],
 	kindEndSession:   empty[EndSession],
 	kindOpenChunk:    empty[OpenChunk],
 	kindCloseChunk:   empty[CloseChunk],
 	kindNewRange:     empty[NewRange],
 	kindPutKeyring:   empty[PutKeyring],
 	kindCommit:       empty[Commit],
-	kindFinalized:    empty[Finalized],
-	kindErased:       empty[Erased],
-	kindPlace:        empty[Place],
+	kindFinalized:    empty[ReportReplica],
+	kindErased:       empty[ConfirmErase],
+	kindPlace:        empty[AddReplica],
 	kindMarkStale:    empty[MarkStale],
-	kindTrim:         empty[Trim],
+	kindTrim:         empty[EraseReplica],
 	kindFreeOrphan:   empty[FreeOrphan],
-	kindCompare:      empty[Compare],
-	kindRestored:     empty[Restored],
-	kindUnderstood:   empty[Understood],
-	kindSleep:        empty[Sleep],
-	kindVisit:        empty[Visit],
+	kindCompare:      empty[CompareChecksum],
+	kindRestored:     empty[BeginIncarnation],
+	kindUnderstood:   empty[RaiseCommandLevel],
+	kindSleep:        empty[PutSleepNote],
+	kindVisit:        empty[LastMount],
 	kindPutSecrets:   empty[PutSecrets],
 	kindTakeSnapshot: empty[TakeSnapshot],
 	kindDropSnapshot: empty[DropSnapshot],
 	kindFreeSnapshot: empty[FreeSnapshot],
 	kindSetSchedule:  empty[SetSchedule],
 	kindSetOption:    empty[SetOption],
-	kindNote:         empty[Note],
+	kindNote:         empty[RecordEvents],
 	kindSweep:        empty[Sweep],
 	kindFreeOrphans:  empty[FreeOrphans],
 }
@@ -103,7 +103,7 @@ func parseEntry(b []byte) (e entry, err error) {
 	if err := decode(b, &e); err != nil {
 		return e, err
 	}
-	if m, ok := e.Cmd.(*Mount); ok {
+	if m, ok := e.Cmd.(*SessionCommand); ok {
 		if !m.allowed() {
 			return e, lcfs.Errorf("read command", lcfs.Corrupt, "a mount sent %T", m.Body)
 		}
@@ -117,7 +117,7 @@ func parseEntry(b []byte) (e entry, err error) {
 }
 
 // allowed reports whether a session may give the command in m.
-func (m *Mount) allowed() bool {
+func (m *SessionCommand) allowed() bool {
 	switch m.Body.(type) {
 	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession:
 		return true
@@ -125,39 +125,39 @@ func (m *Mount) allowed() bool {
 	return false
 }
 
-func (*Init) kind() kind         { return kindInit }
-func (*Set) kind() kind          { return kindSet }
-func (*CreateToken) kind() kind  { return kindCreateToken }
-func (*Enrol) kind() kind        { return kindEnrol }
-func (*PutServer) kind() kind    { return kindPutServer }
-func (*BeginSession) kind() kind { return kindBeginSession }
-func (*Mount) kind() kind        { return kindMount }
-func (*EndSession) kind() kind   { return kindEndSession }
-func (*OpenChunk) kind() kind    { return kindOpenChunk }
-func (*CloseChunk) kind() kind   { return kindCloseChunk }
-func (*NewRange) kind() kind     { return kindNewRange }
-func (*PutKeyring) kind() kind   { return kindPutKeyring }
-func (*Commit) kind() kind       { return kindCommit }
-func (*Finalized) kind() kind    { return kindFinalized }
-func (*Erased) kind() kind       { return kindErased }
-func (*Place) kind() kind        { return kindPlace }
-func (*MarkStale) kind() kind    { return kindMarkStale }
-func (*Trim) kind() kind         { return kindTrim }
-func (*FreeOrphan) kind() kind   { return kindFreeOrphan }
-func (*Compare) kind() kind      { return kindCompare }
-func (*Restored) kind() kind     { return kindRestored }
-func (*Understood) kind() kind   { return kindUnderstood }
-func (*Sleep) kind() kind        { return kindSleep }
-func (*Visit) kind() kind        { return kindVisit }
-func (*PutSecrets) kind() kind   { return kindPutSecrets }
-func (*TakeSnapshot) kind() kind { return kindTakeSnapshot }
-func (*DropSnapshot) kind() kind { return kindDropSnapshot }
-func (*FreeSnapshot) kind() kind { return kindFreeSnapshot }
-func (*SetSchedule) kind() kind  { return kindSetSchedule }
-func (*SetOption) kind() kind    { return kindSetOption }
-func (*Note) kind() kind         { return kindNote }
-func (*Sweep) kind() kind        { return kindSweep }
-func (*FreeOrphans) kind() kind  { return kindFreeOrphans }
+func (*Init) kind() kind              { return kindInit }
+func (*PutSettings) kind() kind       { return kindSet }
+func (*CreateToken) kind() kind       { return kindCreateToken }
+func (*Enrol) kind() kind             { return kindEnrol }
+func (*PutServer) kind() kind         { return kindPutServer }
+func (*BeginSession) kind() kind      { return kindBeginSession }
+func (*SessionCommand) kind() kind    { return kindMount }
+func (*EndSession) kind() kind        { return kindEndSession }
+func (*OpenChunk) kind() kind         { return kindOpenChunk }
+func (*CloseChunk) kind() kind        { return kindCloseChunk }
+func (*NewRange) kind() kind          { return kindNewRange }
+func (*PutKeyring) kind() kind        { return kindPutKeyring }
+func (*Commit) kind() kind            { return kindCommit }
+func (*ReportReplica) kind() kind     { return kindFinalized }
+func (*ConfirmErase) kind() kind      { return kindErased }
+func (*AddReplica) kind() kind        { return kindPlace }
+func (*MarkStale) kind() kind         { return kindMarkStale }
+func (*EraseReplica) kind() kind      { return kindTrim }
+func (*FreeOrphan) kind() kind        { return kindFreeOrphan }
+func (*CompareChecksum) kind() kind   { return kindCompare }
+func (*BeginIncarnation) kind() kind  { return kindRestored }
+func (*RaiseCommandLevel) kind() kind { return kindUnderstood }
+func (*PutSleepNote) kind() kind      { return kindSleep }
+func (*LastMount) kind() kind         { return kindVisit }
+func (*PutSecrets) kind() kind        { return kindPutSecrets }
+func (*TakeSnapshot) kind() kind      { return kindTakeSnapshot }
+func (*DropSnapshot) kind() kind      { return kindDropSnapshot }
+func (*FreeSnapshot) kind() kind      { return kindFreeSnapshot }
+func (*SetSchedule) kind() kind       { return kindSetSchedule }
+func (*SetOption) kind() kind         { return kindSetOption }
+func (*RecordEvents) kind() kind      { return kindNote }
+func (*Sweep) kind() kind             { return kindSweep }
+func (*FreeOrphans) kind() kind       { return kindFreeOrphans }
 
 func (k *Enrol) fields(c *codec) {
 	c.fixed(k.Token[:])
@@ -166,7 +166,7 @@ func (k *Enrol) fields(c *codec) {
 
 func (k *EndSession) fields(c *codec) { c.fixed(k.SID[:]) }
 
-func (k *Mount) fields(c *codec) {
+func (k *SessionCommand) fields(c *codec) {
 	c.fixed(k.SID[:])
 	u64(c, &k.Seq)
 	u64(c, &k.Acked)
@@ -193,21 +193,21 @@ func (k *OpenChunk) fields(c *codec) {
 func (k *CloseChunk) fields(c *codec) { u64(c, &k.Chunk) }
 func (k *NewRange) fields(c *codec)   { u32(c, &k.Count) }
 
-func (k *Finalized) fields(c *codec) {
+func (k *ReportReplica) fields(c *codec) {
 	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
 	u32(c, &k.Length)
 	c.fixed(k.Root[:])
 }
 
-func (k *Erased) fields(c *codec)    { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
-func (k *MarkStale) fields(c *codec) { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
+func (k *ConfirmErase) fields(c *codec) { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
+func (k *MarkStale) fields(c *codec)    { replicaFields(c, &k.Chunk, &k.Server, &k.Epoch) }
 
-func (k *Place) fields(c *codec) {
+func (k *AddReplica) fields(c *codec) {
 	u64(c, &k.Chunk)
 	str(c, &k.Server)
 }
 
-func (k *Trim) fields(c *codec) {
+func (k *EraseReplica) fields(c *codec) {
 	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
 	list(c, &k.Proven, func(s *lcfs.ServerID) { str(c, s) })
 }
@@ -224,24 +224,24 @@ func (k *FreeOrphans) fields(c *codec) {
 	list(c, &k.Inos, func(n *lcfs.Ino) { u64(c, n) })
 }
 
-func (k *Restored) fields(c *codec) {
+func (k *BeginIncarnation) fields(c *codec) {
 	u16(c, &k.Incarnation)
 	u64(c, &k.Term)
 	k.Keyring.fields(c)
 }
 
-func (k *Understood) fields(c *codec) { u8(c, &k.Newest) }
+func (k *RaiseCommandLevel) fields(c *codec) { u8(c, &k.Newest) }
 
-func (k *Sleep) fields(c *codec) {
+func (k *PutSleepNote) fields(c *codec) {
 	c.fixed(k.SID[:])
 	c.bytes(&k.Has)
 }
 
-func (k *Visit) fields(c *codec) {
-	c.fixed(k.Member[:])
-	str(c, &k.Machine)
+func (k *LastMount) fields(c *codec) {
+	c.fixed(k.MemberKey[:])
+	str(c, &k.Client)
 	str(c, &k.Host)
-	str(c, &k.Mount)
+	str(c, &k.MountPoint)
 	u64(c, &k.At)
 }
 
@@ -262,7 +262,7 @@ func (k *SetOption) fields(c *codec) {
 	str(c, &k.Value)
 }
 
-func (k *Note) fields(c *codec) {
+func (k *RecordEvents) fields(c *codec) {
 	list(c, &k.Events, func(e *Event) { e.fields(c) })
 	list(c, &k.Told, func(t *Told) { t.fields(c) })
 	k.Sample.fields(c)

@@ -60,7 +60,7 @@ const Newest = uint8(kindFreeOrphans)
 type Init struct{ Cluster }
 
 // Set replaces the settings. Invalid if they make no sense.
-type Set struct{ Settings }
+type PutSettings struct{ Settings }
 
 // CreateToken makes a join token valid. Expired ones are dropped on the way.
 type CreateToken struct{ Token }
@@ -88,7 +88,7 @@ type EndSession struct{ SID lcfs.SessionID }
 // Mount is a command of a session, which takes effect once: the same Seq again gives the first
 // result. Fenced: the session has ended, or it just has because Seq came with another Hash. Limit:
 // more than lcfs.MaxOutstanding beyond Acked.
-type Mount struct {
+type SessionCommand struct {
 	SID   lcfs.SessionID
 	Seq   uint64
 	Acked uint64 // results up to this one are no longer needed
@@ -149,7 +149,7 @@ type PutKeyring struct{ Keyring }
 // these are the chunk's, the replica is GOOD, else STALE. Once all live replicas are GOOD the whole
 // chunk counts as synced and its redo is dropped. It also ends a copy. NotFound: no such placement.
 // Invalid: the chunk is open.
-type Finalized struct {
+type ReportReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
@@ -158,7 +158,7 @@ type Finalized struct {
 }
 
 // Erased confirms an erase row. Success also if there is none.
-type Erased struct {
+type ConfirmErase struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
@@ -166,7 +166,7 @@ type Erased struct {
 
 // Place gives a CLOSED chunk a replica in state COPYING, with a new epoch. A STALE one on
 // that server is placed anew.
-type Place struct {
+type AddReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
 }
@@ -181,7 +181,7 @@ type MarkStale struct {
 // Trim gives a replica that is not needed to be erased. Proven are other replicas that have
 // shown the root in this term: Invalid unless as many of them as are wanted, and at least one,
 // are GOOD and on live servers.
-type Trim struct {
+type EraseReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
@@ -201,25 +201,25 @@ const FreeStep = 4000
 type FreeOrphans struct{ Inos []lcfs.Ino }
 
 // Compare is the Mark of a leader of the first release. It changes nothing.
-type Compare struct{ Mark }
+type CompareChecksum struct{ StateChecksum }
 
 // Understood says that all masters know the commands up to a kind, as they do from then on.
-type Understood struct{ Newest uint8 }
+type RaiseCommandLevel struct{ Newest uint8 }
 
 // Sleep notes that a session is silent, and what it still has: opaque here, nil if it is back.
 // Success also if it has ended.
-type Sleep struct {
+type PutSleepNote struct {
 	SID lcfs.SessionID
 	Has []byte
 }
 
 // Visit notes where a member of the volume has mounted it last. Without At it deletes the note.
-type Visit struct {
-	Member  [32]byte // his key in the keyring
-	Machine string   // name in the certificate
-	Host    string
-	Mount   string // mount point
-	At      int64
+type LastMount struct {
+	MemberKey  [32]byte // his key in the keyring
+	Client     string   // name in the certificate
+	Host       string
+	MountPoint string // mount point
+	At         int64
 }
 
 // PutSecrets replaces what the masters keep sealed.
@@ -248,7 +248,7 @@ type SetOption struct{ Name, Value string }
 
 // Note keeps events, whose numbers it gives them, what people know with them, and a sample if At is
 // there.
-type Note struct {
+type RecordEvents struct {
 	Events []Event
 	Told   []Told
 	Sample Sample
@@ -306,7 +306,7 @@ func (t text) Error() string { return string(t) }
 // higher than the old one. All sessions end. Whatever the servers have that this state does not
 // know, or knows shorter, is kept: no order to erase survives, a chunk that was OPEN goes on with
 // what was committed of it, in replicas that are to be made anew, and without that it is forgotten.
-type Restored struct {
+type BeginIncarnation struct {
 	Incarnation uint16
 	Term        uint64  // leaders of the new incarnation have at least this one
 	Keyring     Keyring // Serial 0: it stays

@@ -10,13 +10,13 @@ import (
 
 // commit applies a meta.Commit in two steps, each whole or not at all: the chunks, and then the
 // rows.
-func (t *tx) commit(k *Mount, b *Commit) *Result {
+func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 	c := b.parsed
 	if c == nil {
 		return &Result{Kind: lcfs.KindOf(b.err), Text: b.err.Error(), Index: t.index}
 	}
 	if len(c.Chunks) > 0 {
-		r := t.whole(func() *Result {
+		r := t.applyOrUndo(func() *Result {
 			for i := range c.Chunks {
 				if r := t.grow(k.SID, &c.Chunks[i]); r != nil {
 					return r
@@ -28,7 +28,7 @@ func (t *tx) commit(k *Mount, b *Commit) *Result {
 			return r
 		}
 	}
-	return t.whole(func() *Result {
+	return t.applyOrUndo(func() *Result {
 		v := volume{&t.history, k.SID}
 		changes, r := c.Apply(v, v)
 		if r != nil {

@@ -65,7 +65,7 @@ func sampleKey(at int64) []byte {
 }
 
 // note keeps events and a sample.
-func (t *tx) note(k *Note) *Result {
+func (t *tx) note(k *RecordEvents) *Result {
 	if len(k.Events) > 0 {
 		last := t.lastEvent()
 		for _, e := range k.Events {

@@ -14,7 +14,7 @@ func TestEvents(t *testing.T) {
 	defer m.Close()
 	const batch = 7
 	for n := 0; n < MaxEvents+batch; n += batch {
-		var k Note
+		var k RecordEvents
 		for i := range batch {
 			k.Events = append(k.Events, Event{At: int64(n + i), Kind: "test", Text: fmt.Sprint(n + i + 1)})
 		}
@@ -46,7 +46,7 @@ func TestSamples(t *testing.T) {
 	for i := range MaxSamples + 3 {
 		index++
 		sample := Sample{At: at.Add(time.Duration(i) * SampleEvery).UnixNano(), Values: []uint64{uint64(i)}}
-		if r := applyTo(t, m, index, 1, &Note{Sample: sample}); r.Kind != 0 {
+		if r := applyTo(t, m, index, 1, &RecordEvents{Sample: sample}); r.Kind != 0 {
 			t.Fatal(r.Err())
 		}
 	}
@@ -72,7 +72,7 @@ func TestTold(t *testing.T) {
 		{[]Told{{"a", ""}}, []Told{{"b", "2"}}},
 	} {
 		index++
-		if r := applyTo(t, m, index, 1, &Note{Told: step.tell}); r.Kind != 0 {
+		if r := applyTo(t, m, index, 1, &RecordEvents{Told: step.tell}); r.Kind != 0 {
 			t.Fatal(r.Err())
 		}
 		want := map[string]string{}

@@ -55,14 +55,14 @@ func (m *Machine) fetchAll(rows func() [][]byte) {
 	if !s.cold() {
 		return
 	}
-	s.bring(rows())
+	s.prefetchPages(rows())
 }
 
 // appendReads appends the keys of the rows that a command will read, as far as it says so itself.
 func appendReads(keys [][]byte, cmd Command) [][]byte {
 	chunk := func(id lcfs.ChunkID) { keys = append(keys, chunkKey(id)) }
 	switch k := cmd.(type) {
-	case *Mount:
+	case *SessionCommand:
 		return appendReads(keys, k.Body)
 	case *Commit:
 		if k.parsed != nil {
@@ -70,15 +70,15 @@ func appendReads(keys [][]byte, cmd Command) [][]byte {
 		}
 	case *CloseChunk:
 		chunk(k.Chunk)
-	case *Finalized:
+	case *ReportReplica:
 		chunk(k.Chunk)
-	case *Erased:
+	case *ConfirmErase:
 		chunk(k.Chunk)
-	case *Place:
+	case *AddReplica:
 		chunk(k.Chunk)
 	case *MarkStale:
 		chunk(k.Chunk)
-	case *Trim:
+	case *EraseReplica:
 		chunk(k.Chunk)
 	case *FreeOrphan:
 		keys = append(keys, meta.Inodes.Key(k.Ino), meta.Extents.Key(k.Ino))

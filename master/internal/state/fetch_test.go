@@ -38,7 +38,7 @@ func (s *coldStore) bring(keys [][]byte) {
 		s.fetched++
 		s.locked[string(key)] = false
 	}
-	s.store.bring(keys)
+	s.store.prefetchPages(keys)
 }
 
 func (v *coldView) get(key []byte) []byte {
@@ -182,7 +182,7 @@ func TestBring(t *testing.T) {
 	if found != len(keys)/2 || len(s.leaves(tx, keys[7:8])) != 1 {
 		t.Errorf("%d of %d rows were found, on %d pages", found, len(keys)/2, len(leaves))
 	}
-	s.bring(keys[:2])
+	s.prefetchPages(keys[:2])
 	if !s.lately.has(leaves[0]) || s.lately.has(leaves[1]) {
 		t.Error("what was brought is not remembered, or other pages are")
 	}

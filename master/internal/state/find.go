@@ -13,7 +13,7 @@ func InClass(v *View, k Class, after lcfs.ChunkID, limit int) []Chunk {
 
 // Uses returns windows of files that have some of their bytes in a chunk: those behind a window.
 // See Indexed.
-func Uses(v *View, id lcfs.ChunkID, after Window, limit int) (windows []Window) {
+func WindowsUsingChunk(v *View, id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
 			windows = append(windows, Window{lcfs.Ino(lastID(k[:len(k)-4])), be.Uint32(k[len(k)-4:])})

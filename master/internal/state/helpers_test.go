@@ -42,7 +42,7 @@ func allRows(m *Machine, f func(key, val []byte)) {
 		panic(err)
 	}
 	defer s.Release()
-	merge(s.(*snapshot).gens, s.(*snapshot).base, nil, func(key, val []byte, _ bool) bool {
+	merge(s.(*stateSnapshot).gens, s.(*stateSnapshot).base, nil, func(key, val []byte, _ bool) bool {
 		f(key, val)
 		return true
 	})
@@ -102,7 +102,7 @@ func describeRow(key, val []byte) string {
 	case tChunk:
 		return describeChunk(parsed(key, val, parse[Chunk]))
 	case tErase:
-		e := parsed(key, val, parse[Erase])
+		e := parsed(key, val, parse[EraseOrder])
 		return fmt.Sprintf("erase %s on %s after %d", chunkName(e.Chunk), e.Server, e.After)
 	case tServer:
 		s := parsed(key, val, parse[Server])
@@ -113,10 +113,10 @@ func describeRow(key, val []byte) string {
 	case tEnded:
 		return fmt.Sprintf("ended %c", key[1])
 	case tSleep:
-		return fmt.Sprintf("asleep %c has=%s", key[1], parsed(key, val, parse[Sleep]).Has)
+		return fmt.Sprintf("asleep %c has=%s", key[1], parsed(key, val, parse[PutSleepNote]).Has)
 	case tVisit:
-		v := parsed(key, val, parse[Visit])
-		return fmt.Sprintf("visit %c %s %s:%s at=%d", v.Member[0], v.Machine, v.Host, v.Mount, v.At)
+		v := parsed(key, val, parse[LastMount])
+		return fmt.Sprintf("visit %c %s %s:%s at=%d", v.MemberKey[0], v.Client, v.Host, v.MountPoint, v.At)
 	case tNewest:
 		return fmt.Sprint("understood ", val[1])
 	case tResult:

@@ -18,7 +18,7 @@ type history struct {
 
 func newHistory(m *Machine) history {
 	return history{chunkSet: chunkSet{writer: writer{reader: reader{m: m}}, loaded: map[lcfs.ChunkID]*Chunk{},
-		lives: map[lcfs.ServerID]*Turn{}},
+		lives: map[lcfs.ServerID]*ServerTransition{}},
 		users: map[lcfs.Ino]uint64{}}
 }
 
@@ -46,7 +46,7 @@ func (h *history) keep(latest uint64, key []byte, notes []uint64) []uint64 {
 		ino := inodeIn(key)
 		known := false
 		if user, known = h.users[ino]; !known {
-			user = h.user(latest, ino)
+			user = h.newestSnapshotWithName(latest, ino)
 			h.users[ino] = user
 		}
 	}
@@ -57,7 +57,7 @@ func (h *history) keep(latest uint64, key []byte, notes []uint64) []uint64 {
 	if table(key[0]) == meta.Inodes && old != nil && !isNamed(key, old) {
 		old = nil // nobody finds it there
 	}
-	h.aside(user, key, old)
+	h.saveOldRow(user, key, old)
 	notes = append(notes, user)
 	h.putNotes(key, notes)
 	return notes
@@ -73,7 +73,7 @@ func newest(notes []uint64) uint64 {
 
 // user returns the newest snapshot, from s backwards, at which an inode had a name, or 0. Others
 // have no use for what belongs to it. At the last before a name went, the inode's row changed.
-func (h *history) user(s uint64, ino lcfs.Ino) uint64 {
+func (h *history) newestSnapshotWithName(s uint64, ino lcfs.Ino) uint64 {
 	key := meta.Inodes.Key(ino)
 	notes := h.notes(key)
 	if row := h.noted(s, key, notes); row != nil && isNamed(key, row) {
@@ -88,7 +88,7 @@ func (h *history) user(s uint64, ino lcfs.Ino) uint64 {
 }
 
 // aside writes what a snapshot has for a key, nil for nothing.
-func (h *history) aside(s uint64, key, val []byte) {
+func (h *history) saveOldRow(s uint64, key, val []byte) {
 	if val == nil {
 		val = present
 	}
@@ -154,7 +154,7 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 		at := slices.Index(notes, s)
 		heir := before
 		if heir != 0 && table(r.key[0]) != meta.Inodes {
-			heir = h.user(heir, inodeIn(r.key))
+			heir = h.newestSnapshotWithName(heir, inodeIn(r.key))
 		}
 		h.del(asideKey(s, r.key))
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {

@@ -14,11 +14,12 @@ type indexRows struct {
 	sys   sys
 	have  map[string]string
 	uses  map[string]uint32
-	turns map[lcfs.ServerID]Turn
+	turns map[lcfs.ServerID]ServerTransition
 }
 
 func newIndexRows(m *Machine) *indexRows {
-	return &indexRows{sys: m.sys, have: map[string]string{}, uses: map[string]uint32{}, turns: map[lcfs.ServerID]Turn{}}
+	return &indexRows{sys: m.sys, have: map[string]string{}, uses: map[string]uint32{},
+		turns: map[lcfs.ServerID]ServerTransition{}}
 }
 
 func (x *indexRows) add(key, val []byte) {
@@ -26,7 +27,7 @@ func (x *indexRows) add(key, val []byte) {
 	case tClass, tUses, tRangeSum, tOpenOn:
 		x.have[string(key)] = fmt.Sprintf("%x", val)
 	case tTurn:
-		u := parsed(key, val, parse[Turn])
+		u := parsed(key, val, parse[ServerTransition])
 		x.turns[u.Server] = u
 	case meta.Extents:
 		at := meta.ExtentKey{Ino: lcfs.Ino(lastID(key[:len(key)-8])), Off: int64(lastID(key))}

@@ -33,7 +33,7 @@ func (l *Loader) Do(cmd Command) *Result {
 // Chunk opens a chunk for a session and has f say what has become of it. It returns its id, or
 // panics if the chunk cannot be opened.
 func (l *Loader) Chunk(sid lcfs.SessionID, open *OpenChunk, f func(c *Chunk)) lcfs.ChunkID {
-	r := l.t.whole(func() *Result {
+	r := l.t.applyOrUndo(func() *Result {
 		r := l.t.openChunk(sid, open)
 		if r.Kind == 0 {
 			f(l.t.loaded[r.Chunk])
@@ -48,7 +48,7 @@ func (l *Loader) Chunk(sid lcfs.SessionID, open *OpenChunk, f func(c *Chunk)) lc
 
 // NewRange gives a session inode numbers.
 func (l *Loader) NewRange(sid lcfs.SessionID, count uint32) *Result {
-	return l.t.whole(func() *Result { return l.t.newRange(sid, count) })
+	return l.t.applyOrUndo(func() *Result { return l.t.newRange(sid, count) })
 }
 
 // LoadFiles adds the rows of new inodes: far more than Load could, as they come in order and go

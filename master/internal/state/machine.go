@@ -48,7 +48,7 @@ type sys struct {
 	NextRange uint64 // number of the next inode range
 	NextChunk uint64 // counter of the next chunk id; 0 before Init
 	Sum       uint64 // over all changes of rows so far
-	Mark      Mark
+	Mark      StateChecksum
 	Counters  Counters
 	format    uint8 // version of the row
 
@@ -65,11 +65,11 @@ type sys struct {
 
 // Mark is the sum over all changes of rows as of a log entry. The state has one taken every
 // markEvery entries, for masters of the first release.
-type Mark struct{ Index, Sum uint64 }
+type StateChecksum struct{ Index, Sum uint64 }
 
 const markEvery = 4096
 
-func (k *Mark) fields(c *codec) {
+func (k *StateChecksum) fields(c *codec) {
 	u64(c, &k.Index)
 	u64(c, &k.Sum)
 }
@@ -139,12 +139,12 @@ type Machine struct {
 	store   store      // guarded by mu
 	// guarded by mu: over the store, oldest first; all but the last are frozen
 	gens    []*generation
-	flushes int     // guarded by mu
-	sys     sys     // guarded by mu
-	kept    uint64  // guarded by mu: Applied as of the last frozen generation or the store
-	lately  lately  // guarded by mu
-	sums    sums    // guarded by mu
-	written written // guarded by mu
+	flushes int           // guarded by mu
+	sys     sys           // guarded by mu
+	kept    uint64        // guarded by mu: Applied as of the last frozen generation or the store
+	lately  recentWindows // guarded by mu
+	sums    sums          // guarded by mu
+	written written       // guarded by mu
 }
 
 var _ consensus.Machine = (*Machine)(nil)
@@ -213,7 +213,7 @@ func (m *Machine) use(s store) error {
 	m.store, m.sys, m.kept = s, next, next.Applied
 	m.gens = []*generation{newGeneration()}
 	m.sums = sums{}
-	m.sums.note(Mark{next.Applied, next.Sum})
+	m.sums.note(StateChecksum{next.Applied, next.Sum})
 	m.flushes++
 	m.servers.Store(nil)
 	return nil
@@ -282,10 +282,10 @@ func (m *Machine) applyOne(index uint64, e *readEntry) any {
 	m.wait()
 	r := m.tx.apply(index, e.entry)
 	if index/markEvery != m.sys.Applied/markEvery {
-		m.sys.Mark = Mark{index, m.sys.Sum}
+		m.sys.Mark = StateChecksum{index, m.sys.Sum}
 	}
 	m.sys.Applied = index
-	m.sums.note(Mark{index, m.sys.Sum})
+	m.sums.note(StateChecksum{index, m.sys.Sum})
 	m.flushSoon()
 	return r
 }

@@ -282,7 +282,7 @@ func TestOlderMaster(t *testing.T) {
 	if err := older(); err != nil {
 		t.Errorf("before that it can: %v", err)
 	}
-	applyTo(t, m, index+1, 1, &Understood{Newest: Newest})
+	applyTo(t, m, index+1, 1, &RaiseCommandLevel{Newest: Newest})
 	for range 2 {
 		if err := older(); !errors.Is(err, lcfs.VersionMismatch) {
 			t.Errorf("an older master takes the state: %v", err)
@@ -318,7 +318,7 @@ func TestSums(t *testing.T) {
 	if _, had := m.Sum(at); had != sum {
 		t.Errorf("the sum of the same state is %d, then %d", sum, had)
 	}
-	applyTo(t, same, at+1, 1, &Compare{Mark{0, 1}})
+	applyTo(t, same, at+1, 1, &CompareChecksum{StateChecksum{0, 1}})
 	if _, differs := same.Sum(at + 1); differs != sum {
 		t.Error("comparing has changed the state")
 	}
@@ -328,7 +328,7 @@ func TestSums(t *testing.T) {
 		t.Error("another state has the same sum")
 	}
 	for i := last; i < last+keptSums; i++ {
-		m.sums.note(Mark{i, i})
+		m.sums.note(StateChecksum{i, i})
 	}
 	if at, sum := m.Sum(last - 1); at != 0 || sum != 0 {
 		t.Errorf("an old sum is still %d, of entry %d", sum, at)
@@ -478,9 +478,9 @@ func testFreeInSteps(t *testing.T, free func(lcfs.Ino) Command) {
 }
 
 func FuzzEntry(f *testing.F) {
-	for _, k := range []Command{&Init{}, &CreateToken{}, &Enrol{}, &Trim{Proven: fourServers},
-		&Mount{Held: []lcfs.Ino{1}, Body: &OpenChunk{Servers: fourServers}},
-		&Mount{Body: &Commit{Rows: (&meta.Commit{}).Append(nil)}}} {
+	for _, k := range []Command{&Init{}, &CreateToken{}, &Enrol{}, &EraseReplica{Proven: fourServers},
+		&SessionCommand{Held: []lcfs.Ino{1}, Body: &OpenChunk{Servers: fourServers}},
+		&SessionCommand{Body: &Commit{Rows: (&meta.Commit{}).Append(nil)}}} {
 		b, err := Encode(1, k)
 		if err != nil {
 			f.Fatal(err)

@@ -22,7 +22,7 @@ func TestNumbersEnd(t *testing.T) {
 		{&NewRange{Count: 1}, 0},
 		{&NewRange{Count: 1}, lcfs.Invalid},
 	} {
-		k := &Mount{SID: sidOf("A"), Seq: uint64(3 + i), Acked: uint64(2 + i), Body: c.cmd}
+		k := &SessionCommand{SID: sidOf("A"), Seq: uint64(3 + i), Acked: uint64(2 + i), Body: c.cmd}
 		if r := applyTo(t, m, index+uint64(i)+1, 1, k); r.Kind != c.want {
 			t.Errorf("%T: %v, want %v", c.cmd, r.Err(), c.want)
 		}

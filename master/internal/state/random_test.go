@@ -75,7 +75,7 @@ func (w *workload) want(kind lcfs.Kind, cmd Command) *Result {
 	if r.Kind != kind {
 		w.t.Fatalf("%T: %v, want kind %d", cmd, r.Err(), kind)
 	}
-	if m, ok := cmd.(*Mount); ok { // the answer was lost
+	if m, ok := cmd.(*SessionCommand); ok { // the answer was lost
 		if again := w.apply(cmd); again.Index != r.Index || again.Kind != kind {
 			w.t.Fatalf("%T took effect at %d and %d, again: %v", m.Body, r.Index, again.Index, again.Err())
 		}
@@ -85,9 +85,9 @@ func (w *workload) want(kind lcfs.Kind, cmd Command) *Result {
 
 func (w *workload) ok(cmd Command) *Result { w.t.Helper(); return w.want(0, cmd) }
 
-func (w *workload) mount(body Command) *Mount {
+func (w *workload) mount(body Command) *SessionCommand {
 	w.seq++
-	return &Mount{SID: sidOf("A"), Seq: w.seq, Acked: w.seq - min(w.seq, 1+w.rnd.Uint64N(5)), Body: body}
+	return &SessionCommand{SID: sidOf("A"), Seq: w.seq, Acked: w.seq - min(w.seq, 1+w.rnd.Uint64N(5)), Body: body}
 }
 
 // commit adds the records of inodes, in their next versions, and expects kind. It reports
@@ -286,7 +286,7 @@ func (w *workload) maintain() {
 	}
 	server := fourServers[w.rnd.IntN(4)]
 	var unfinal []Chunk
-	var erases []Erase
+	var erases []EraseOrder
 	var s Server
 	w.m.View(func(v *View) {
 		unfinal, erases = v.Unfinalized(0, 10), v.Erases(server, 0, 10)
@@ -294,11 +294,11 @@ func (w *workload) maintain() {
 	})
 	for _, c := range unfinal {
 		if r := c.Replica(server); r != nil {
-			w.ok(&Finalized{c.ID, server, r.Epoch, c.Length - w.rnd.Uint32N(2), c.Root})
+			w.ok(&ReportReplica{c.ID, server, r.Epoch, c.Length - w.rnd.Uint32N(2), c.Root})
 		}
 	}
 	for _, e := range erases {
-		w.ok(&Erased{e.Chunk, server, e.Epoch})
+		w.ok(&ConfirmErase{e.Chunk, server, e.Epoch})
 	}
 	if w.rnd.IntN(4) == 0 {
 		s.State = ServerDead

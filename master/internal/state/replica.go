@@ -7,7 +7,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func (t *tx) finalized(k *Finalized) *Result {
+func (t *tx) finalized(k *ReportReplica) *Result {
 	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
 	switch {
 	case r == nil || r.State == ReplicaErasing:
@@ -22,14 +22,14 @@ func (t *tx) finalized(k *Finalized) *Result {
 	return &Result{}
 }
 
-func (t *tx) erased(k *Erased) *Result {
+func (t *tx) erased(k *ConfirmErase) *Result {
 	if c, r := t.placed(k.Chunk, k.Server, k.Epoch); r != nil && r.State == ReplicaErasing {
 		t.forget(c, k.Server)
 	}
 	return &Result{}
 }
 
-func (t *tx) place(k *Place) *Result {
+func (t *tx) place(k *AddReplica) *Result {
 	c := t.load(k.Chunk)
 	if c == nil || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no closed chunk")
@@ -60,7 +60,7 @@ func (t *tx) markStale(k *MarkStale) *Result {
 	return &Result{}
 }
 
-func (t *tx) trim(k *Trim) *Result {
+func (t *tx) trim(k *EraseReplica) *Result {
 	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
 	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no such replica of a closed chunk")

@@ -9,7 +9,7 @@ import (
 // skipped is how many chunk ids and inode numbers may have been given since the backup.
 const skipped = 1 << 32
 
-func (t *tx) restored(k *Restored) *Result {
+func (t *tx) restored(k *BeginIncarnation) *Result {
 	cluster, _ := t.cluster()
 	if k.Incarnation <= cluster.Incarnation {
 		return refuse(lcfs.Exist, "that incarnation has been")
@@ -19,9 +19,9 @@ func (t *tx) restored(k *Restored) *Result {
 	t.put(key(tBegan), be.AppendUint64([]byte{version}, k.Term))
 	t.m.sys.NextChunk += skipped
 	t.m.sys.NextRange += skipped / RangeUnit
-	var erases []Erase
+	var erases []EraseOrder
 	t.scan(key(tErase), nil, func(key, val []byte) bool {
-		erases = append(erases, parsed(key, val, parse[Erase]))
+		erases = append(erases, parsed(key, val, parse[EraseOrder]))
 		return true
 	})
 	for _, e := range erases {

@@ -79,24 +79,24 @@ func (s *Server) fields(c *codec) {
 
 // Session is one session of a mount.
 type Session struct {
-	SID    lcfs.SessionID
-	Member string // who, from the certificate
-	Host   string
-	Mount  string // mount point
-	Began  int64  // nanoseconds since 1970, as all times here
-	Acked  uint64 // results of commands up to this one are dropped
+	SID        lcfs.SessionID
+	Client     string // who, from the certificate
+	Host       string
+	MountPoint string // mount point
+	Began      int64  // nanoseconds since 1970, as all times here
+	Acked      uint64 // results of commands up to this one are dropped
 }
 
 // Place returns HOST:PATH, where the volume is mounted.
-func (s *Session) Place() string { return s.Host + ":" + s.Mount }
+func (s *Session) Place() string { return s.Host + ":" + s.MountPoint }
 
 func (s *Session) fields(c *codec) {
 	c.fixed(s.SID[:])
 	u64(c, &s.Acked)
 	u64(c, &s.Began)
-	str(c, &s.Member)
+	str(c, &s.Client)
 	str(c, &s.Host)
-	str(c, &s.Mount)
+	str(c, &s.MountPoint)
 }
 
 // Token is a join token that has been made. Tokens are dropped once they are used or have expired.
@@ -201,7 +201,7 @@ func (k *Chunk) Replica(s lcfs.ServerID) *Replica {
 }
 
 // Erase orders a server to erase a replica.
-type Erase struct {
+type EraseOrder struct {
 	Server lcfs.ServerID
 	Chunk  lcfs.ChunkID
 	Salt   lcfs.Salt
@@ -209,7 +209,7 @@ type Erase struct {
 	After  int64 // not before this time
 }
 
-func (e *Erase) fields(c *codec) {
+func (e *EraseOrder) fields(c *codec) {
 	str(c, &e.Server)
 	u64(c, &e.Chunk)
 	c.fixed(e.Salt[:])

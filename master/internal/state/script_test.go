@@ -179,7 +179,7 @@ func (s *scripter) command(f, rest []string) Command {
 		return &Init{Cluster{CID: lcfs.ClusterID{1}, Incarnation: inc, Secrets: []byte("sealed"),
 			Settings: Settings{Replicas: uint8(num("replicas")), MinReplicas: uint8(num("least"))}}}
 	case "set":
-		return &Set{Settings{Replicas: uint8(num("replicas")), MinReplicas: uint8(num("least")),
+		return &PutSettings{Settings{Replicas: uint8(num("replicas")), MinReplicas: uint8(num("least")),
 			EraseAfter: int64(num("grace"))}}
 	case "token":
 		role, _ := lcfs.ParseRole(opt["role"])
@@ -191,33 +191,33 @@ func (s *scripter) command(f, rest []string) Command {
 		state := map[string]ServerState{"alive": ServerAlive, "dead": ServerDead, "left": ServerLeft}[f[2]]
 		return &PutServer{Server{ID: lcfs.ServerID(f[1]), Role: lcfs.RoleChunkserver, State: state, Boot: num("boot")}}
 	case "begin":
-		return &BeginSession{Session{SID: sidOf(f[1]), Member: "ada", Host: "h", Mount: "/m"}}
+		return &BeginSession{Session{SID: sidOf(f[1]), Client: "ada", Host: "h", MountPoint: "/m"}}
 	case "end":
 		return &EndSession{sidOf(f[1])}
 	case "sleep":
-		return &Sleep{sidOf(f[1]), []byte(opt["has"])}
+		return &PutSleepNote{sidOf(f[1]), []byte(opt["has"])}
 	case "visit":
-		return &Visit{Member: [32]byte{f[1][0]}, Machine: "client-1", Host: "h", Mount: opt["mount"],
+		return &LastMount{MemberKey: [32]byte{f[1][0]}, Client: "client-1", Host: "h", MountPoint: opt["mount"],
 			At: int64(num("at"))}
 	case "understood":
-		return &Understood{uint8(number(f[1]))}
+		return &RaiseCommandLevel{uint8(number(f[1]))}
 	case "restored":
-		return &Restored{Incarnation: inc + uint16(num("by")), Term: num("term")}
+		return &BeginIncarnation{Incarnation: inc + uint16(num("by")), Term: num("term")}
 	case "free":
 		return &FreeOrphan{lcfs.Ino(number(f[1]))}
 	case "close":
 		return &CloseChunk{chunkNamed(f[1])}
 	case "final":
-		return &Finalized{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]) - lcfs.Epoch(num("late")),
+		return &ReportReplica{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]) - lcfs.Epoch(num("late")),
 			uint32(num("length")), rootOf(num("root"))}
 	case "erased":
-		return &Erased{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]) - lcfs.Epoch(num("late"))}
+		return &ConfirmErase{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]) - lcfs.Epoch(num("late"))}
 	case "place":
-		return &Place{chunkNamed(f[1]), lcfs.ServerID(f[2])}
+		return &AddReplica{chunkNamed(f[1]), lcfs.ServerID(f[2])}
 	case "stale":
 		return &MarkStale{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2])}
 	case "trim":
-		return &Trim{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]), serverIDs(opt["proven"])}
+		return &EraseReplica{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]), serverIDs(opt["proven"])}
 	}
 	return s.mount(f, rest, opt)
 }
@@ -255,7 +255,7 @@ func (s *scripter) epoch(chunk, server string) (e lcfs.Epoch) {
 // acknowledged, and a hash of the text, unless seq=, acked= or hash= say otherwise.
 func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 	s.seq[f[0]]++
-	k := &Mount{SID: sidOf(f[0]), Seq: s.seq[f[0]], Acked: s.seq[f[0]] - 1}
+	k := &SessionCommand{SID: sidOf(f[0]), Seq: s.seq[f[0]], Acked: s.seq[f[0]] - 1}
 	if opt["seq"] != "" {
 		k.Seq, k.Acked = number(opt["seq"]), 0
 		s.seq[f[0]] = max(k.Seq, s.seq[f[0]]-1)

@@ -25,7 +25,7 @@ const (
 	maxRow          = 1 << 20 // bytes of a value that is believed
 )
 
-type snapshot struct {
+type stateSnapshot struct {
 	gens []*generation
 	base storeView
 }
@@ -39,19 +39,19 @@ func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	if err != nil {
 		return nil, lcfs.E("snapshot", lcfs.IO, err)
 	}
-	return &snapshot{m.freeze(), base}, nil
+	return &stateSnapshot{m.freeze(), base}, nil
 }
 
-func (s *snapshot) Release() { s.base.release() }
+func (s *stateSnapshot) Release() { s.base.release() }
 
-func (s *snapshot) Stream(w io.Writer) error {
+func (s *stateSnapshot) Stream(w io.Writer) error {
 	if err := s.write(w); err != nil {
 		return lcfs.E("write snapshot", lcfs.Other, err)
 	}
 	return nil
 }
 
-func (s *snapshot) write(w io.Writer) error {
+func (s *stateSnapshot) write(w io.Writer) error {
 	if _, err := w.Write(append([]byte(snapshotMagic), snapshotVersion)); err != nil {
 		return err
 	}

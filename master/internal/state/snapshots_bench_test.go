@@ -59,7 +59,7 @@ func (f *files) do(k Command) *Result {
 
 func (f *files) mount(body Command) *Result {
 	f.seq++
-	return f.do(&Mount{SID: sidOf("A"), Seq: f.seq, Acked: f.seq - 1, Body: body})
+	return f.do(&SessionCommand{SID: sidOf("A"), Seq: f.seq, Acked: f.seq - 1, Body: body})
 }
 
 func (f *files) commit(c *meta.Commit) { f.mount(&Commit{Rows: c.Append(nil)}) }

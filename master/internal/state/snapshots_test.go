@@ -278,7 +278,7 @@ func TestRestoredSnapshots(t *testing.T) {
 	m := openTest(t, backup)
 	defer m.Close()
 	w.m = m
-	w.ok(&Restored{Incarnation: inc + 1})
+	w.ok(&BeginIncarnation{Incarnation: inc + 1})
 	checkState(t, m)
 	w.checkSnapshots(map[uint64]map[string]string{before: was})
 	for i := range 1000 {

@@ -5,13 +5,13 @@ import "sort"
 // sums has the sum over the state behind each of the newest commands, so that masters can compare
 // theirs as of an entry that all of them have applied.
 type sums struct {
-	marks []Mark // a ring once it is full; the oldest is at next
+	marks []StateChecksum // a ring once it is full; the oldest is at next
 	next  int
 }
 
 const keptSums = 1 << 16 // 1 MiB
 
-func (s *sums) note(m Mark) {
+func (s *sums) note(m StateChecksum) {
 	if len(s.marks) < keptSums {
 		s.marks = append(s.marks, m)
 		return
@@ -21,11 +21,11 @@ func (s *sums) note(m Mark) {
 }
 
 // before returns the newest with an index up to that one.
-func (s *sums) before(index uint64) (m Mark, known bool) {
-	at := func(i int) *Mark { return &s.marks[(s.next+i)%len(s.marks)] }
+func (s *sums) before(index uint64) (m StateChecksum, known bool) {
+	at := func(i int) *StateChecksum { return &s.marks[(s.next+i)%len(s.marks)] }
 	n := sort.Search(len(s.marks), func(i int) bool { return at(i).Index > index })
 	if n == 0 {
-		return Mark{}, false
+		return StateChecksum{}, false
 	}
 	return *at(n - 1), true
 }

@@ -14,7 +14,7 @@ const sweepStep = 500
 
 // Turn is a chunkserver that has died, come back or left, while the chunks that it has are being
 // told: those up to At have been.
-type Turn struct {
+type ServerTransition struct {
 	Server lcfs.ServerID
 	At     lcfs.ChunkID
 	Was    bool // it counts as alive for the chunks behind At
@@ -22,7 +22,7 @@ type Turn struct {
 	Left   bool // its replicas are forgotten
 }
 
-func (u *Turn) fields(c *codec) {
+func (u *ServerTransition) fields(c *codec) {
 	str(c, &u.Server)
 	u64(c, &u.At)
 	c.flag(&u.Was)
@@ -40,7 +40,7 @@ func (t sweeper) sweep() *Result {
 	sys := &t.m.sys
 	switch {
 	case sys.Turns > 0:
-		turn, _ := row(&t.reader, t.keys(key(tTurn), 1)[0], parse[Turn])
+		turn, _ := row(&t.reader, t.keys(key(tTurn), 1)[0], parse[ServerTransition])
 		t.turnSome(&turn)
 	case sys.format < indexedSys:
 		sys.format = indexedSys
@@ -102,12 +102,12 @@ func (t sweeper) rest(prefix, from []byte) (keys [][]byte) {
 func (t sweeper) turn(s *Server, was bool) {
 	if t.get(turnKey(s.ID)) == nil {
 		t.m.sys.Turns++
-		t.putTurn(&Turn{Server: s.ID, Was: was, Is: s.State == ServerAlive, Left: s.State == ServerLeft})
+		t.putTurn(&ServerTransition{Server: s.ID, Was: was, Is: s.State == ServerAlive, Left: s.State == ServerLeft})
 	}
 }
 
 // turnSome tells the next chunks that a server has of its new state.
-func (t sweeper) turnSome(u *Turn) {
+func (t sweeper) turnSome(u *ServerTransition) {
 	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
 	by := 0
 	if u.Was != u.Is {
@@ -146,7 +146,7 @@ func (t sweeper) turnSome(u *Turn) {
 // ids that is being told.
 func Expected(v *View) Counters {
 	n := v.Counters()
-	for _, u := range all(v.r, key(tTurn), parse[Turn]) {
+	for _, u := range all(v.r, key(tTurn), parse[ServerTransition]) {
 		if s, _ := v.Server(u.Server); s.State == ServerAlive {
 			continue
 		}
@@ -168,7 +168,7 @@ func Expected(v *View) Counters {
 	return n
 }
 
-func (t sweeper) putTurn(u *Turn) {
+func (t sweeper) putTurn(u *ServerTransition) {
 	t.putRecord(turnKey(u.Server), u)
 	clear(t.lives)
 }
@@ -192,9 +192,9 @@ func (t sweeper) moveLive(c *Chunk, by int) {
 func (cs *chunkSet) alive(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
 	u := cs.lives[id]
 	if u == nil {
-		turn := Turn{}
+		turn := ServerTransition{}
 		if cs.m.sys.Turns > 0 {
-			turn, _ = row(&cs.reader, turnKey(id), parse[Turn])
+			turn, _ = row(&cs.reader, turnKey(id), parse[ServerTransition])
 		}
 		if u = &turn; u.Server == "" {
 			s, _ := cs.server(id)

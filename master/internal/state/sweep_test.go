@@ -180,7 +180,7 @@ func TestNewChunkOnServerThatIsBack(t *testing.T) {
 	m.tx.save(c)
 	m.mu.Unlock()
 	for i, want := range []uint32{500, 1000} {
-		if r := applyNext(t, m, &Finalized{Chunk: c.ID, Server: servers[1-i], Length: c.Length}); r.Kind != 0 {
+		if r := applyNext(t, m, &ReportReplica{Chunk: c.ID, Server: servers[1-i], Length: c.Length}); r.Kind != 0 {
 			t.Fatal(r.Err())
 		}
 		m.View(func(v *View) {

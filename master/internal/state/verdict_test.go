@@ -22,7 +22,7 @@ func TestVerdicts(t *testing.T) {
 	seq := uint64(2)
 	mount := func(body Command) *Result {
 		seq++
-		return apply(&Mount{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Held: []lcfs.Ino{4100, 4097}, Body: body})
+		return apply(&SessionCommand{SID: sidOf("A"), Seq: seq, Acked: seq - 1, Held: []lcfs.Ino{4100, 4097}, Body: body})
 	}
 	apply(&CreateToken{Token{Hash: [32]byte{1}, Role: lcfs.RoleChunkserver, Expiry: 1 << 60}})
 	apply(&Enrol{Token: [32]byte{1}, Server: Server{ID: "a", Role: lcfs.RoleChunkserver}})

@@ -61,7 +61,7 @@ func (v *View) Inode(ino lcfs.Ino) (meta.Inode, bool) {
 // Older returns inodes behind after whose records are sealed under an epoch of the volume's key
 // before this one, in order, at most limit. It looks at MaxList records at most; next is the
 // last of them, 0 at the end.
-func (v *View) Older(epoch uint32, after lcfs.Ino, limit int) (inos []lcfs.Ino, next lcfs.Ino, looked int) {
+func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos []lcfs.Ino, next lcfs.Ino, looked int) {
 	v.r.scan(meta.Inodes.All(), meta.Inodes.Key(after+1), func(k, val []byte) bool {
 		if looked == MaxList || len(inos) == limit {
 			next = after
@@ -221,8 +221,8 @@ func (v *View) chunks(prefix, from []byte, limit int) (chunks []Chunk) {
 }
 
 // Erases returns a server's orders to erase chunks larger than after.
-func (v *View) Erases(s lcfs.ServerID, after lcfs.ChunkID, limit int) []Erase {
-	e, _ := rows(v.r, onServer(tErase, s), serverChunkKey(tErase, s, after+1), limit, parse[Erase])
+func (v *View) Erases(s lcfs.ServerID, after lcfs.ChunkID, limit int) []EraseOrder {
+	e, _ := rows(v.r, onServer(tErase, s), serverChunkKey(tErase, s, after+1), limit, parse[EraseOrder])
 	return e
 }
 
@@ -273,25 +273,25 @@ func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
 }
 
 // Asleep returns what each silent session had, as far as that was noted.
-func (v *View) Asleep() []Sleep {
-	return all(v.r, key(tSleep), parse[Sleep])
+func (v *View) Asleep() []PutSleepNote {
+	return all(v.r, key(tSleep), parse[PutSleepNote])
 }
 
 // Visits returns where each member has mounted the volume last.
-func (v *View) Visits() []Visit {
-	return all(v.r, key(tVisit), parse[Visit])
+func (v *View) Visits() []LastMount {
+	return all(v.r, key(tVisit), parse[LastMount])
 }
 
 // Visit returns where a member has mounted the volume last.
-func (v *View) Visit(member [32]byte) (Visit, bool) {
-	return row(v.r, key(tVisit, member[:]), parse[Visit])
+func (v *View) Visit(member [32]byte) (LastMount, bool) {
+	return row(v.r, key(tVisit, member[:]), parse[LastMount])
 }
 
 // Understood reports whether all masters know a command.
-func (v *View) Understood(cmd Command) bool { return v.r.newest() >= uint8(cmd.kind()) }
+func (v *View) SupportsCommand(cmd Command) bool { return v.r.newest() >= uint8(cmd.kind()) }
 
 // Understands returns the greatest kind of command that all masters know, as far as the log says.
-func (v *View) Understands() uint8 { return v.r.newest() }
+func (v *View) CommandLevel() uint8 { return v.r.newest() }
 
 // Snapshots returns all snapshots, the oldest first, also those that have been dropped and are
 // being freed.

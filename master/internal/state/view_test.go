@@ -27,7 +27,7 @@ func TestAllAreListed(t *testing.T) {
 	for range MaxList + 1 {
 		sid := lcfs.NewSessionID()
 		add(&BeginSession{Session{SID: sid}})
-		add(&Mount{SID: sid, Seq: 1, Body: &OpenChunk{Servers: []lcfs.ServerID{server.ID}}})
+		add(&SessionCommand{SID: sid, Seq: 1, Body: &OpenChunk{Servers: []lcfs.ServerID{server.ID}}})
 	}
 	for _, r := range m.Apply(entries) {
 		if err := r.(*Result).Err(); err != nil {

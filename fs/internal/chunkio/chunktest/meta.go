@@ -13,7 +13,7 @@ import (
 func (c *Cluster) Session() uint64 { return 0 }
 
 // Commit checks and applies what the masters would.
-func (c *Cluster) Commit(_ context.Context, cuts []chunkio.Cut, chunks []meta.ChunkCommit) error {
+func (c *Cluster) Commit(_ context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
 	var id lcfs.ChunkID
 	if len(chunks) > 0 {
 		id = chunks[0].Chunk
@@ -45,7 +45,7 @@ func (c *Cluster) begin(chunks []meta.ChunkCommit, busy bool) error {
 	return nil
 }
 
-func (c *Cluster) apply(cuts []chunkio.Cut, chunks []meta.ChunkCommit) error {
+func (c *Cluster) apply(cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range chunks {
@@ -105,7 +105,7 @@ func (c *Cluster) grow(cc *meta.ChunkCommit) {
 }
 
 // put makes a cut part of its file.
-func (c *Cluster) put(cut *chunkio.Cut) {
+func (c *Cluster) put(cut *chunkio.FileUpdate) {
 	f := c.files[cut.Ino]
 	if f == nil {
 		f = &file{}

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"lcfs/fs/internal/names"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -328,7 +328,7 @@ func (w *Worker) Check(v *ops.Volume) error {
 		if err != nil {
 			return err
 		}
-		list = slices.DeleteFunc(list, func(e names.Entry) bool { return !strings.HasPrefix(e.Name, w.Prefix) })
+		list = slices.DeleteFunc(list, func(e metadata.Entry) bool { return !strings.HasPrefix(e.Name, w.Prefix) })
 		if len(list) != len(d.children) {
 			return fmt.Errorf("directory %d has %v, want %v", d.ino, list, slices.Sorted(maps.Keys(d.children)))
 		}

@@ -92,7 +92,7 @@ func (f *filler) servers() error {
 // sessions begins one more than was asked for, which makes the files.
 func (f *filler) sessions() error {
 	return f.do(f.Sessions+1, func(i int) state.Command {
-		s := state.Session{Member: fmt.Sprintf("made-%d", i), Host: fmt.Sprintf("host-%d", i), Mount: "/mnt"}
+		s := state.Session{Client: fmt.Sprintf("made-%d", i), Host: fmt.Sprintf("host-%d", i), MountPoint: "/mnt"}
 		f.random(s.SID[:])
 		f.sid = s.SID
 		return &state.BeginSession{Session: s}

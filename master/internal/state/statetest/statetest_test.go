@@ -135,7 +135,7 @@ func (c *cluster) do(cmd state.Command) *state.Result {
 func (c *cluster) mount(body state.Command) *state.Result {
 	c.t.Helper()
 	c.seq++
-	return c.do(&state.Mount{SID: c.sid, Seq: c.seq, Acked: c.seq - 1, Body: body})
+	return c.do(&state.SessionCommand{SID: c.sid, Seq: c.seq, Acked: c.seq - 1, Body: body})
 }
 
 func (c *cluster) commit(rows *meta.Commit) {
@@ -188,7 +188,8 @@ func (c *cluster) give(made *state.Machine) {
 			c.mount(&state.CloseChunk{Chunk: k.ID})
 			now := c.chunk(k.ID)
 			for _, r := range now.Replicas {
-				c.do(&state.Finalized{Chunk: k.ID, Server: r.Server, Epoch: r.Epoch, Length: k.Length, Root: k.Root})
+				c.do(&state.ReportReplica{Chunk: k.ID, Server: r.Server, Epoch: r.Epoch, Length: k.Length,
+					Root: k.Root})
 			}
 		}
 	})

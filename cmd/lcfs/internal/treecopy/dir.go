@@ -1,0 +1,215 @@
+package treecopy
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Dir is an open directory.
+type Dir struct {
+	f    *os.File
+	Path string // for people
+
+	marked []string // what with has found; nil: it has not looked
+}
+
+// Open opens the directory at path.
+func Open(path string) (*Dir, error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &Dir{f: f, Path: path}, nil
+}
+
+// Close ends the use of it.
+func (d *Dir) Close() { _ = d.f.Close() }
+
+// Dir opens a directory in d; a symbolic link is none.
+func (d *Dir) Dir(name string) (*Dir, error) {
+	f, err := d.open(name, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &Dir{f: f, Path: d.path(name)}, nil
+}
+
+// dirAs is Dir for the directory with the attributes is, and for no other.
+func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
+	f, err := d.openAs(name, is, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return nil, err
+	}
+	return &Dir{f: f, Path: d.path(name)}, nil
+}
+
+func (d *Dir) path(name string) string { return filepath.Join(d.Path, name) }
+
+// open opens what has this name in d, if that is no symbolic link.
+func (d *Dir) open(name string, flags int, mode uint32) (*os.File, error) {
+	for {
+		fd, err := unix.Openat(int(d.f.Fd()), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
+		if err == nil {
+			return os.NewFile(uintptr(fd), d.path(name)), nil
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return nil, d.fail("open", name, err)
+		}
+	}
+}
+
+// errSwapped is for a name that somebody gives to another file while this process works on one.
+var errSwapped = errors.New("it was replaced by another file meanwhile")
+
+// openAs is open for the file with the attributes is, and for no other.
+func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) {
+	f, err := d.open(name, flags|unix.O_NONBLOCK, 0) // a pipe would wait for somebody who writes
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err = unix.Fstat(int(f.Fd()), &st); err == nil && (st.Dev != is.Dev || st.Ino != is.Ino) {
+		err = errSwapped
+	}
+	if err != nil {
+		f.Close()
+		return nil, d.fail("open", name, err)
+	}
+	return f, nil
+}
+
+// newDir makes a directory and opens it. One that somebody puts in its place is taken only if
+// nothing tells the two apart.
+func (d *Dir) newDir(name string) (*Dir, error) {
+	if err := unix.Mkdirat(int(d.f.Fd()), name, 0o700); err != nil {
+		return nil, d.fail("make", name, err)
+	}
+	made, err := d.Dir(name)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	err = unix.Fstat(int(made.f.Fd()), &st)
+	if in, _ := made.f.Readdirnames(1); err == nil && (len(in) > 0 || int(st.Uid) != os.Geteuid()) {
+		err = errSwapped
+	}
+	if err != nil {
+		made.Close()
+		return nil, d.fail("make", name, err)
+	}
+	return made, nil
+}
+
+// made opens a link or device that this process has just made like another one, to give it
+// attributes.
+func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
+	f, err := d.open(name, unix.O_PATH, 0)
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	err = unix.Fstat(int(f.Fd()), &st)
+	if alike := st.Mode&unix.S_IFMT == like.Mode&unix.S_IFMT && st.Rdev == like.Rdev; err == nil &&
+		(!alike || int(st.Uid) != os.Geteuid()) {
+		err = errSwapped
+	}
+	if err != nil {
+		f.Close()
+		return nil, d.fail("make", name, err)
+	}
+	return f, nil
+}
+
+// names lists the directory. It can be called once.
+func (d *Dir) names() ([]string, error) { return d.f.Readdirnames(-1) }
+
+// with lists the names that have a mark in them, as they were when it was asked first. Who asks
+// does so always with the same, and not for names.
+func (d *Dir) with(mark string) []string {
+	if d.marked == nil {
+		all, _ := d.names()
+		d.marked = slices.DeleteFunc(append([]string{}, all...),
+			func(name string) bool { return !strings.Contains(name, mark) })
+	}
+	return d.marked
+}
+
+// stat returns the attributes of what has this name, nil if nothing has.
+func (d *Dir) stat(name string) (*unix.Stat_t, error) {
+	var st unix.Stat_t
+	err := unix.Fstatat(int(d.f.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)
+	if errors.Is(err, unix.ENOENT) {
+		return nil, nil
+	}
+	return &st, d.fail("stat", name, err)
+}
+
+// Remove removes what has this name in d, with all that is in it; nothing there is no error.
+// Files of another filesystem that is mounted in it stay, and Remove fails.
+func (d *Dir) Remove(name string) error {
+	st, err := d.stat(name)
+	if err != nil || st == nil {
+		return err
+	}
+	flags := 0
+	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		if err := d.empty(name); err != nil {
+			return err
+		}
+		flags = unix.AT_REMOVEDIR
+	}
+	return d.fail("remove", name, unix.Unlinkat(int(d.f.Fd()), name, flags))
+}
+
+// empty removes all that is in a directory of d, also if its owner may not write there.
+func (d *Dir) empty(name string) error {
+	f, err := d.open(name, unix.O_PATH|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	found := &Dir{f: f, Path: d.path(name)}
+	defer found.Close()
+	var here, there unix.Stat_t
+	err = errors.Join(unix.Fstat(int(d.f.Fd()), &here), unix.Fstat(int(f.Fd()), &there))
+	if err == nil && here.Dev != there.Dev {
+		err = errors.New("it is another filesystem")
+	}
+	if err == nil && there.Mode&0o700 != 0o700 {
+		err = unix.Chmod(self(f), 0o700)
+	}
+	if err != nil {
+		return d.fail("remove", name, err)
+	}
+	dir, err := found.Dir(".")
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	names, err := dir.names()
+	for _, name := range names {
+		if err == nil {
+			err = dir.Remove(name)
+		}
+	}
+	return err
+}
+
+// at is a path for system calls that take no descriptor: what has this name in d, wherever that is.
+func (d *Dir) at(name string) string { return self(d.f) + "/" + name }
+
+// self is a path that leads to an open file.
+func self(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
+
+func (d *Dir) fail(op, name string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &fs.PathError{Op: op, Path: d.path(name), Err: err}
+}

@@ -1,0 +1,147 @@
+package treecopy
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Draft is a file or directory that has a hidden name until all of it is there. Beside it is an
+// empty file with a lock, which ends with the process, on whatever machine that runs. The next
+// Draft for the same name finds the file, and removes what an interrupted one has left.
+type Draft struct {
+	Name string // under which it is to be made
+	as   string // the name that it is to get
+	dir  *Dir
+	lock *os.File
+	mark string // the lock's name
+}
+
+const (
+	lockEvery = 100 * time.Millisecond
+	sayAfter  = time.Second // the lock of a process that was killed may last a moment longer
+)
+
+// Draft begins a file or directory that is to be called as. While another process makes one for the
+// same name, Draft waits for that, and calls waiting once. unix.EEXIST: as is taken.
+func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, error) {
+	const longest = 200 // of the 255 bytes that a name can have
+	part := strings.ToValidUTF8(as[:min(len(as), longest)], "")
+	n := &Draft{dir: d, as: as, mark: "." + part + ".unfinished"}
+	if rest, err := d.stat(n.mark); err != nil || rest == nil {
+		if err := n.vacant(); err != nil {
+			return nil, err
+		}
+	}
+	first, err := n.take(ctx, waiting)
+	if err != nil {
+		return nil, err
+	}
+	if !first {
+		err = n.removeOld()
+	}
+	if err == nil {
+		err = n.vacant()
+	}
+	if err != nil {
+		n.end()
+		return nil, err
+	}
+	n.Name = n.mark + "-" + rand.Text()
+	return n, nil
+}
+
+func (n *Draft) vacant() error {
+	is, err := n.dir.stat(n.as)
+	if err == nil && is != nil {
+		err = n.dir.fail("make", n.as, unix.EEXIST)
+	}
+	return err
+}
+
+// take locks the mark. first: there was none, so no Draft for this name was interrupted.
+func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error) {
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(lockEvery) {
+		first = true
+		n.lock, err = n.dir.open(n.mark, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL, 0o600)
+		if errors.Is(err, unix.EEXIST) {
+			first = false
+			n.lock, err = n.dir.open(n.mark, unix.O_RDWR|unix.O_NONBLOCK, 0)
+			if errors.Is(err, unix.ENOENT) {
+				continue // its owner has just ended
+			}
+		}
+		if err != nil {
+			return false, err
+		}
+		err = unix.Flock(int(n.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
+		if err == nil && n.holds() {
+			return first, nil
+		}
+		n.lock.Close()
+		if err != nil && !errors.Is(err, unix.EWOULDBLOCK) && !errors.Is(err, unix.EINTR) {
+			return false, n.dir.fail("lock", n.mark, err)
+		}
+		if waiting != nil && time.Since(began) > sayAfter {
+			waiting()
+			waiting = nil
+		}
+	}
+	return false, ctx.Err()
+}
+
+// holds reports whether the lock is on the file that has the mark's name now.
+func (n *Draft) holds() bool {
+	var st unix.Stat_t
+	is, err := n.dir.stat(n.mark)
+	return err == nil && is != nil && unix.Fstat(int(n.lock.Fd()), &st) == nil && st.Ino == is.Ino
+}
+
+// removeOld removes what interrupted ones have left.
+func (n *Draft) removeOld() error {
+	dir, err := n.dir.Dir(".") // names lists one only once
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	names, err := dir.names()
+	for _, name := range names {
+		if strings.HasPrefix(name, n.mark+"-") && err == nil {
+			err = dir.Remove(name)
+		}
+	}
+	return err
+}
+
+// end gives the lock back, with its mark.
+func (n *Draft) end() {
+	_ = unix.Unlinkat(int(n.dir.f.Fd()), n.mark, 0)
+	n.lock.Close()
+}
+
+// Publish gives the draft its name. unix.EEXIST: that has been taken meanwhile; then it is left to
+// Discard, as after every error.
+func (n *Draft) Publish() error {
+	dir := int(n.dir.f.Fd())
+	err := unix.Renameat2(dir, n.Name, dir, n.as, unix.RENAME_NOREPLACE)
+	if err == nil {
+		n.end()
+	}
+	return n.dir.fail("make", n.as, err)
+}
+
+// Discard removes the draft, as far as it was made.
+func (n *Draft) Discard() error {
+	err := n.dir.Remove(n.Name)
+	if err == nil {
+		n.end()
+	} else {
+		n.lock.Close() // the next one tries again
+	}
+	return err
+}

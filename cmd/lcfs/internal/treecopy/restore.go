@@ -1,0 +1,286 @@
+package treecopy
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Outcome is what a Restorer does with a file.
+type Outcome int
+
+// The outcomes. Nothing is ever deleted or written over.
+const (
+	Stays     Outcome = iota // it has the same content now
+	Back                     // it is missing now; of a directory, with all that was in it
+	Replaced                 // it has other content now, which gets another name
+	Permitted                // it has the same content, and gets its owner and mode back
+)
+
+// Restorer brings back files as they were. If it is killed, the next one goes on where it was.
+type Restorer struct {
+	*Copier
+	Dry bool // only tell
+	// Kept and Now are added to the names of files that others replace. Kept is always the same.
+	Kept, Now string
+	Told      func(o Outcome, path string)
+	// Plan is filled by a dry run. Another run with it does what that has told, and nothing else.
+	Plan Plan
+}
+
+// Plan is what was told of files that are to change.
+type Plan map[named]fate
+
+type named struct {
+	dir  inode
+	name string
+}
+
+type fate struct {
+	Outcome
+	is inode // the file that has the name now, if any
+}
+
+// settle notes what a dry run tells, and refuses what it has not told.
+func (r *Restorer) settle(o Outcome, now *Dir, name string, is *unix.Stat_t) error {
+	if r.Plan == nil {
+		return nil
+	}
+	var dir unix.Stat_t
+	if err := unix.Fstat(int(now.f.Fd()), &dir); err != nil {
+		return now.fail("stat", "", err)
+	}
+	key, will := named{inode{dir.Dev, dir.Ino}, name}, fate{Outcome: o}
+	if is != nil {
+		will.is = inode{is.Dev, is.Ino}
+	}
+	if r.Dry {
+		r.Plan[key] = will
+	} else if r.Plan[key] != will {
+		return now.fail("bring back", name, errors.New("it has changed since it was shown: run this again"))
+	}
+	return nil
+}
+
+// Path brings back the file or directory at the path rest below past, which now is the present of,
+// and with it the directories that it was in.
+func (r *Restorer) Path(ctx context.Context, past, now *Dir, rest []string) error {
+	name := rest[0]
+	was, err := past.stat(name)
+	if err == nil && was == nil {
+		err = past.fail("find", name, unix.ENOENT)
+	}
+	if err != nil {
+		return err
+	}
+	if len(rest) == 1 {
+		return r.one(ctx, place{dir: past, name: name, Stat_t: was}, now)
+	}
+	is, err := now.stat(name)
+	if err != nil {
+		return err
+	}
+	if is == nil {
+		return r.below(ctx, place{dir: past, name: name, Stat_t: was}, now, rest)
+	}
+	return r.both(place{dir: past, name: name, Stat_t: was}, now, is, func(past, now *Dir) error {
+		return r.Path(ctx, past, now, rest[1:])
+	})
+}
+
+// both opens a directory as it was and as it is.
+func (r *Restorer) both(from place, now *Dir, is *unix.Stat_t, do func(past, now *Dir) error) error {
+	p, err := from.dir.dirAs(from.name, from.Stat_t)
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	n, err := now.dirAs(from.name, is)
+	if err != nil {
+		return err
+	}
+	defer n.Close()
+	return do(p, n)
+}
+
+// below is Path where the first of the directories is missing now. It makes that again without what
+// was in it.
+func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []string) error {
+	if err := r.settle(Back, now, from.name, nil); err != nil {
+		return err
+	}
+	if r.Dry {
+		r.Told(Back, now.path(filepath.Join(rest...)))
+		return nil
+	}
+	past, err := from.dir.dirAs(from.name, from.Stat_t)
+	if err != nil {
+		return err
+	}
+	defer past.Close()
+	made, err := now.newDir(from.name)
+	if err != nil {
+		return err
+	}
+	defer made.Close()
+	plain(self(made.f))
+	if err := dress(from, made.f); err != nil {
+		return made.fail("set attributes of", "", err)
+	}
+	all := *r
+	all.Plan = nil // it has nothing of a directory that was not there
+	return all.Path(ctx, past, made, rest[1:])
+}
+
+// All brings back all that a directory had.
+func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
+	names, err := past.names()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return nil
+		}
+		was, err := past.stat(name)
+		if err == nil && was != nil {
+			err = r.one(ctx, place{dir: past, name: name, Stat_t: was}, now)
+		}
+		if err != nil {
+			r.Failed(err)
+		}
+	}
+	return nil
+}
+
+func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
+	is, err := now.stat(from.name)
+	if err != nil {
+		return err
+	}
+	const types = unix.S_IFMT
+	switch {
+	case is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR:
+		err := r.both(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
+		if err != nil || permitted(from, is) {
+			return err
+		}
+		return r.permit(from, now, is)
+	case is != nil && same(from, now, from.name, is) && !permitted(from, is):
+		return r.permit(from, now, is)
+	case is != nil && same(from, now, from.name, is):
+		r.Told(Stays, now.path(from.name))
+		return nil
+	case is != nil:
+		return r.replace(ctx, from, now, is)
+	}
+	if err := r.settle(Back, now, from.name, nil); err != nil {
+		return err
+	}
+	if !r.Dry {
+		if err := r.copy(ctx, from, now, from.name, true); err != nil {
+			return err
+		}
+	}
+	r.Told(Back, now.path(from.name))
+	return nil
+}
+
+// permitted reports whether a file has the owner and mode that it had.
+func permitted(from place, is *unix.Stat_t) bool {
+	return from.Mode == is.Mode && from.Uid == is.Uid && from.Gid == is.Gid
+}
+
+// permit gives a file back to whom it belonged, with the mode that it had.
+func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
+	if err := r.settle(Permitted, now, from.name, is); err != nil {
+		return err
+	}
+	if !r.Dry {
+		f, err := now.openAs(from.name, is, unix.O_PATH)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		if err := permit(from, f); err != nil {
+			return now.fail("set attributes of", from.name, err)
+		}
+	}
+	r.Told(Permitted, now.path(from.name))
+	return nil
+}
+
+// same reports whether what has a name now has the content that a file had, as its type, size and
+// time of the last change tell.
+func same(from place, now *Dir, name string, is *unix.Stat_t) bool {
+	if from.Mode&unix.S_IFMT != is.Mode&unix.S_IFMT || from.Size != is.Size || from.Rdev != is.Rdev {
+		return false
+	}
+	switch from.Mode & unix.S_IFMT {
+	case unix.S_IFREG:
+		return from.Mtim == is.Mtim
+	case unix.S_IFLNK:
+		a, err := os.Readlink(from.dir.at(from.name))
+		b, other := os.Readlink(now.at(name))
+		return err == nil && other == nil && a == b
+	}
+	return true
+}
+
+// replace makes the old file under the name that the present one is to have, and then has the two
+// change places: at no moment is there none. A directory is empty then, and filled where it
+// belongs.
+func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.Stat_t) error {
+	if err := r.settle(Replaced, now, from.name, is); err != nil {
+		return err
+	}
+	if r.Dry {
+		r.Told(Replaced, now.path(from.name))
+		return nil
+	}
+	kept, dir := from.name+r.Kept+r.Now, int(now.f.Fd())
+	var made *Dir
+	var err error
+	if left := r.leftover(from, now); left != "" {
+		err = now.fail("rename", left, unix.Renameat2(dir, left, dir, kept, unix.RENAME_NOREPLACE))
+	} else if from.Mode&unix.S_IFMT == unix.S_IFDIR {
+		if made, err = now.newDir(kept); err == nil {
+			defer made.Close()
+		}
+	} else {
+		err = r.copy(ctx, from, now, kept, true)
+	}
+	if err != nil {
+		return err
+	}
+	if err := unix.Renameat2(dir, kept, dir, from.name, unix.RENAME_EXCHANGE); err != nil {
+		return now.fail("replace", from.name, err)
+	}
+	r.moved(now.path(kept), now.path(from.name))
+	r.Told(Replaced, now.path(from.name))
+	if made == nil {
+		return nil
+	}
+	made.Path = now.path(from.name)
+	return r.fill(ctx, from, made, true)
+}
+
+// leftover returns the name of the old file if one who was killed had made it, and not yet put it
+// in the place of the present one.
+func (r *Restorer) leftover(from place, now *Dir) string {
+	if from.Mode&unix.S_IFMT == unix.S_IFDIR || from.Nlink > 1 || r.Kept == "" {
+		return ""
+	}
+	for _, name := range now.with(r.Kept) {
+		if strings.HasPrefix(name, from.name+r.Kept) {
+			if is, err := now.stat(name); err == nil && is != nil && same(from, now, name, is) && permitted(from, is) {
+				return name
+			}
+		}
+	}
+	return ""
+}

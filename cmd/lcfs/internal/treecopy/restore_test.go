@@ -1,0 +1,81 @@
+package treecopy
+
+import (
+	"context"
+	"maps"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// TestRestoreElsewhere has the owner of a directory put a link in its place while root brings back
+// what was in it. Owner and mode of then are for the directory, and not for what the link leads to.
+func TestRestoreElsewhere(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.MkdirAll(dir+"/past/sub", 0o755))
+	must(t, os.MkdirAll(dir+"/now/sub", 0o755))
+	must(t, os.Mkdir(dir+"/others", 0o700))
+	must(t, os.WriteFile(dir+"/past/sub/file", nil, 0o644))
+	must(t, os.Chmod(dir+"/past/sub", 0o777))
+	moved := false
+	r := &Restorer{Copier: NewCopier(func(err error) { t.Log(err) }), Kept: ".kept", Told: func(_ Outcome, path string) {
+		if !moved && filepath.Base(path) == "file" {
+			moved = true
+			must(t, os.Rename(dir+"/now/sub", dir+"/now/away"))
+			must(t, os.Symlink(dir+"/others", dir+"/now/sub"))
+		}
+	}}
+	if err := r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")); err != nil {
+		t.Log(err)
+	}
+	if !moved {
+		t.Fatal("nothing was brought back")
+	}
+	var st unix.Stat_t
+	must(t, unix.Lstat(dir+"/others", &st))
+	if mode := st.Mode & 0o7777; mode != 0o700 {
+		t.Errorf("a directory that was not to be restored has the mode %o now, not 700", mode)
+	}
+}
+
+// TestRestoreOnlyPlanned has others move directories and files between what root was shown and what
+// root does: that changes nothing else.
+func TestRestoreOnlyPlanned(t *testing.T) {
+	dir := t.TempDir()
+	for _, d := range []string{"/past/sub", "/now/sub", "/now/others"} {
+		must(t, os.MkdirAll(dir+d, 0o755))
+	}
+	for _, name := range []string{"missing", "planned", "moved"} {
+		must(t, os.WriteFile(dir+"/past/sub/"+name, nil, 0o644))
+	}
+	must(t, os.WriteFile(dir+"/past/planned", nil, 0o644))
+	must(t, os.WriteFile(dir+"/now/sub/moved", []byte("other content"), 0o600))
+	plan := Plan{}
+	run := func(dry bool) (failed int) {
+		r := &Restorer{Copier: NewCopier(func(err error) {
+			t.Log(err)
+			failed++
+		}), Dry: dry, Plan: plan, Kept: ".kept", Told: func(Outcome, string) {}}
+		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+		return failed
+	}
+	if n := run(true); n > 0 {
+		t.Fatalf("%d were not looked at", n)
+	}
+	must(t, os.Rename(dir+"/now/sub", dir+"/now/away"))
+	must(t, os.Rename(dir+"/now/others", dir+"/now/sub"))
+	must(t, os.WriteFile(dir+"/now/sub/moved", []byte("letter"), 0o600))
+	if n := run(false); n != 3 {
+		t.Errorf("%d files were refused, not 3", n)
+	}
+	got := map[string]bool{}
+	for path := range tree(t, dir+"/now") {
+		got[path] = true
+	}
+	if want := map[string]bool{"": true, "/planned": true, "/sub": true, "/sub/moved": true, "/away": true,
+		"/away/moved": true}; !maps.Equal(got, want) {
+		t.Errorf("it made %v, not %v", got, want)
+	}
+}

@@ -1,0 +1,171 @@
+package metadata
+
+import (
+	"bytes"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// A batch leaves early when it has this many rows or bytes: well under what a command may have.
+const (
+	batchRows  = 2000
+	batchBytes = 160 << 10
+)
+
+// batch gathers changes for one Commit. What changes twice in it is sent once. Guarded by
+// Volume.mu.
+type batch struct {
+	touched []*Node
+	names   map[nameKey]change[meta.Dentry]
+	extents map[meta.ExtentKey]change[meta.Extent]
+	xattrs  map[xattrKey]change[meta.Xattr]
+	chunks  []meta.ChunkCommit
+	size    int // estimate of the bytes in names, extents and xattrs
+
+	held []uint64      // inodes of which the command says that they are open
+	sent uint64        // moment
+	done chan struct{} // closed when answered
+	// answered is called then with err, without the lock; may be nil
+	answered func(error)
+	err      error // after done
+	alone    bool
+	// undone: it is in journal.undone, or was.
+	undone bool
+	// leased: nothing of it took effect, as others had leases on what it changes. After done.
+	leased bool
+}
+
+// change is what a row was before the batch and is after it.
+type change[T any] struct {
+	before, after T
+	had, has      bool
+}
+
+type nameKey struct {
+	dir  lcfs.Ino
+	name string
+}
+
+type xattrKey struct {
+	ino  lcfs.Ino
+	name string // sealed
+}
+
+func newBatch() *batch {
+	return &batch{names: map[nameKey]change[meta.Dentry]{}, extents: map[meta.ExtentKey]change[meta.Extent]{},
+		xattrs: map[xattrKey]change[meta.Xattr]{}, done: make(chan struct{})}
+}
+
+// name notes that a name of dir was before and is now after; Ino 0 = does not exist.
+func (b *batch) name(dir *Node, name string, before, after meta.Dentry) {
+	k := nameKey{dir.Rec.Ino, name}
+	c, ok := b.names[k]
+	if !ok {
+		c.before, c.had = before, before.Ino != 0
+		b.size += 100 + len(after.Name)
+	}
+	c.after, c.has = after, after.Ino != 0
+	b.names[k] = c
+}
+
+func (b *batch) xattr(row meta.Xattr, had bool) {
+	k := xattrKey{row.Ino, string(row.Name)}
+	c, ok := b.xattrs[k]
+	if !ok {
+		c.had = had
+	}
+	b.size += len(row.Name) + len(row.Value) + 16
+	c.after, c.has = row, row.Value != nil
+	b.xattrs[k] = c
+}
+
+func (b *batch) extent(k meta.ExtentKey, before, after *meta.Extent) {
+	c, ok := b.extents[k]
+	if !ok {
+		c.had = before != nil
+		b.size += 64
+	}
+	if c.has = after != nil; c.has {
+		c.after = *after
+	}
+	b.extents[k] = c
+}
+
+func (b *batch) empty() bool { return len(b.touched) == 0 && len(b.chunks) == 0 }
+
+func (b *batch) full() bool {
+	rows := len(b.touched) + 2*len(b.names) + 2*len(b.extents) + len(b.xattrs)
+	return rows > batchRows || b.size+260*len(b.touched) > batchBytes
+}
+
+// commit makes the Commit: new versions and authenticators for all inodes that the batch touches.
+// Called once, when the number of its command is known. mu is held.
+func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
+	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
+	cmd := &wire.Command{}
+	skipped := map[lcfs.Ino]bool{}
+	buf := make([]byte, 0, 256)
+	for _, n := range b.touched {
+		ino := n.Rec.Ino
+		if n.Rec.Nlink == 0 && known.opens.handles(ino) == 0 && n.Rec.V == 0 {
+			skipped[ino] = true // made and removed before anybody heard of it
+			n.gone = true
+			delete(known.leases.held, ino)
+			continue
+		}
+		if known.opens.handles(ino) > 0 && (n.Rec.Nlink == 0 || b.alone && n.Rec.V == 0) {
+			known.opens[ino].told = true
+			cmd.Held = append(cmd.Held, uint64(ino))
+		}
+		if _, kept := known.leases.held[ino]; kept && n.Rec.V == 0 {
+			cmd.Keep = append(cmd.Keep, uint64(ino))
+		}
+		n.Rec.V++
+		n.Rec.SID, n.Rec.Seq = sid, seq
+		c.Windows = n.sealWindows(c.Windows)
+		buf = n.Rec.Fields(buf[:0])
+		rec := n.Rec
+		rec.Auth = n.key.Authenticate(buf, n.sums)
+		c.Inodes = append(c.Inodes, rec)
+	}
+	b.held = cmd.Held
+	b.rows(c, skipped)
+	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.size+260*len(b.touched)+64))}
+	return cmd
+}
+
+func (b *batch) rows(c *meta.Commit, skipped map[lcfs.Ino]bool) {
+	for _, d := range b.names {
+		if d.had && d.has && d.before.Ino == d.after.Ino && bytes.Equal(d.before.Name, d.after.Name) {
+			continue
+		}
+		if d.had {
+			c.Removed = append(c.Removed, d.before)
+		}
+		if d.has {
+			c.Dentries = append(c.Dentries, d.after)
+		}
+	}
+	for k, d := range b.extents {
+		if skipped[k.Ino] {
+			continue
+		}
+		if d.had {
+			c.Cut = append(c.Cut, k)
+		}
+		if d.has {
+			c.Extents = append(c.Extents, meta.FileExtent{Ino: k.Ino, Extent: d.after})
+		}
+	}
+	for k, d := range b.xattrs {
+		switch {
+		case skipped[k.ino]:
+		case d.has:
+			c.Xattrs = append(c.Xattrs, d.after)
+		case d.had:
+			c.Unset = append(c.Unset, meta.Xattr{Ino: k.ino, Name: []byte(k.name)})
+		}
+	}
+}

@@ -1,0 +1,57 @@
+package metadata
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// Rows of chunks are kept for a while: their capabilities expire, and replicas move.
+const (
+	chunkAge  = 10 * time.Minute
+	maxChunks = 1 << 14
+)
+
+// chunkCache holds chunk rows. Guarded by Volume.mu.
+type chunkCache struct {
+	rows map[lcfs.ChunkID]*wire.ChunkRow
+	read map[lcfs.ChunkID]time.Time
+}
+
+func (c *chunkCache) put(rows []*wire.ChunkRow) {
+	if c.read == nil || len(c.rows) > maxChunks {
+		c.rows, c.read = map[lcfs.ChunkID]*wire.ChunkRow{}, map[lcfs.ChunkID]time.Time{}
+	}
+	for _, r := range rows {
+		c.rows[lcfs.ChunkID(r.Id)], c.read[lcfs.ChunkID(r.Id)] = r, time.Now()
+	}
+}
+
+// Chunk returns a chunk's row, with capabilities to read; fresh asks the master even if
+// it is known. Kind NotFound.
+func (v *DB) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
+	return v.fetch.chunk(ctx, id, fresh)
+}
+
+func (f *fetcher) chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
+	f.cache.mu.Lock()
+	row := f.chunks.rows[id]
+	old := row == nil || time.Since(f.chunks.read[id]) > chunkAge
+	f.cache.mu.Unlock()
+	if !old && !fresh {
+		return row, nil
+	}
+	rows, err := f.master.Get(ctx, &wire.Get{Chunks: []uint64{uint64(id)}})
+	if err != nil {
+		return nil, err
+	}
+	if len(rows.Chunks) != 1 || rows.Chunks[0].Id != uint64(id) {
+		return nil, &lcfs.Error{Op: "find chunk", Kind: lcfs.NotFound, Chunk: id}
+	}
+	f.cache.mu.Lock()
+	f.chunks.put(rows.Chunks)
+	f.cache.mu.Unlock()
+	return rows.Chunks[0], nil
+}

@@ -1,0 +1,60 @@
+package metadata
+
+import (
+	"errors"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+var (
+	errOther   = errors.New("the record of another one")
+	errOlder   = errors.New("the masters have an older record than before")
+	errRefused = errors.New("the record of a change that was refused")
+	errOldKey  = errors.New("the record has an older key than it had")
+)
+
+// contradicts compares a record that was read at a moment with what the masters have said in this
+// session. If both cannot be true the masters have gone back to an earlier state, or lie. Nothing
+// that they say will fit to what is in memory then. So the caller gets an error, and the session
+// ends: the next one begins with an empty memory. own is a node that the caller keeps busy, or nil.
+func (c *cache) contradicts(rec *meta.Inode, at uint64, own *Node) error {
+	n := c.nodes[rec.Ino]
+	if n == nil || n.gone {
+		return nil
+	}
+	var why error
+	switch idle := n == own || n.idle(); {
+	case n.Rec.FID != rec.FID:
+		why = errOther
+	case rec.V < n.told && at > n.toldAt:
+		why = errOlder
+	case idle && rec.V == n.Rec.V && (rec.SID != n.Rec.SID || rec.Seq != n.Rec.Seq):
+		why = errRefused
+	case idle && rec.V >= n.Rec.V && rec.E < n.Rec.E:
+		why = errOldKey
+	default:
+		return nil
+	}
+	err := &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: why}
+	c.endSession(err)
+	return err
+}
+
+// endSession has another session begin, as the masters cannot be believed in this one.
+func (c *cache) endSession(why error) {
+	if !c.contradicted {
+		c.contradicted = true
+		c.restart(why)
+	}
+}
+
+// compare looks for contradictions among records that came with a refusal.
+func (c *cache) compare(rows *wire.Rows, at uint64) {
+	for _, b := range rows.GetInodes() {
+		if rec, err := meta.ParseInode(b); err == nil && c.contradicts(&rec, at, nil) != nil {
+			return
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package metadata
+
+import "maps"
+
+// shed forgets names of a directory that has too many in memory: those that do not exist, or if
+// that is too little all. Only what changes make or take away that the masters may not have it
+// keeps: of that they would say what was before. mu is held, and no Tx is running.
+func (j *journal) evictNames(n *Node) {
+	most := j.cache.maxNames
+	if len(n.names) <= most {
+		return
+	}
+	n.kept = j.cache.tick()
+	pending := j.pending(n)
+	if n.entries <= most-most/8 {
+		for name, e := range n.names {
+			if _, keep := pending[name]; e.Ino == 0 && !keep {
+				delete(n.names, name)
+			}
+		}
+		return
+	}
+	if n.complete && !n.loose && n.sieve == nil {
+		n.sieve = newSieve(n.names)
+	}
+	clear(n.names) // the next ones take its memory
+	maps.Copy(n.names, pending)
+	n.entries = 0
+	for _, e := range pending {
+		if e.Ino != 0 {
+			n.entries++
+		}
+	}
+	n.loose, n.complete, n.wide, n.vast = false, false, true, true
+}
+
+// pending returns the names of a directory that changes are about of which the masters may not have
+// heard.
+func (j *journal) pending(n *Node) map[string]entry {
+	names := map[string]entry{}
+	keep := func(b *batch) {
+		for k := range b.names {
+			if e, ok := n.names[k.name]; ok && k.dir == n.Rec.Ino {
+				names[k.name] = e
+			}
+		}
+	}
+	if n.batch != nil {
+		keep(n.batch)
+		for b := range j.inFlight {
+			keep(b)
+		}
+	}
+	return names
+}
+
+// lacks reports whether a name that is not in memory does not exist.
+func (n *Node) lacks(name string) bool {
+	return n.complete || n.sieve != nil && !n.sieve.has(name)
+}

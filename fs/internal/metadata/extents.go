@@ -1,0 +1,375 @@
+package metadata
+
+import (
+	"context"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+)
+
+// FlagWindows is set in the record of a file that has, or once had, more windows than the first.
+const FlagWindows uint32 = 1
+
+// FlagHoles is set in the record of a file that has, or once had, holes. All others need no look at
+// their extents to know how much they take.
+const FlagHoles uint32 = 2
+
+// Flags of inodes that have, or once had, access control lists: their own, and one for
+// what is made in a directory.
+const (
+	FlagACL        uint32 = 4
+	FlagDefaultACL uint32 = 8
+)
+
+// FlagUnnamed is set in the record of a file that was made without a name and has not got one.
+const FlagUnnamed uint32 = 16
+
+// countWindows is how many windows Stored reads to count what a file has.
+const countWindows = 16
+
+// window is 64 MiB of a file's offsets; one without extents may be missing. The digest of window 0
+// is part of the node's sums, together with an item for each other window.
+type window struct {
+	rows   []meta.Extent // ascending
+	stored int64         // bytes of rows
+	loaded bool
+	digest seal.Digest // of rows; not used by window 0
+	key    *seal.Keys  // of the digest and of the window's record; for window 0 that of the inode's
+	v      uint64      // drawn anew with each change that is sent; 0 = new
+}
+
+// windows are those of a file, by number. They become more; only known.drop takes any away.
+type windows struct {
+	of    map[uint32]*window
+	order []uint32 // ascending, if it has as many
+	taken int64    // bytes of their extents; where these are not in memory, all that there may be
+	read  int      // extents that were read since any were forgotten
+}
+
+// maxRead is how many extents of a file are read until those that were before are forgotten, but
+// for window 0. One operation may need half as many.
+const maxRead = 2 << 20
+
+func newWindows() windows { return windows{of: map[uint32]*window{}} }
+
+func (ws *windows) put(i uint32, w *window) {
+	if old := ws.of[i]; old != nil {
+		ws.taken -= old.taken()
+	}
+	ws.of[i] = w
+	ws.taken += w.taken()
+}
+
+func (w *window) taken() int64 {
+	if w.loaded {
+		return w.stored
+	}
+	return lcfs.WindowSize
+}
+
+// load puts the extents of a window into memory. No change of the file is pending.
+func (ws *windows) load(i uint32, rows []meta.Extent) {
+	if ws.read += len(rows); ws.read > maxRead {
+		for k, w := range ws.of {
+			if k > 0 && w.loaded {
+				ws.taken += lcfs.WindowSize - w.stored
+				w.rows, w.stored, w.loaded = nil, 0, false
+			}
+		}
+		ws.read = len(rows)
+	}
+	w := ws.of[i]
+	ws.taken -= w.taken()
+	w.rows, w.stored, w.loaded = rows, bytesOf(rows), true
+	ws.taken += w.stored
+}
+
+// Parts are parts of a file, ascending, each in one window.
+type Parts struct {
+	r    lcfs.Range
+	list []uint32 // windows; not to be changed
+}
+
+// Len returns how many there are.
+func (p Parts) Len() int { return len(p.list) }
+
+// At returns one of them.
+func (p Parts) At(i int) lcfs.Range {
+	return p.r.Intersect(lcfs.Range{Off: int64(p.list[i]) * lcfs.WindowSize, Len: lcfs.WindowSize})
+}
+
+// Extents returns the committed extents that touch r, ascending, not cut to r.
+func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
+	parts, err := tx.Windows(n, r)
+	if err != nil {
+		return nil, err
+	}
+	var out []meta.Extent
+	var missing []uint32
+	for i, number := range parts.list {
+		p, w := parts.At(i), n.windows.of[number]
+		if !w.loaded {
+			missing = append(missing, number)
+		}
+		if missing != nil {
+			continue
+		}
+		first := firstBehind(w.rows, p.Off)
+		end := first
+		for end < len(w.rows) && w.rows[end].Off < p.End() {
+			end++
+		}
+		out = append(out, w.rows[first:end]...)
+	}
+	if missing != nil {
+		return nil, tx.needWindows(n, missing...)
+	}
+	return out, nil
+}
+
+// Windows returns the parts of r, ascending, outside which the file has no extents. Each lies in
+// one window. A file may be larger than anybody could look through, so whoever has to go over
+// much of one goes over these.
+func (tx *Tx) Windows(n *Node, r lcfs.Range) (Parts, error) {
+	if !n.listed && r.Len > 0 && (r.Off < lcfs.WindowSize || n.Rec.Flags&FlagWindows != 0) {
+		return Parts{}, tx.needWindows(n, windowAt(r.Off)) // the list of the others comes with it
+	}
+	return n.parts(r), nil
+}
+
+func (tx *Tx) needWindows(n *Node, list ...uint32) error {
+	ino := n.Rec.Ino
+	return tx.fetch(func(ctx context.Context) error {
+		for _, i := range list {
+			if err := tx.v.fetch.window(ctx, ino, i); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// Stored returns how many bytes the extents of a file have. In a file of many windows, those that
+// were not read count as full.
+func (tx *Tx) Stored(n *Node) (int64, error) {
+	parts, err := tx.Windows(n, lcfs.Range{Len: n.Rec.Size}) // those behind the end are empty
+	if err != nil {
+		return 0, err
+	}
+	if parts.Len() > countWindows {
+		return min(n.windows.taken, int64(parts.Len())*lcfs.WindowSize, n.Rec.Size), nil
+	}
+	var sum int64
+	var missing []uint32
+	for _, i := range parts.list {
+		w := n.windows.of[i]
+		if !w.loaded {
+			missing = append(missing, i)
+		}
+		sum += w.stored
+	}
+	if missing != nil {
+		return 0, tx.needWindows(n, missing...)
+	}
+	return min(sum, n.Rec.Size), nil
+}
+
+// Rows is the number of extents in the window with offset off, as far as it was read.
+func (n *Node) Rows(off int64) int {
+	if w := n.windows.of[windowAt(off)]; w != nil {
+		return len(w.rows)
+	}
+	return 0
+}
+
+func windowAt(off int64) uint32 { return uint32(off / lcfs.WindowSize) }
+
+// parts is Windows for a file whose windows are known.
+func (n *Node) parts(r lcfs.Range) Parts {
+	p, ws := Parts{r: r}, &n.windows
+	if r.Len <= 0 {
+		return p
+	}
+	first, last := windowAt(r.Off), windowAt(r.End()-1)
+	if last-first < 4 {
+		for i := int64(first); i <= int64(last); i++ {
+			if ws.of[uint32(i)] != nil {
+				p.list = append(p.list, uint32(i))
+			}
+		}
+		return p
+	}
+	if len(ws.order) != len(ws.of) {
+		ws.order = slices.Sorted(maps.Keys(ws.of))
+	}
+	from, _ := slices.BinarySearch(ws.order, first)
+	end, there := slices.BinarySearch(ws.order, last)
+	if there {
+		end++
+	}
+	p.list = ws.order[from:end]
+	return p
+}
+
+// firstBehind is the index of the first extent that ends behind off.
+func firstBehind(rows []meta.Extent, off int64) int {
+	i, _ := slices.BinarySearchFunc(rows, off, func(e meta.Extent, off int64) int {
+		if e.Off+int64(e.Len) <= off {
+			return -1
+		}
+		return 1
+	})
+	return i
+}
+
+// PutExtents makes extents part of a file, over what is there. Extents(n, …) must have covered them
+// in this Tx.
+func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
+	for len(extents) > 0 {
+		i, r, some := windowAt(extents[0].Off), extents[0].Range(), 1
+		for ; some < len(extents) && extents[some].Off >= r.End() && windowAt(extents[some].Off) == i; some++ {
+			r.Len = extents[some].Range().End() - r.Off
+		}
+		w := n.windows.of[i]
+		if w == nil {
+			w = &window{loaded: true, key: n.key}
+			n.windows.put(i, w)
+		}
+		d := tx.digest(n, i) // once: it needs all rows if the key has changed, as it may at any moment
+		// a window can have thousands: only those in r are to move with each extent
+		rows := w.rows
+		first, end := firstBehind(rows, r.Off), firstBehind(rows, r.End())
+		if end < len(rows) && rows[end].Off < r.End() {
+			end++
+		}
+		w.rows = slices.Clone(rows[first:end])
+		for _, e := range extents[:some] {
+			tx.cut(n, i, e.Range(), d)
+			tx.put(n, i, e, d)
+		}
+		w.rows = slices.Replace(rows, first, end, w.rows...)
+		extents = extents[some:]
+	}
+	return nil
+}
+
+// CutExtents makes r a hole. Extents(n, r) must have succeeded in this Tx.
+func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
+	parts := n.parts(r)
+	for i, number := range parts.list {
+		r, rows := parts.At(i), n.windows.of[number].rows
+		if first := firstBehind(rows, r.Off); first < len(rows) && rows[first].Off < r.End() {
+			tx.cut(n, number, r, tx.digest(n, number))
+		}
+	}
+	return nil
+}
+
+// cut removes r from a window's extents; what stands out on either side stays. d is their digest.
+func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
+	w := n.windows.of[i]
+	first := firstBehind(w.rows, r.Off)
+	end := first
+	for end < len(w.rows) && w.rows[end].Off < r.End() {
+		end++
+	}
+	old := slices.Clone(w.rows[first:end])
+	if len(old) == 0 {
+		return
+	}
+	w.rows = slices.Delete(w.rows, first, end)
+	for _, e := range old {
+		w.stored -= int64(e.Len)
+		n.windows.taken -= int64(e.Len)
+		d.Sub(w.item(n.Rec.FID, &e))
+		tx.b.extent(meta.ExtentKey{Ino: n.Rec.Ino, Off: e.Off}, &e, nil)
+	}
+	if e := old[0]; e.Off < r.Off {
+		tx.put(n, i, e.Slice(lcfs.Range{Off: e.Off, Len: r.Off - e.Off}), d)
+	}
+	if e := old[len(old)-1]; e.Range().End() > r.End() {
+		tx.put(n, i, e.Slice(lcfs.Range{Off: r.End(), Len: e.Range().End() - r.End()}), d)
+	}
+}
+
+// put inserts an extent where there is none.
+func (tx *Tx) put(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
+	w := n.windows.of[i]
+	w.rows = slices.Insert(w.rows, firstBehind(w.rows, e.Off), e)
+	w.stored += int64(e.Len)
+	n.windows.taken += int64(e.Len)
+	d.Add(w.item(n.Rec.FID, &e))
+	tx.b.extent(meta.ExtentKey{Ino: n.Rec.Ino, Off: e.Off}, nil, &e)
+}
+
+// digest returns the digest that window i's extents are summed in, and marks the window as changed.
+// All of them are in memory: the window gets the present key.
+func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
+	rec := tx.Edit(n)
+	if i == 0 {
+		return &n.sums.Rows
+	}
+	rec.Flags |= FlagWindows
+	if !slices.Contains(n.resealed, i) {
+		n.resealed = append(n.resealed, i)
+	}
+	w := n.windows.of[i]
+	if k := tx.v.sealer(n); !sameEpoch(w.key, k) {
+		n.dropWindow(i)
+		w.key = k
+		w.digest = w.sum(n.Rec.FID)
+	}
+	return &w.digest
+}
+
+// item is an extent's part in the digest of its window.
+func (w *window) item(fid lcfs.FID, e *meta.Extent) seal.Digest {
+	return w.key.Item(seal.ItemExtent, fid, e.Fields(make([]byte, 0, 64)))
+}
+
+// sum is the digest of the window's extents.
+func (w *window) sum(fid lcfs.FID) (sum seal.Digest) {
+	for i := range w.rows {
+		sum.Add(w.item(fid, &w.rows[i]))
+	}
+	return sum
+}
+
+// record is the part in the digest of a file that the record of window i has.
+func (w *window) record(fid lcfs.FID, i uint32) seal.Digest {
+	row := meta.Window{Index: i, V: w.v}
+	return w.key.Item(seal.ItemWindow, fid, row.Fields(nil))
+}
+
+// dropWindow takes the record that window i has, if any, out of the file's digest.
+func (n *Node) dropWindow(i uint32) {
+	if w := n.windows.of[i]; w.v != 0 {
+		n.sums.Rows.Sub(w.record(n.Rec.FID, i))
+		w.v = 0
+	}
+}
+
+// sealWindows appends the new records of all windows that changed, and puts their new versions into
+// the node's digest. These are random: if the masters refuse the commit, the next one has the same
+// versions of inodes, and what was refused must not fit it.
+func (n *Node) sealWindows(dst []meta.Window) []meta.Window {
+	for _, i := range n.resealed {
+		n.dropWindow(i)
+		w := n.windows.of[i]
+		w.v = max(1, rand.Uint64())
+		n.sums.Rows.Add(w.record(n.Rec.FID, i))
+		row := meta.Window{Ino: n.Rec.Ino, Index: i, V: w.v}
+		row.Auth = w.key.AuthenticateWindow(windowFields(n.Rec.FID, &row), w.digest)
+		dst = append(dst, row)
+	}
+	n.resealed = n.resealed[:0]
+	return dst
+}
+
+func windowFields(fid lcfs.FID, w *meta.Window) []byte {
+	return w.Fields(append([]byte(nil), fid[:]...))
+}

@@ -1,0 +1,159 @@
+package metadata
+
+import (
+	"context"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// pageSize is how many names or records are read at a time.
+const pageSize = 2000
+
+// fetcher reads from the masters what is not in memory, checks it and puts it into the cache. The
+// lock is not held when its methods are called, if they do not say otherwise.
+type fetcher struct {
+	cache   *cache
+	master  Master
+	journal *journal      // what it has of an inode is sent before more of that is read
+	chunks  chunkCache    // guarded by Volume.mu
+	soon    chan lcfs.Ino // directories in which somebody is about to want more inodes
+}
+
+// get reads rows and counts the moment before.
+func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
+	f.cache.mu.Lock()
+	at := f.cache.tick()
+	f.cache.mu.Unlock()
+	rows, err := f.master.Get(ctx, g)
+	return rows, at, err
+}
+
+// inodes reads the records of inodes.
+func (f *fetcher) inodes(ctx context.Context, inos ...lcfs.Ino) error {
+	for len(inos) > 0 {
+		part := inos[:min(len(inos), pageSize)]
+		inos = inos[len(part):]
+		g := &wire.Get{Inodes: make([]uint64, len(part))}
+		for i, ino := range part {
+			g.Inodes[i] = uint64(ino)
+		}
+		rows, at, err := f.get(ctx, g)
+		if err != nil {
+			return err
+		}
+		f.cache.mu.Lock()
+		err = f.cache.install(rows, at, nil)
+		if err == nil && len(rows.Inodes) < len(part) {
+			f.cache.noteMissing(part, rows, at)
+		}
+		f.cache.mu.Unlock()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// quiesce makes an inode busy, waits until nothing of it is pending, and runs read without the
+// lock.
+func (f *fetcher) quiesce(ctx context.Context, ino lcfs.Ino, read func(*Node) error) error {
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	n := f.cache.nodes[ino]
+	if n == nil || n.gone {
+		return nil // the operation finds out when it starts again
+	}
+	if wait := n.busy; wait != nil {
+		return f.cache.unlocked(func() error { return await(ctx, wait) })
+	}
+	mine := make(chan struct{})
+	n.busy = mine
+	defer func() {
+		n.busy = nil
+		close(mine)
+	}()
+	for n.batch != nil {
+		if err := f.journal.await(ctx, n.batch); err != nil {
+			return err
+		}
+	}
+	return f.cache.unlocked(func() error { return read(n) })
+}
+
+// xattrs reads all extended attributes of an inode.
+func (f *fetcher) xattrs(ctx context.Context, ino lcfs.Ino) error {
+	return f.quiesce(ctx, ino, func(n *Node) error {
+		rows, at, err := f.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, Xattrs: []uint64{uint64(ino)}})
+		if err != nil {
+			return err
+		}
+		f.cache.mu.Lock()
+		defer f.cache.mu.Unlock()
+		if ok, err := f.cache.refresh(n, ino, rows, at); err != nil || !ok {
+			return err
+		}
+		if err := n.installXattrs(f.cache, rows); err != nil {
+			return &lcfs.Error{Op: "read attributes", Kind: lcfs.Corrupt, Ino: ino, Err: err}
+		}
+		return nil
+	})
+}
+
+func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
+	k, err := c.keys(&n.Rec)
+	if err != nil {
+		return err
+	}
+	var sum seal.Digest
+	all := map[string]xattr{}
+	for _, b := range rows.Xattrs {
+		row, err := meta.ParseXattr(b)
+		if err != nil {
+			return err
+		}
+		name, x, err := openXattr(k, n.Rec.FID, &row)
+		if err != nil {
+			return err
+		}
+		sum.Add(x.item)
+		all[name] = x
+	}
+	if sum != n.sums.Xattrs {
+		return lcfs.Errorf("verify", lcfs.Corrupt, "extended attributes are not those that were written")
+	}
+	n.xattrs = all
+	return nil
+}
+
+// awaitTurn waits until nobody else has a lease on what a refused batch changes, and with many also
+// for its turn among those who want to change it; then it reads that anew. It returns the moment
+// before. mu is held, but not while waiting.
+func (f *fetcher) awaitTurn(ctx context.Context, b *batch, many bool) (at uint64, err error) {
+	for touched := range slices.Chunk(b.touched, pageSize) {
+		g := &wire.Get{Alone: true, Turn: many}
+		for _, n := range touched {
+			g.Inodes = append(g.Inodes, uint64(n.Rec.Ino))
+		}
+		var rows *wire.Rows
+		var read uint64
+		err := f.cache.reading(func() (err error) {
+			if rows, read, err = f.get(ctx, g); err != nil {
+				return err
+			}
+			f.cache.mu.Lock()
+			defer f.cache.mu.Unlock()
+			return f.cache.install(rows, read, nil)
+		})
+		if err != nil {
+			return 0, err
+		}
+		if at == 0 {
+			at = read
+		}
+	}
+	return at, nil
+}

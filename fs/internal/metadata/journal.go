@@ -1,0 +1,221 @@
+package metadata
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+
+	"lcfs/fs/internal/losses"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// journal has the changes that the masters do not have yet, and sends them in the order in which
+// they were made. Guarded by Volume.mu, which is held when its methods are called, but for run and
+// finish.
+type journal struct {
+	cache  *cache
+	master Master
+	losses *losses.Log
+	log    *slog.Logger
+	wake   chan struct{} // something was put into an empty journal
+
+	next     *batch              // not sent yet, made under leases to write; nil: nothing
+	inFlight map[*batch]struct{} // sent, not answered
+	sent     int                 // inodes that these touch
+	undone   undoneBatches
+	// the masters had no room for the last one: changes are waited for, so that callers hear of it
+	full bool
+}
+
+// busy reports whether changes have to wait, as too much is under way.
+func (j *journal) busy() bool { return len(j.inFlight) >= maxInFlight || j.sent >= maxSent }
+
+// send gives a batch to the session, by Submit or Queue.
+func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
+	b.sent = j.cache.tick()
+	j.inFlight[b] = struct{}{}
+	j.sent += len(b.touched)
+	by(func(sid lcfs.SessionID, seq uint64) *wire.Command { return b.commit(j.cache, sid, seq) },
+		func(r *wire.Result, err error) { j.finish(b, r, err) })
+}
+
+// finish is called with the master's answer to a batch.
+func (j *journal) finish(b *batch, r *wire.Result, err error) {
+	j.conclude(b, r, err)
+	if b.answered != nil {
+		b.answered(err)
+	}
+}
+
+func (j *journal) conclude(b *batch, r *wire.Result, err error) {
+	j.cache.mu.Lock()
+	defer j.cache.mu.Unlock()
+	delete(j.inFlight, b)
+	j.sent -= len(b.touched)
+	j.full = lcfs.KindOf(err) == lcfs.NoSpace
+	if err != nil {
+		j.cache.compare(r.GetRows(), b.sent) // with what forget drops
+		j.forget(b, err)
+		if r.GetRows() != nil {
+			// what does not verify is read again, and reported then
+			_ = j.cache.install(r.Rows, b.sent, nil)
+		}
+		j.cache.forgotAt = j.cache.tick()
+	}
+	for _, n := range b.touched {
+		if n.batch == b {
+			n.batch, n.applied = nil, j.cache.era
+			n.checked = max(n.checked, b.sent)
+			if n.Rec.Nlink == 0 {
+				j.cache.removed = append(j.cache.removed, n)
+			}
+		}
+		n.heard(b, err, j.cache.clock)
+		j.evictNames(n)
+		if b.alone && n.busy == b.done {
+			n.busy = nil
+		}
+	}
+	j.release(b)
+	if err != nil && !b.alone {
+		j.log.Error("changes were refused and are lost", "err", err, "inodes", len(b.touched))
+		j.lose(b, err)
+	}
+	if err != nil {
+		j.undone.add(b, err)
+	}
+	if lcfs.KindOf(err) != lcfs.Fenced { // else Reset does
+		j.undone.tell(j.inFlight)
+	}
+	b.err, b.leased = err, r.GetLeased()
+	close(b.done)
+}
+
+// lose notes for each inode that a batch has changed that it was in vain.
+func (j *journal) lose(b *batch, why error) {
+	for _, n := range b.touched {
+		j.losses.Add(n.Rec.Ino, &lcfs.Error{Op: "change", Kind: lcfs.KindOf(why), Ino: n.Rec.Ino, Err: why})
+	}
+}
+
+// forget drops what was believed of a refused batch's inodes, and with it changes on top that have
+// not been sent.
+func (j *journal) forget(b *batch, why error) {
+	for _, n := range b.touched {
+		if j.cache.nodes[n.Rec.Ino] == n {
+			if b.alone && lcfs.KindOf(why) == lcfs.Conflict {
+				j.cache.keep(n, b)
+			}
+			delete(j.cache.nodes, n.Rec.Ino)
+			if n.Rec.V <= 1 { // a directory that does not come to be
+				delete(j.cache.leases.held, n.Rec.Ino)
+			}
+		}
+		if on := j.next; on != nil && n.batch == on {
+			j.next = nil
+			j.lose(on, why)
+			j.undone.add(on, why)
+			j.forget(on, why)
+		}
+	}
+}
+
+// sendAlone sends a change by itself and waits for the answer. Its nodes are busy meanwhile. mu
+// is not held while waiting. It does not end early: a change that may take effect cannot
+// be reported as interrupted.
+func (j *journal) sendAlone(ctx context.Context, b *batch) error {
+	ctx.Done() // tells package fusefs that this waits
+	j.startAlone(b)
+	return j.cache.unlocked(func() error {
+		j.master.Send()
+		<-b.done
+		return b.err
+	})
+}
+
+// startAlone gives a change to the session by itself; Send has to follow.
+func (j *journal) startAlone(b *batch) {
+	b.alone = true
+	for _, n := range b.touched {
+		n.busy = b.done
+	}
+	j.send(b, j.master.Queue)
+}
+
+// sendNext sends what has gathered.
+func (j *journal) sendNext() {
+	if b := j.next; b != nil && !b.empty() {
+		j.next = nil
+		j.send(b, j.master.Submit)
+	}
+}
+
+// grew sends a full batch at once and sees to it that others do not wait for long.
+func (j *journal) grew() {
+	if j.next.full() {
+		j.sendNext()
+		return
+	}
+	select {
+	case j.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run sends batches that are old enough, until ctx ends.
+func (j *journal) run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-j.wake:
+		}
+		if pause(ctx, batchAge) != nil {
+			return nil
+		}
+		j.cache.mu.Lock()
+		j.sendNext()
+		j.cache.mu.Unlock()
+	}
+}
+
+// await sends a batch that has not left yet, and returns when it is answered. mu is not held while
+// waiting.
+func (j *journal) await(ctx context.Context, b *batch) error {
+	if b == j.next {
+		j.sendNext()
+	}
+	return j.cache.unlocked(func() error { return await(ctx, b.done) })
+}
+
+// flush returns when the changes made so far have been answered, with the error of one that was
+// refused. mu is not held while waiting.
+func (j *journal) flush(ctx context.Context) (refused error) {
+	j.sendNext()
+	for _, b := range slices.Collect(maps.Keys(j.inFlight)) {
+		if err := j.cache.unlocked(func() error { return await(ctx, b.done) }); err != nil {
+			return err
+		}
+		if b.err != nil && !b.alone {
+			refused = b.err
+		}
+	}
+	return refused
+}
+
+// reset gives up all changes that are pending, at the end of a session.
+func (j *journal) reset(cause error) {
+	for b := range j.inFlight {
+		j.undone.add(b, lcfs.Fenced)
+	}
+	if j.next != nil {
+		j.undone.add(j.next, lcfs.Fenced)
+	}
+	j.undone.tellAll()
+	if j.next != nil {
+		j.lose(j.next, cause)
+	}
+	j.next = nil
+}

@@ -1,0 +1,181 @@
+package metadata
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// installedAtOnce is how many records of a listing are checked without letting others go on.
+const installedAtOnce = 100
+
+// list reads all names of a directory, and the records behind them, unless it is a vast one. If
+// others change it all the time, the third listing is taken as it is: each name is checked by its
+// tag, and names that came or went meanwhile may be in it or not, as POSIX allows.
+func (f *fetcher) list(ctx context.Context, ino lcfs.Ino) error {
+	return f.quiesce(ctx, ino, func(n *Node) error {
+		for try := 1; ; try++ {
+			done, err := f.listOnce(ctx, n, ino, try == 3)
+			if err != nil || done {
+				return err
+			}
+		}
+	})
+}
+
+// listOnce reads all pages; done is false if the directory changed between them,
+// unless that is to be accepted.
+func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bool) (done bool, err error) {
+	var after []byte
+	var sum seal.Digest
+	var version uint64
+	changed := false
+	all, most := map[string]entry{}, f.cache.maxNames/2
+	for more := true; more; {
+		page := uint32(min(pageSize, most+1))
+		rows, ok, err := f.listing(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true})
+		if err != nil || !ok {
+			return true, err
+		}
+		more = rows.More && len(rows.Dentries) > 0
+		if version == 0 {
+			version = n.Rec.V
+		}
+		changed = changed || n.Rec.V != version
+		if changed && !accept {
+			return false, nil
+		}
+		if after, err = f.openPage(n, ino, rows, after, all, &sum); err != nil {
+			return false, err
+		}
+		if len(all) > most || more && expected(len(all), after) > most {
+			f.cache.mu.Lock()
+			defer f.cache.mu.Unlock()
+			n.wide, n.vast = true, true
+			return true, nil
+		}
+	}
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	if !changed && sum != n.sums.Rows {
+		return false, unlike(ino)
+	}
+	if f.cache.nodes[ino] == n {
+		n.names, n.entries, n.complete, n.loose = all, len(all), true, changed
+		n.vast, n.sieve = false, nil
+	}
+	return true, nil
+}
+
+func unlike(ino lcfs.Ino) error {
+	return &lcfs.Error{Op: "list directory", Kind: lcfs.Corrupt, Ino: ino,
+		Err: lcfs.Errorf("verify", lcfs.Corrupt, "names are missing or are not those that were written")}
+}
+
+// expected is how many names a directory has, about, if so many come up to a sealed one: those lie
+// evenly among all that there can be.
+func expected(count int, last []byte) int {
+	if count < pageSize/2 { // a few say nothing
+		return 0
+	}
+	return int(float64(count) / (float64(cookie(last)) / (1 << 63)))
+}
+
+// listing reads a page of a directory that the caller keeps busy, the directory itself, and the
+// records that come along. false: the operation has to start again; see refresh.
+func (f *fetcher) listing(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.List) (*wire.Rows, bool, error) {
+	l.Ino = uint64(ino)
+	rows, at, err := f.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, List: l})
+	if err != nil {
+		return nil, false, err
+	}
+	own := &wire.Rows{}
+	if i := slices.IndexFunc(rows.Inodes, func(row []byte) bool { return inoOf(row) == ino }); i >= 0 {
+		own.Inodes = rows.Inodes[i : i+1]
+	}
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	ok, err := f.cache.refresh(n, ino, own, at)
+	for part := range slices.Chunk(rows.Inodes, installedAtOnce) {
+		if err != nil || !ok {
+			return nil, false, err
+		}
+		f.cache.mu.Unlock() // others go on
+		f.cache.mu.Lock()
+		err = f.cache.install(&wire.Rows{Inodes: part}, at, nil)
+	}
+	return rows, ok, err
+}
+
+func inoOf(row []byte) lcfs.Ino {
+	rec, err := meta.ParseInode(row)
+	if err != nil {
+		return 0
+	}
+	return rec.Ino
+}
+
+// openPage opens the names of a page, which begins behind after, into all, adds them to sum and
+// gives the last sealed one. n is kept busy by the caller, so its keys and fid do not change.
+func (f *fetcher) openPage(n *Node, ino lcfs.Ino, rows *wire.Rows, after []byte, all map[string]entry,
+	sum *seal.Digest) ([]byte, error) {
+	k, err := f.cache.keys(&n.Rec)
+	if err != nil {
+		return nil, err
+	}
+	return openNames(k, ino, n.Rec.FID, rows.Dentries, after, all, sum)
+}
+
+func openNames(k rowKeys, ino lcfs.Ino, fid lcfs.FID, rows [][]byte, after []byte, all map[string]entry,
+	sum *seal.Digest) ([]byte, error) {
+	for _, b := range rows {
+		e, err := openDentry(k, ino, fid, b)
+		if err != nil {
+			return nil, err
+		}
+		name, err := e.key.OpenName(fid, e.Name)
+		if err == nil && bytes.Compare(e.Name, after) <= 0 {
+			err = errors.New("names out of order")
+		} else if _, twice := all[name]; err == nil && twice {
+			err = errors.New("a name that stands there twice")
+		}
+		if err != nil {
+			return nil, &lcfs.Error{Op: "list directory", Kind: lcfs.Corrupt, Ino: ino, Err: err}
+		}
+		sum.Add(e.item(fid))
+		all[name] = e
+		after = e.Name
+	}
+	return after, nil
+}
+
+// Listing is Tx.Content for a directory of which the kernel may keep the names, else 0.
+func (v *DB) Listing(dir lcfs.Ino) uint64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n, tx := v.nodes[dir], &Tx{v: v}
+	if n == nil || n.gone {
+		return 0
+	}
+	tx.use(n)
+	if tx.KernelTrust() == 0 {
+		return 0
+	}
+	return tx.ContentVersion(n)
+}
+
+// Known returns the inode under a name as far as it is in memory, else 0.
+func (v *DB) Known(dir lcfs.Ino, name string) lcfs.Ino {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if n := v.nodes[dir]; n != nil {
+		return n.names[name].Ino
+	}
+	return 0
+}

@@ -1,0 +1,192 @@
+package metadata
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// lookup is a question for names of a directory, and the answer, all of one moment.
+type lookup struct {
+	dir   lcfs.Ino
+	fid   lcfs.FID
+	k     rowKeys
+	names []string
+	// that come along, as somebody seems to go through them
+	inodes []lcfs.Ino
+	asked  []entry    // with each key, and what stands there; Ino 0: nothing (keys.go)
+	list   *wire.List // names that come along, or nil
+	// they are to be all of the directory (whole.go), else a page (ahead.go)
+	whole  bool
+	beside map[string]entry // those that came
+	sum    seal.Digest      // of them, if whole
+	more   bool             // there are others behind them
+}
+
+// names reads a directory, some of its names and the inodes behind them. What does not fit
+// together is read once more before it is an error.
+func (f *fetcher) names(ctx context.Context, dir lcfs.Ino, names ...string) error {
+	err := f.lookUp(ctx, dir, names)
+	if lcfs.KindOf(err) == lcfs.Corrupt {
+		err = f.lookUp(ctx, dir, names)
+	}
+	return err
+}
+
+func (f *fetcher) lookUp(ctx context.Context, dir lcfs.Ino, names []string) error {
+	q := f.newLookup(dir, names)
+	if q == nil {
+		return f.inodes(ctx, dir)
+	}
+	var err error
+	if q.asked, err = q.k.questions(q.fid, names); err != nil {
+		return err
+	}
+	g := &wire.Get{List: q.list, Names: make([]*wire.Name, len(q.asked))}
+	for i := range q.asked {
+		g.Names[i] = &wire.Name{Parent: uint64(dir), Name: q.asked[i].Name}
+	}
+	for _, ino := range q.inodes {
+		g.Inodes = append(g.Inodes, uint64(ino))
+	}
+	rows, at, err := f.get(ctx, g)
+	if err != nil {
+		return err
+	}
+	if err := q.open(rows); err != nil {
+		return err
+	}
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	if err := f.cache.install(rows, at, nil); err != nil {
+		return err
+	}
+	return f.answered(q, versionIn(rows, dir), at)
+}
+
+// newLookup decides what comes along with names of a directory. nil: the directory
+// itself has to be read first.
+func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	n := f.cache.nodes[dir]
+	if n == nil || n.gone {
+		return nil
+	}
+	k, err := f.cache.keys(&n.Rec)
+	if err != nil { // the record in memory is from before the volume's key was changed
+		return nil
+	}
+	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names}
+	if len(names) == 1 {
+		if e := n.names[names[0]]; n.vast && e.Ino != 0 && f.cache.leases.keeps(n) {
+			q.inodes = n.inOrder.from(e.Ino, n.names, f.cache.nodes)
+		} else {
+			q.list = f.namesAhead(n)
+		}
+	}
+	if !n.complete && !n.wide {
+		q.list, q.whole = &wire.List{Ino: uint64(dir), Limit: maxWhole}, true
+	}
+	return q
+}
+
+// open opens the names of an answer: first those that were asked for, in the same order and
+// without those that do not exist.
+func (q *lookup) open(rows *wire.Rows) error {
+	came := inodesIn(rows)
+	others := rows.Dentries
+	for i := range q.asked {
+		if len(others) == 0 {
+			break
+		}
+		e, err := openDentry(rowKeys{q.asked[i].key}, q.dir, q.fid, others[0])
+		if !bytes.Equal(e.Name, q.asked[i].Name) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		if !came[e.Ino] {
+			return unfit(q.dir, fmt.Errorf("there is nothing behind a name, which is that of inode %d", e.Ino))
+		}
+		q.asked[i], others = e, others[1:]
+	}
+	q.more = rows.More
+	switch {
+	case q.whole:
+		return q.openWhole(others)
+	case q.list != nil:
+		q.beside = openAhead(q.k, q.dir, q.fid, others)
+	case len(others) > 0:
+		return unfit(q.dir, errors.New("an entry with another name"))
+	}
+	return nil
+}
+
+func unfit(dir lcfs.Ino, why error) error {
+	return &lcfs.Error{Op: "read directory", Kind: lcfs.Corrupt, Ino: dir, Err: why}
+}
+
+// answered takes in names that were read at a moment, when the directory had a version,
+// 0: it was gone. mu is held.
+func (f *fetcher) answered(q *lookup, version, at uint64) error {
+	n := f.cache.nodes[q.dir]
+	switch {
+	case n == nil || n.gone:
+		return nil
+	case version == 0:
+		if n.idle() {
+			*n = Node{gone: true, checked: at}
+		}
+		return nil
+	case !f.cache.knows(q.k, n):
+		return nil // others may have used a newer key: ask again
+	}
+	same := n.idle() && n.Rec.V == version
+	if !same && !(f.cache.leases.owns(n) && n.kept <= at) {
+		return nil // the names may be older than n: ask again
+	}
+	fits := (!q.whole || n.takeWhole(q)) && (!n.complete || n.agrees(q))
+	if same && !fits {
+		return unfit(q.dir, errors.New("names are missing or are not those that were written"))
+	}
+	f.journal.evictNames(n)
+	if q.list != nil && !q.whole && f.cache.leases.keeps(n) {
+		n.takeAhead(q)
+	}
+	if n.wide && !n.complete {
+		for i, name := range q.names {
+			n.learn(name, q.k.found(q.asked, i))
+		}
+	}
+	return nil
+}
+
+// learn notes what the masters say of a name, unless this mount knows it already: that is newer.
+func (n *Node) learn(name string, e entry) {
+	if _, ok := n.names[name]; ok {
+		return
+	}
+	if e.Ino == 0 {
+		n.absent(name, e)
+		return
+	}
+	n.names[name] = e
+	n.entries++
+}
+
+// absent notes that a name does not exist; e has how it would be sealed.
+func (n *Node) absent(name string, e entry) {
+	if n.complete {
+		delete(n.names, name)
+		return
+	}
+	n.names[name] = entry{meta.Dentry{Name: e.Name}, e.key}
+}

@@ -1,0 +1,303 @@
+package metadata
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// What one command of Renew seals again: much less than it could, as whoever uses
+// these inodes waits for it.
+const (
+	// with the records behind them, and if all are as long as can be, still no more than a command
+	// may have
+	renewNames   = 200
+	renewWindows = 8 // of which all extents have to be in memory
+)
+
+// renewal is the sealing anew of one inode.
+type renewal struct {
+	v   *DB
+	ino lcfs.Ino
+	to  uint32 // epoch; if the key has changed again, rows get a later one
+}
+
+// Renew seals an inode whose record is from before an epoch again, with all that belongs to it. It
+// takes many small changes, none of which shows; each leaves the inode whole, so that this may end
+// anywhere. What is gone is no error.
+func (v *DB) ResealInode(ctx context.Context, ino lcfs.Ino, epoch uint32) error {
+	r := &renewal{v: v, ino: ino, to: epoch}
+	old, dir, err := r.look(ctx)
+	if old {
+		defer r.forget()
+	}
+	if dir && old {
+		err = r.names(ctx)
+	}
+	for more := old; more && err == nil; {
+		more, err = r.rest(ctx)
+	}
+	if lcfs.KindOf(err) == lcfs.Stale {
+		return nil
+	}
+	return err
+}
+
+func (r *renewal) look(ctx context.Context) (old, dir bool, err error) {
+	err = r.v.View(ctx, func(tx *Tx) error {
+		n, err := tx.Inode(r.ino)
+		if err != nil {
+			return err
+		}
+		if now := r.v.ring.Write(n.Rec.D); now < r.to {
+			return lcfs.Errorf("seal again", lcfs.Invalid, "this mount writes under epoch %d, not yet %d", now, r.to)
+		}
+		old, dir = n.Rec.E < r.to, n.Rec.IsDir()
+		return nil
+	})
+	return old, dir, err
+}
+
+// apply is Apply, but not any more when ctx has ended.
+func (r *renewal) apply(ctx context.Context, fn func(*Tx) error) error {
+	if err := ctx.Err(); err != nil {
+		return lcfs.E("seal again", lcfs.Interrupted, err)
+	}
+	return r.v.ChangeAndWait(ctx, fn)
+}
+
+func (r *renewal) old(k *seal.Keys) bool { return epoch(k) < r.to }
+
+// names seals the names of a directory. It goes once over the pages that the masters have. Others
+// may change the directory meanwhile, but no old name comes: what is on its way is refused after
+// the first change here, and whoever has heard of that has the new key too.
+func (r *renewal) names(ctx context.Context) error {
+	err := r.apply(ctx, func(tx *Tx) error {
+		dir, err := tx.Dir(r.ino)
+		if err == nil {
+			tx.Edit(dir)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for p := (page{more: true}); p.more; {
+		p.read = false
+		err := r.v.View(ctx, func(tx *Tx) error {
+			if _, err := tx.Dir(r.ino); err != nil || p.read {
+				return err
+			}
+			return tx.fetch(func(ctx context.Context) error { return r.nextPage(ctx, &p) })
+		})
+		for len(p.old) > 0 && err == nil {
+			part := p.old[:min(len(p.old), renewNames)]
+			p.old = p.old[len(part):]
+			err = r.apply(ctx, func(tx *Tx) error { return r.relink(tx, part) })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// page is where names is in a directory.
+type page struct {
+	read  bool
+	more  bool
+	after []byte  // the last sealed name
+	old   []Entry // only Name is set
+}
+
+// nextPage reads the next page. Before that, all that this mount has changed is applied.
+func (r *renewal) nextPage(ctx context.Context, p *page) error {
+	v := r.v
+	return v.fetch.quiesce(ctx, r.ino, func(n *Node) error {
+		rows, at, err := v.fetch.get(ctx, &wire.Get{Inodes: []uint64{uint64(r.ino)},
+			List: &wire.List{Ino: uint64(r.ino), After: p.after, Limit: pageSize}})
+		if err != nil {
+			return err
+		}
+		v.mu.Lock()
+		ok, err := v.refresh(n, r.ino, rows, at)
+		v.mu.Unlock()
+		if err != nil || !ok {
+			return err
+		}
+		all, sum := map[string]entry{}, seal.Digest{} // which the page alone does not make
+		if p.after, err = v.fetch.openPage(n, r.ino, rows, p.after, all, &sum); err != nil {
+			return err
+		}
+		for name, e := range all {
+			if r.old(e.key) {
+				p.old = append(p.old, Entry{Name: name})
+			}
+		}
+		p.read, p.more = true, rows.More && len(rows.Dentries) > 0
+		return nil
+	})
+}
+
+// relink replaces names by the same, sealed with the present key. The masters want the records
+// behind them too.
+func (r *renewal) relink(tx *Tx, list []Entry) error {
+	type link struct {
+		name string
+		n    *Node
+	}
+	var links []link
+	err := tx.Present(r.ino, list, func(i int, n *Node) error {
+		links = append(links, link{list[i].Name, n})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	dir, err := tx.Dir(r.ino)
+	if err != nil {
+		return err
+	}
+	for _, l := range links {
+		old := dir.names[l.name]
+		if !r.old(old.key) {
+			continue
+		}
+		e, err := tx.entry(dir, l.name, l.n)
+		if err != nil {
+			return err
+		}
+		tx.Edit(dir)
+		tx.Edit(l.n)
+		dir.sums.Rows.Sub(old.item(dir.Rec.FID))
+		dir.sums.Rows.Add(e.item(dir.Rec.FID))
+		tx.b.name(dir, l.name, old.Dentry, e.Dentry)
+		dir.names[l.name] = e
+	}
+	return nil
+}
+
+// rest seals extended attributes and windows, as many as one command should have, and
+// when none is left the record.
+func (r *renewal) rest(ctx context.Context) (more bool, err error) {
+	err = r.apply(ctx, func(tx *Tx) error {
+		more = false
+		n, err := tx.Inode(r.ino)
+		if err != nil || n.Rec.E >= r.to {
+			return err
+		}
+		key, err := r.v.ring.Keys(n.Rec.D, r.to)
+		if err != nil {
+			return err
+		}
+		xattrs, left, err := r.xattrs(tx, n)
+		if err != nil {
+			return err
+		}
+		windows, others, err := r.windows(tx, n)
+		if err != nil {
+			return err
+		}
+		for _, i := range windows {
+			tx.digest(n, i)
+		}
+		if more = left || others; more {
+			return r.reseal(tx, n, xattrs)
+		}
+		return r.record(tx, n, key, xattrs)
+	})
+	return more, err
+}
+
+// reseal sets extended attributes, and the target of a symbolic link, to what they are.
+func (r *renewal) reseal(tx *Tx, n *Node, xattrs map[string]xattr) error {
+	for name, x := range maps.Clone(xattrs) { // they may be those of n, which change here
+		kind := seal.ValueXattr
+		if name == "" {
+			kind = seal.ValueSymlink
+		}
+		if err := tx.SetXattr(n, name, kind, x.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// xattrs returns extended attributes that are sealed with old keys. left: there are others.
+func (r *renewal) xattrs(tx *Tx, n *Node) (old map[string]xattr, left bool, err error) {
+	if _, err := tx.Xattrs(n); err != nil {
+		return nil, false, err
+	}
+	old = map[string]xattr{}
+	size := 0
+	for name, x := range n.xattrs {
+		if !r.old(x.key) {
+			continue
+		}
+		if size += xattrCost + len(name) + len(x.value); size > batchBytes {
+			return old, true, nil
+		}
+		old[name] = x
+	}
+	return old, false, nil
+}
+
+// windows returns windows of a file from 1 on that are sealed with old keys, with their extents in
+// memory, as those of window 0 are. left: there are others.
+func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) {
+	if !n.Rec.IsFile() {
+		return nil, false, nil
+	}
+	if _, err := tx.Extents(n, lcfs.Range{Len: lcfs.WindowSize}); err != nil {
+		return nil, false, err
+	}
+	for i, w := range n.windows.of {
+		if i > 0 && r.old(w.key) {
+			old = append(old, i)
+		}
+	}
+	slices.Sort(old) // the same ones again when they have been read
+	left = len(old) > renewWindows
+	old = old[:min(len(old), renewWindows)]
+	missing := slices.DeleteFunc(slices.Clone(old), func(i uint32) bool { return n.windows.of[i].loaded })
+	if len(missing) > 0 {
+		err = tx.needWindows(n, missing...)
+	}
+	return old, left, err
+}
+
+// rekey gives the record another key, and with it the extents of window 0.
+func (n *Node) rekey(k *seal.Keys) {
+	n.key = k
+	if w := n.windows.of[0]; w != nil {
+		n.sums.Rows.Sub(w.sum(n.Rec.FID))
+		w.key = k
+		n.sums.Rows.Add(w.sum(n.Rec.FID))
+	}
+}
+
+// forget drops what was read for this alone: else memory would fill with the rows of everything
+// there is.
+func (r *renewal) forget() {
+	v := r.v
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	n := v.nodes[r.ino]
+	if n == nil || n.gone || !n.idle() || v.opens[r.ino] != nil {
+		return
+	}
+	none := seal.Digest{}
+	if n.Rec.IsDir() && (!n.complete || n.entries > 0 && n.entries <= maxWhole) {
+		n.names, n.entries, n.complete, n.kept, n.ahead = map[string]entry{}, 0, false, v.tick(), ahead{}
+	}
+	if n.Rec.IsFile() && n.sums.Rows != none {
+		n.windows, n.listed, n.known = newWindows(), false, nil
+	}
+	if n.sums.Xattrs != none {
+		n.xattrs = nil
+	}
+}

@@ -1,0 +1,134 @@
+package metadata
+
+import (
+	"context"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// RenewSmall does what Renew does for many inodes with one command, and gives those that need more
+// than that: directories with names, large files, and what is in use just now.
+func (v *DB) RenewSmall(ctx context.Context, inos []lcfs.Ino, epoch uint32) (left []lcfs.Ino, err error) {
+	if err := v.fetch.inodes(ctx, inos...); err != nil {
+		return nil, err
+	}
+	if err := v.fetch.small(ctx, inos); err != nil {
+		return nil, err
+	}
+	r := &renewal{v: v, to: epoch}
+	err = r.apply(ctx, func(tx *Tx) error {
+		left = nil
+		size := 0
+		for _, ino := range inos {
+			n := v.nodes[ino]
+			if n != nil && n.gone && n.idle() || n != nil && n.Rec.E >= epoch {
+				continue
+			}
+			if !n.small() || !tx.current(n) {
+				left = append(left, ino)
+				continue
+			}
+			key, err := v.ring.Keys(n.Rec.D, epoch)
+			if err != nil {
+				return err
+			}
+			for name, x := range n.xattrs {
+				size += xattrCost + len(name) + len(x.value)
+			}
+			if size > batchBytes {
+				left = append(left, ino)
+				continue
+			}
+			if err := r.record(tx, n, key, n.xattrs); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	for _, r.ino = range inos {
+		r.forget()
+	}
+	return left, err
+}
+
+// small reports whether all that belongs to an inode is in memory, and fits into a part of a
+// command.
+func (n *Node) small() bool {
+	switch {
+	case n == nil || n.gone || !n.idle() || n.xattrs == nil:
+		return false
+	case n.Rec.IsDir():
+		return n.complete && n.entries == 0
+	case n.Rec.IsFile():
+		return n.listed && len(n.windows.of) <= 1 && n.Rec.Flags&FlagWindows == 0
+	}
+	return true
+}
+
+// small reads with one request what small files have. What does not verify is left out: Renew
+// reads it again, and reports it.
+func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
+	g := &wire.Get{}
+	f.cache.mu.Lock()
+	for _, ino := range inos {
+		n := f.cache.nodes[ino]
+		if n == nil || n.gone || !n.idle() {
+			continue
+		}
+		extents, xattrs := n.plain(), n.xattrs == nil
+		if extents {
+			g.Windows = append(g.Windows, &wire.WindowRef{Ino: uint64(ino)})
+		}
+		if xattrs {
+			g.Xattrs = append(g.Xattrs, uint64(ino))
+		}
+		if extents || xattrs {
+			g.Inodes = append(g.Inodes, uint64(ino))
+		}
+	}
+	f.cache.mu.Unlock()
+	if len(g.Inodes) == 0 {
+		return nil
+	}
+	rows, _, err := f.get(ctx, g)
+	if err != nil {
+		return err
+	}
+	extents, xattrs := map[lcfs.Ino][]*wire.FileRow{}, map[lcfs.Ino][][]byte{}
+	for _, r := range rows.Extents {
+		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
+	}
+	for _, b := range rows.Xattrs {
+		if row, err := meta.ParseXattr(b); err == nil {
+			xattrs[row.Ino] = append(xattrs[row.Ino], b)
+		}
+	}
+	files := make([]lcfs.Ino, len(g.Windows))
+	for i, w := range g.Windows {
+		files[i] = lcfs.Ino(w.Ino)
+	}
+	f.filesAhead(files, rows, extents)
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	versions := versionsIn(rows)
+	for _, ino := range g.Xattrs {
+		n := f.cache.nodes[lcfs.Ino(ino)]
+		if n != nil && !n.gone && n.idle() && n.xattrs == nil && n.Rec.V == versions[n.Rec.Ino] {
+			_ = n.installXattrs(f.cache, &wire.Rows{Xattrs: xattrs[n.Rec.Ino]})
+		}
+	}
+	return nil
+}
+
+// record seals extended attributes, and then the record and what depends on its key.
+func (r *renewal) record(tx *Tx, n *Node, key *seal.Keys, xattrs map[string]xattr) error {
+	if err := r.reseal(tx, n, xattrs); err != nil {
+		return err
+	}
+	tx.Edit(n).E = r.to
+	n.rekey(key)
+	return nil
+}

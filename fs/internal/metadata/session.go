@@ -1,0 +1,36 @@
+package metadata
+
+import (
+	"slices"
+
+	"lcfs/pkg/lcfs"
+)
+
+// Reset forgets everything after the end of a session, and calls renew to begin the next one before
+// any other change is made. What was pending is lost: Config.Losses has it.
+func (v *DB) Reset(cause error, renew func()) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	defer renew()
+	for _, p := range slices.Clone(v.promises.list) {
+		p.broken(cause, lcfs.Fenced)
+	}
+	v.journal.reset(cause)
+	clear(v.leases.held)
+	clear(v.leases.returning)
+	v.inos = inoRange{}
+	v.began.Store(v.tick())
+	v.contradicted = false
+	v.opens.doubt(v.nodes)
+	clear(v.nodes)
+	select {
+	case v.renewed <- struct{}{}:
+	default:
+	}
+}
+
+// Session is a number that changes when a session ends. It takes no lock.
+func (v *DB) Session() uint64 { return v.began.Load() }
+
+// Now is the masters' clock, in nanoseconds since 1970.
+func (v *DB) Now() int64 { return v.master.Now().UnixNano() }

@@ -1,0 +1,321 @@
+package metadata
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/seal"
+)
+
+// Tx is one run of an operation. Its methods return errMiss (hand it on) when a row has to be
+// fetched first.
+type Tx struct {
+	v      *DB
+	writes bool
+	peek   bool
+	alone  bool // the change is sent by itself and waited for
+	// For the order in which changes become durable (promise.go): it commits bytes, or just looks;
+	// it changes nothing that others can see yet; it keeps this promise.
+	bytes, unseen bool
+	keeps         *Promise
+
+	begin      uint64 // the moment at which it began, or had to begin again
+	strict     bool   // records read before that are not believed, whoever has leases
+	floor      uint64 // records read before this moment are not believed
+	b          *batch
+	journaled  bool // b is the journal: all that the Tx uses must be under leases to write
+	wrote      bool
+	chunksDone bool
+	late       int                         // how often others were first to change what it changes
+	held       lcfs.Ino                    // by Hold, or 0
+	used       int                         // inodes that Inode gave
+	kernel     time.Duration               // how long the kernel may keep all of them
+	miss       func(context.Context) error // fetches, or waits for, what was missing
+}
+
+func (tx *Tx) start() {
+	v := tx.v
+	tx.floor, tx.wrote, tx.miss, tx.b, tx.journaled, tx.held, tx.used = v.began.Load(), false, nil, nil, false, 0, 0
+	if tx.strict {
+		tx.floor = tx.begin
+	}
+	if !tx.writes {
+		return
+	}
+	if len(v.leases.held) > 0 && !tx.alone && !v.journal.full {
+		if v.journal.next == nil {
+			v.journal.next = newBatch()
+		}
+		tx.b, tx.journaled = v.journal.next, true
+		return
+	}
+	v.journal.sendNext() // the records that it carries must not have this change yet
+	tx.b = newBatch()
+}
+
+// try runs fn once.
+func try(tx *Tx, fn func(*Tx) error) error {
+	tx.start()
+	err := fn(tx)
+	if err != nil && tx.miss == nil && tx.wrote {
+		panic("names: an operation failed after its first write: " + err.Error())
+	}
+	return err
+}
+
+func (tx *Tx) fetch(fn func(context.Context) error) error {
+	if tx.wrote {
+		panic("names: read after a write that is not in memory")
+	}
+	if tx.miss == nil {
+		tx.miss = fn
+	}
+	return errMiss
+}
+
+// Owns reports whether only this mount works on n, so that its changes may be flushed later.
+func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.owns(n) }
+
+// Hidden reports whether nobody else can look at n yet.
+func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.hides(n) }
+
+// use notes how long the kernel may keep what it is told of n.
+func (tx *Tx) use(n *Node) {
+	if d := tx.v.leases.kernelTrust(n); tx.used == 0 || d < tx.kernel {
+		tx.kernel = d
+	}
+	tx.used++
+}
+
+// KernelTrust is how long the kernel may keep what this Tx has read, or changed if that is not
+// waited for.
+func (tx *Tx) KernelTrust() time.Duration {
+	if tx.used == 0 || tx.writes && !tx.journaled {
+		return 0
+	}
+	return max(0, min(tx.kernel, tx.v.master.Trust()))
+}
+
+// Inode returns the node of an inode. Kind Stale if it does not exist.
+func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
+	n := tx.v.nodes[ino]
+	if ch := tx.v.pending(n); ch != nil {
+		return nil, tx.fetch(func(ctx context.Context) error { return await(ctx, ch) })
+	}
+	if p := tx.v.promises.about(tx, ino, n); p != nil {
+		return nil, p.awaited(tx)
+	}
+	if tx.journaled && n != nil && !n.gone && !tx.v.leases.owns(n) {
+		tx.alone = true
+		return nil, tx.fetch(func(context.Context) error { return nil })
+	}
+	if !tx.current(n) {
+		return nil, tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, ino) })
+	}
+	n.used = true
+	if n.gone || !tx.v.opens.survives(n) {
+		return nil, &lcfs.Error{Op: "find", Kind: lcfs.Stale, Ino: ino}
+	}
+	tx.use(n)
+	return n, nil
+}
+
+// current reports whether what is in memory of n may be believed.
+func (tx *Tx) current(n *Node) bool {
+	if n == nil || n.batch != nil {
+		return n != nil
+	}
+	if l := tx.v.leases.on(n); l != nil {
+		return n.checked >= l.since
+	}
+	return n.checked >= tx.floor
+}
+
+// Inodes brings many inodes into memory with few requests. Those that do not exist are no error.
+func (tx *Tx) Inodes(inos []lcfs.Ino) error {
+	var missing []lcfs.Ino
+	for _, ino := range inos {
+		if n := tx.v.nodes[ino]; !tx.current(n) && tx.v.pending(n) == nil {
+			// Inode waits for those
+			missing = append(missing, ino)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, missing...) })
+}
+
+// Dir is Inode for a directory. Kind NotDir.
+func (tx *Tx) Dir(ino lcfs.Ino) (*Node, error) {
+	n, err := tx.Inode(ino)
+	if err != nil {
+		return nil, err
+	}
+	if !n.Rec.IsDir() {
+		return nil, &lcfs.Error{Op: "find", Kind: lcfs.NotDir, Ino: ino}
+	}
+	return n, nil
+}
+
+// Resolve finds a directory and what stands under a name in it: nil if nothing does.
+func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error) {
+	v := tx.v
+	if p := v.promises.of(tx, parent, name); p != nil {
+		return nil, nil, p.awaited(tx)
+	}
+	ask := func(ctx context.Context) error { return v.fetch.names(ctx, parent, name) }
+	if d := v.nodes[parent]; d != nil && !d.gone && v.pending(d) == nil && (d.loose || !tx.current(d)) {
+		return nil, nil, tx.fetch(ask) // one request for the directory, the name and the inode
+	}
+	dir, err = tx.Dir(parent)
+	if err != nil {
+		return nil, nil, err
+	}
+	e, ok := dir.names[name]
+	if !ok && !dir.lacks(name) {
+		return nil, nil, tx.fetch(ask)
+	}
+	if e.Ino == 0 {
+		return dir, nil, nil
+	}
+	if c := v.nodes[e.Ino]; c == nil || v.pending(c) == nil && (c.gone || !tx.current(c)) {
+		if o := &dir.inOrder; o.coming != nil && e.Ino <= o.last {
+			come := o.coming
+			return nil, nil, tx.fetch(func(ctx context.Context) error { return await(ctx, come) })
+		}
+		return nil, nil, tx.fetch(ask) // the name too: it may have gone with the inode
+	}
+	child, err = tx.Inode(e.Ino)
+	if err != nil {
+		return nil, nil, err
+	}
+	if child.Rec.FID != e.FID {
+		return nil, nil, &lcfs.Error{Op: "find", Kind: lcfs.Corrupt, Ino: e.Ino}
+	}
+	dir.ahead.found++
+	if dir.inOrder.wanted(e.Ino) {
+		select {
+		case v.fetch.soon <- parent:
+		default:
+		}
+	}
+	return dir, child, nil
+}
+
+// Present is Resolve for many names of a directory, with few requests. It calls each with the
+// place in the list of every name that is still there, and its node; what it asks of the Tx
+// meanwhile is about that name alone.
+func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error) error {
+	v := tx.v
+	ask := func(ctx context.Context) error {
+		all := make([]string, len(list))
+		for i, e := range list {
+			all[i] = e.Name
+		}
+		return v.fetch.names(ctx, parent, all...)
+	}
+	if d := v.nodes[parent]; d != nil && !d.gone && v.pending(d) == nil && (d.loose || !tx.current(d)) {
+		return tx.fetch(ask)
+	}
+	dir, err := tx.Dir(parent)
+	if err != nil {
+		return err
+	}
+	for _, e := range list {
+		now, ok := dir.names[e.Name]
+		if !ok && !dir.lacks(e.Name) {
+			return tx.fetch(ask)
+		}
+		if c := v.nodes[now.Ino]; now.Ino != 0 && (c == nil || v.pending(c) == nil && (c.gone || !tx.current(c))) {
+			return tx.fetch(ask)
+		}
+	}
+	used, kernel := tx.used, tx.kernel
+	defer func(found int) { dir.ahead.found = found }(dir.ahead.found) // they were not asked for
+	for i, e := range list {
+		tx.used, tx.kernel = used, kernel
+		if dir.names[e.Name].Ino == 0 {
+			continue
+		}
+		_, n, err := tx.Resolve(parent, e.Name)
+		if err == nil {
+			err = each(i, n)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Empty reports whether a directory has no entries.
+func (n *Node) Empty() bool { return n.sums.Rows == seal.Digest{} }
+
+// Xattrs reads the extended attributes of an inode. Names without their value; the target of a
+// symbolic link is not among them.
+func (tx *Tx) Xattrs(n *Node) ([]string, error) {
+	if n.xattrs == nil {
+		ino := n.Rec.Ino
+		return nil, tx.fetch(func(ctx context.Context) error { return tx.v.fetch.xattrs(ctx, ino) })
+	}
+	list := make([]string, 0, len(n.xattrs))
+	for name := range n.xattrs {
+		if name != "" {
+			list = append(list, name)
+		}
+	}
+	return list, nil
+}
+
+// XattrRoom returns how many bytes the value of an extended attribute may have at most, beside the
+// others of the inode; negative: its name is one too many. The Tx has to have read them all.
+func (n *Node) XattrRoom(name string) int {
+	room, names := lcfs.MaxXattrs-len(name)-xattrCost, len(name)+1
+	for other, x := range n.xattrs {
+		if other != name {
+			room -= len(other) + len(x.value) + xattrCost
+			names += len(other) + 1
+		}
+	}
+	if names > xattrNames {
+		return -1
+	}
+	return room
+}
+
+// Xattr returns one extended attribute, or with the empty name the target of a symbolic link. Kind
+// NoAttr. The value must not be changed.
+func (tx *Tx) Xattr(n *Node, name string) ([]byte, error) {
+	if _, err := tx.Xattrs(n); err != nil {
+		return nil, err
+	}
+	x, ok := n.xattrs[name]
+	if !ok {
+		return nil, &lcfs.Error{Op: "get attribute", Kind: lcfs.NoAttr, Ino: n.Rec.Ino}
+	}
+	return x.value, nil
+}
+
+// Content is a number that is the same as before only if nobody else can have changed the inode in
+// between.
+func (tx *Tx) ContentVersion(n *Node) uint64 {
+	if l := tx.v.leases.on(n); l != nil {
+		return l.since | 1<<63
+	}
+	return n.Rec.V
+}
+
+// Read is a number that is the same as before if nobody else has changed the inode in between, as
+// far as this mount has heard.
+func (tx *Tx) ReadVersion(n *Node) uint64 { return n.kept }
+
+// Session is that of the Volume.
+func (tx *Tx) Session() uint64 { return tx.v.began.Load() }
+
+// Opens is the number of handles that this mount has on an inode.
+func (tx *Tx) Opens(ino lcfs.Ino) int { return tx.v.opens.handles(ino) }
+
+// Now is the time for a change of n: later than all times it was given before.
+func (tx *Tx) Now(n *Node) int64 { return max(tx.v.master.Now().UnixNano(), n.Rec.Ctime+1) }

@@ -1,0 +1,402 @@
+package metadata
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
+	"lcfs/pkg/wire"
+)
+
+// known is what is known of a file's windows as of one version of its record: all of them, but for
+// those that a refused change was about. rows is always the digest of just these windows, so
+// whatever makes it that of a record is what was written.
+type known struct {
+	fid     lcfs.FID
+	windows windows
+	rows    seal.Digest
+	v       uint64
+	part    bool // some were dropped
+}
+
+// knows returns what is known of a file's windows: as of the present version, or of an earlier one;
+// nil: nothing.
+func (n *Node) knows() *known {
+	if n.gone || !n.listed || !n.Rec.IsFile() {
+		return n.known
+	}
+	return &known{fid: n.Rec.FID, windows: n.windows, rows: n.sums.Rows, v: n.Rec.V}
+}
+
+// keep is called before a node is forgotten because others have changed its inode: the next one
+// gets what is known of the windows that the refused batch has not touched.
+func (c *cache) keep(n *Node, b *batch) {
+	k := n.knows()
+	if k == nil || len(k.windows.of) <= 1 || n.batch != b || len(n.resealed) > 0 {
+		return
+	}
+	if len(c.kept) >= maxKept {
+		clear(c.kept)
+	}
+	if n.listed {
+		// older than what the batch was made from: some are missing, even if nobody changed it
+		k.v = max(n.Rec.V, 2) - 2
+	}
+	for e := range b.extents {
+		if e.Ino == n.Rec.Ino {
+			k.drop(windowAt(e.Off))
+		}
+	}
+	c.kept[n.Rec.Ino] = k
+}
+
+const maxKept = 64 // files whose windows wait for a new record
+
+// drop takes a window out.
+func (k *known) drop(i uint32) {
+	w := k.windows.of[i]
+	switch {
+	case w == nil:
+		return
+	case i == 0:
+		k.rows.Sub(w.sum(k.fid))
+	case w.v != 0:
+		k.rows.Sub(w.record(k.fid, i))
+	}
+	k.windows.taken -= w.taken()
+	k.windows.order = nil
+	delete(k.windows.of, i)
+	k.part = true
+}
+
+// remember gives a file that has got a new record what was known before. With the same digest, the
+// windows are the same.
+func (n *Node) remember(k *known) {
+	if n.listed || k == nil || k.fid != n.Rec.FID {
+		return
+	}
+	if k.rows == n.sums.Rows {
+		n.take(k.windows)
+	} else {
+		n.known = k
+	}
+}
+
+// take gives a file windows that make the digest in its record. That may have got another key since
+// they were known: then window 0, which shares it, is empty, else the digest were not the same.
+func (n *Node) take(ws windows) {
+	if w := ws.of[0]; w != nil {
+		w.key = n.key
+	}
+	n.windows, n.listed, n.known = ws, true, nil
+}
+
+// What is asked of a file's windows, each if the one before does not do.
+const (
+	askOne     = iota // the extents of the window that is wanted
+	askChanged        // and which windows were changed since the file was known
+	askFirst          // and the extents of window 0, which the digest of the file has, too
+	askAll            // nothing is known, or the masters do not remember what was changed
+)
+
+const maxAll = 4 // times that everything is asked for, before the answers count as wrong
+
+// look brings up to date what is known of a file's windows, and reads the extents of one. Answers
+// may come from different moments, as others may change the file again and again: what was changed
+// meanwhile is asked for until nothing is missing, and that is less each time. No answer has to be
+// complete or true, since nothing of them is used before it makes, together with what was
+// known, the digest in the last record. For one goroutine, which keeps the node busy.
+type windowFetch struct {
+	f       *fetcher
+	n       *Node
+	ino     lcfs.Ino
+	fid     lcfs.FID
+	want    uint32
+	ask     int
+	all     int    // times that everything was asked for
+	known   known  // not changed before install
+	since   uint64 // what was changed after this version may be missing
+	changed map[uint32]*window
+	rows    seal.Digest   // of known with changed
+	extents []meta.Extent // of the window that is wanted, if that is not window 0
+	read    uint64        // version as of which they are
+}
+
+// window reads the extents of one window, and if that is not known which others there are.
+func (f *fetcher) window(ctx context.Context, ino lcfs.Ino, i uint32) error {
+	return f.quiesce(ctx, ino, func(n *Node) error {
+		l := &windowFetch{f: f, n: n, ino: ino, want: i, ask: askAll}
+		f.cache.mu.Lock()
+		l.fid = n.Rec.FID
+		if k := n.knows(); k != nil {
+			l.begin(*k)
+			l.ask = askChanged
+		}
+		if n.listed {
+			l.ask = askOne
+		}
+		f.cache.mu.Unlock()
+		for range maxTries {
+			if done, err := l.once(ctx); done || err != nil {
+				return err
+			}
+		}
+		return l.wrong("no two answers fit together")
+	})
+}
+
+func (l *windowFetch) begin(k known) {
+	l.known, l.since, l.rows, l.changed = k, k.v, k.rows, map[uint32]*window{}
+}
+
+func (l *windowFetch) wrong(why string) error {
+	return &lcfs.Error{Op: "read extents", Kind: lcfs.Corrupt, Ino: l.ino, Err: errors.New(why)}
+}
+
+// once asks once. done: that did, or the operation has to start again in any case.
+func (l *windowFetch) once(ctx context.Context) (done bool, err error) {
+	if l.ask == askAll {
+		if l.all++; l.all > maxAll {
+			return false, l.wrong("windows are not those that were written")
+		}
+		l.begin(known{fid: l.fid, windows: newWindows()})
+	}
+	windows := l.question()
+	rows, at, err := l.get(ctx, windows)
+	if err != nil || rows == nil {
+		return err == nil, err
+	}
+	began := versionIn(rows, l.ino)
+	keys, err := l.refresh(rows, at)
+	if err != nil || keys == nil {
+		return err == nil, err
+	}
+	for _, w := range windows {
+		if err := l.takeExtents(w.Index, rows.Extents, keys.own(), began); err != nil {
+			return false, err
+		}
+	}
+	for from := uint32(1); ; {
+		next, err := l.takeWindows(keys, rows.Windows)
+		if err != nil {
+			return false, err
+		}
+		if len(rows.Windows) < lcfs.MaxCommandRows || next == 0 {
+			return l.install(began)
+		}
+		if next <= from {
+			return false, l.wrong("windows out of order")
+		}
+		from = next
+		rows, at, err = l.f.get(ctx, &wire.Get{Inodes: []uint64{uint64(l.ino)}, WindowLists: l.list(from)})
+		if err != nil {
+			return false, err
+		}
+		if keys, err = l.refresh(rows, at); err != nil || keys == nil {
+			return err == nil, err
+		}
+	}
+}
+
+// question is whose extents l.ask asks for.
+func (l *windowFetch) question() (windows []*wire.WindowRef) {
+	if l.ask < askAll {
+		windows = append(windows, &wire.WindowRef{Ino: uint64(l.ino), Index: l.want})
+	}
+	if l.ask == askAll || l.ask == askFirst && l.want > 0 {
+		windows = append(windows, &wire.WindowRef{Ino: uint64(l.ino)})
+	}
+	return windows
+}
+
+// get asks for the extents of windows and for what else l.ask says. Extents of small files in the
+// same directory may come with them. nil: the operation has to start again.
+func (l *windowFetch) get(ctx context.Context, windows []*wire.WindowRef) (rows *wire.Rows, at uint64, err error) {
+	g := &wire.Get{Inodes: []uint64{uint64(l.ino)}, Windows: slices.Clone(windows)}
+	if l.ask > askOne {
+		g.WindowLists = l.list(1)
+	}
+	var beside []lcfs.Ino
+	if l.want == 0 {
+		l.f.cache.mu.Lock()
+		beside = l.f.filesBeside(l.n)
+		l.f.cache.mu.Unlock()
+	}
+	for _, other := range beside {
+		g.Inodes = append(g.Inodes, uint64(other))
+		g.Windows = append(g.Windows, &wire.WindowRef{Ino: uint64(other)})
+	}
+	if rows, at, err = l.f.get(ctx, g); err != nil {
+		return nil, 0, err
+	}
+	if same, err := l.moreExtents(ctx, windows, rows); err != nil || !same {
+		return nil, 0, err
+	}
+	extents := map[lcfs.Ino][]*wire.FileRow{}
+	for _, r := range rows.Extents {
+		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
+	}
+	l.f.filesAhead(beside, rows, extents)
+	rows.Extents = extents[l.ino]
+	return rows, at, nil
+}
+
+// moreExtents reads on if windows have more extents than one answer may have. It reports whether
+// the file stayed the same meanwhile.
+func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef,
+	rows *wire.Rows) (same bool, err error) {
+	for rows.More && len(rows.Extents) > 0 {
+		end := rows.Extents[len(rows.Extents)-1]
+		if lcfs.Ino(end.Ino) != l.ino { // what is missing is of others
+			return true, nil
+		}
+		last, err := meta.ParseExtent(end.Row)
+		if err != nil {
+			return false, err
+		}
+		for len(windows) > 1 && windows[0].Index != windowAt(last.Off) {
+			windows = windows[1:]
+		}
+		g := &wire.Get{Inodes: []uint64{uint64(l.ino)},
+			Windows: []*wire.WindowRef{{Ino: uint64(l.ino), Index: windows[0].Index, From: last.Off + 1}}}
+		g.Windows = append(g.Windows, windows[1:]...)
+		next, err := l.f.master.Get(ctx, g)
+		if err != nil || versionIn(next, l.ino) != versionIn(rows, l.ino) {
+			return false, err
+		}
+		rows.Extents, rows.Chunks = append(rows.Extents, next.Extents...), append(rows.Chunks, next.Chunks...)
+		rows.More = next.More && len(next.Extents) > 0
+	}
+	return true, nil
+}
+
+// list asks for the windows from one on that were changed since, or with since = 0 for all.
+func (l *windowFetch) list(from uint32) []*wire.WindowRef {
+	return []*wire.WindowRef{{Ino: uint64(l.ino), Index: from, From: int64(l.since)}}
+}
+
+// refresh takes in the record of the file, and returns the keys for its rows; nil: the operation
+// has to start again.
+func (l *windowFetch) refresh(rows *wire.Rows, at uint64) (rowKeys, error) {
+	c := l.f.cache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ok, err := c.refresh(l.n, l.ino, rows, at); err != nil || !ok {
+		return nil, err
+	}
+	l.f.chunks.put(rows.Chunks)
+	return c.keys(&l.n.Rec)
+}
+
+// at returns a window as far as it is known by now.
+func (l *windowFetch) at(i uint32) *window {
+	if w := l.changed[i]; w != nil {
+		return w
+	}
+	return l.known.windows.of[i]
+}
+
+// takeExtents takes in the extents of window i that are among rows.
+func (l *windowFetch) takeExtents(i uint32, rows []*wire.FileRow, key *seal.Keys, v uint64) error {
+	var list []meta.Extent
+	for _, r := range rows {
+		e, err := meta.ParseExtent(r.Row)
+		if err != nil {
+			return err
+		}
+		if windowAt(e.Off) != i {
+			continue
+		}
+		if len(list) > 0 && e.Off < list[len(list)-1].Range().End() {
+			return l.wrong("extents out of order")
+		}
+		list = append(list, e)
+	}
+	if i > 0 {
+		l.extents, l.read = list, v
+		return nil
+	}
+	w := &window{rows: list, loaded: true, key: key}
+	w.stored = bytesOf(list)
+	if old := l.at(0); old != nil {
+		l.rows.Sub(old.sum(l.fid))
+	}
+	l.rows.Add(w.sum(l.fid))
+	l.changed[0] = w
+	return nil
+}
+
+// takeWindows opens records of windows from 1 on, and puts them into the digest instead of those
+// that were known. It returns the number behind the last, 0 if there are none.
+func (l *windowFetch) takeWindows(keys rowKeys, rows [][]byte) (next uint32, err error) {
+	for _, b := range rows {
+		row, err := meta.ParseWindow(b)
+		if err != nil {
+			return 0, err
+		}
+		if row.Index == 0 {
+			return 0, l.wrong("window 0 has a record")
+		}
+		next = row.Index + 1
+		old := l.at(row.Index)
+		if old != nil && old.v == row.V {
+			continue
+		}
+		w, err := openWindow(keys, l.fid, &row)
+		if err != nil {
+			return 0, err
+		}
+		if old != nil && old.v != 0 {
+			l.rows.Sub(old.record(l.fid, row.Index))
+		}
+		l.rows.Add(w.record(l.fid, row.Index))
+		l.changed[row.Index] = w
+	}
+	return next, nil
+}
+
+// install has the operation use what was read, if it makes the digest of the last record. If not,
+// more has to be asked.
+func (l *windowFetch) install(began uint64) (done bool, err error) {
+	w, whole := l.at(l.want), false
+	if w != nil && !w.loaded {
+		read := window{rows: l.extents, key: w.key}
+		whole = read.sum(l.fid) == w.digest
+	}
+	c, n := l.f.cache, l.n
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.nodes[l.ino] != n:
+		return true, nil
+	case l.rows == n.sums.Rows:
+	case began != n.Rec.V:
+		l.since, l.ask = began, askFirst
+		return false, nil
+	case l.ask < askAll && (l.known.v != began || l.known.part):
+		l.ask++
+		return false, nil
+	default:
+		return false, l.wrong("extents are not those that were written")
+	}
+	for i, w := range l.changed {
+		l.known.windows.put(i, w)
+	}
+	n.take(l.known.windows)
+	if whole {
+		n.windows.load(l.want, l.extents)
+	} else if w != nil && !w.loaded && l.read == n.Rec.V {
+		return false, l.wrong("extents of a window are not those that were written")
+	}
+	return true, nil
+}
+
+func bytesOf(extents []meta.Extent) (sum int64) {
+	for _, e := range extents {
+		sum += int64(e.Len)
+	}
+	return sum
+}

@@ -1,0 +1,125 @@
+package snapshotfs
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// masters have a list of snapshots, and take a while to tell it.
+type masters struct {
+	list  []*wire.Snapshot
+	err   error
+	asked atomic.Int64
+	later time.Duration // they answer
+}
+
+func (m *masters) Get(context.Context, *wire.Get) (*wire.Rows, error) { return &wire.Rows{}, nil }
+
+func (m *masters) Snapshots(context.Context) (*wire.Snapshots, error) {
+	m.asked.Add(1)
+	time.Sleep(10*time.Millisecond + m.later)
+	return &wire.Snapshots{Dir: ".snapshots", Snapshots: m.list}, m.err
+}
+
+func newTree(t *testing.T, m *masters) *Tree {
+	t.Helper()
+	id, err := keys.NewIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	k, err := keys.Format(id, keys.DefaultParams())
+	if err != nil {
+		t.Fatal(err)
+	}
+	ring, err := k.Unlock(id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return NewTree(New(Config{Master: m, Ring: ring, Root: k.RootFID()}), nil)
+}
+
+// TestDeleted has a snapshot go while programs use it, and another come.
+func TestDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &masters{list: []*wire.Snapshot{{Number: 1, Name: "a"}, {Number: 2, Name: "b"}, {Number: 3, Name: "x/y"}}}
+		tree := newTree(t, m)
+		a, number, err := tree.Latest(t.Context(), 0)
+		if err != nil || number != 2 {
+			t.Fatalf("the latest is %d, %v", number, err)
+		}
+		id, err := tree.views.enter(entry{number: 2, dir: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		m.list = []*wire.Snapshot{{Number: 1, Name: "a"}, {Number: 4, Name: "c"}}
+		time.Sleep(2 * listAge)
+		if _, err := tree.Readlink(t.Context(), a.Ino); lcfs.KindOf(err) != lcfs.Stale {
+			t.Errorf("a link to a snapshot that has gone: %v", err)
+		}
+		if _, err := tree.Read(t.Context(), nodeOf(id, 7), 0, make([]byte, 9)); lcfs.KindOf(err) != lcfs.Stale {
+			t.Errorf("a file in a snapshot that has gone: %v", err)
+		}
+		if _, number, err = tree.Latest(t.Context(), 1); err != nil || number != 1 {
+			t.Errorf("who had the first as the latest now has %d, %v", number, err)
+		}
+		if _, number, err = tree.Latest(t.Context(), 2); err != nil || number != 4 {
+			t.Errorf("who had one that has gone now has %d, %v", number, err)
+		}
+	})
+}
+
+// TestAskedTogether has many look for the name of the snapshots at once, as every look-up of a name
+// that does not exist does: that takes one question a minute, also of masters that know of none.
+func TestAskedTogether(t *testing.T) {
+	for _, err := range []error{nil, lcfs.E("read message", lcfs.Unsupported, nil)} {
+		synctest.Test(t, func(t *testing.T) {
+			m := &masters{err: err}
+			tree := newTree(t, m)
+			for range 2 {
+				var all sync.WaitGroup
+				for range 100 {
+					all.Go(func() {
+						if got := tree.Hidden(t.Context(), ".snapshots"); got != (err == nil) {
+							t.Errorf("the name stands for snapshots: %v", got)
+						}
+						if tree.Hidden(t.Context(), "other") || tree.Hidden(t.Context(), "") {
+							t.Error("another name stands for snapshots")
+						}
+					})
+				}
+				all.Wait()
+			}
+			if n := m.asked.Load(); n != 1 {
+				t.Errorf("the masters were asked %d times", n)
+			}
+		})
+	}
+}
+
+// TestSilentMasters has programs go on making files while another master is elected.
+func TestSilentMasters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &masters{}
+		tree := newTree(t, m)
+		tree.Hidden(t.Context(), "new")
+		m.later = 5 * time.Second
+		for range 100 {
+			began := time.Now()
+			if tree.Hidden(t.Context(), "new") || !tree.Hidden(t.Context(), ".snapshots") || time.Since(began) > 0 {
+				t.Fatalf("to look for a name took %v", time.Since(began))
+			}
+			time.Sleep(3 * time.Second)
+		}
+		if n := m.asked.Load(); n < 5 {
+			t.Errorf("the masters were asked %d times in five minutes", n)
+		}
+	})
+}

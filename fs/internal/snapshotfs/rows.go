@@ -1,0 +1,50 @@
+package snapshotfs
+
+import (
+	"context"
+	"time"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// rows reads the rows of one snapshot for package names, and refuses to change any.
+type rows struct {
+	master Master
+	number uint64
+}
+
+var _ metadata.Master = rows{}
+
+var errReadOnly = lcfs.Errorf("change a snapshot", lcfs.NotPermitted, "it stays as it is")
+
+func (r rows) Get(ctx context.Context, g *wire.Get) (*wire.Rows, error) {
+	g.Snapshot = r.number
+	return r.master.Get(ctx, g)
+}
+
+func (rows) Submit(_ func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
+	go done(nil, errReadOnly)
+}
+
+func (r rows) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
+	r.Submit(build, done)
+}
+
+func (rows) Send()   {}
+func (rows) Attend() {}
+
+func (rows) Do(context.Context, *wire.Command) (*wire.Result, error) { return nil, errReadOnly }
+
+func (rows) Release(...lcfs.Ino) {}
+
+// Trust is for ever.
+func (rows) Trust() time.Duration { return time.Hour }
+
+func (rows) Now() time.Time { return time.Now() }
+
+func (rows) Saw(int64) {}
+
+// Restart does nothing: the session is not to blame for what is wrong with a snapshot.
+func (rows) Restart(error) {}

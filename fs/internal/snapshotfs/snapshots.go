@@ -1,0 +1,188 @@
+package snapshotfs
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"sync"
+	"time"
+
+	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+const (
+	maxOpen  = 8      // snapshots with rows in memory
+	maxNodes = 25_000 // inodes of each, about
+)
+
+// Master is what this package needs of the session.
+type Master interface {
+	Get(context.Context, *wire.Get) (*wire.Rows, error)
+	Snapshots(context.Context) (*wire.Snapshots, error)
+}
+
+// Config of Snapshots.
+type Config struct {
+	Master Master
+	Ring   *keys.Ring // of the present
+	Root   lcfs.FID   // fid that the root directory must have
+	Log    *slog.Logger
+}
+
+// Snapshots are those of a volume. Safe for concurrent use.
+type Snapshots struct {
+	cfg   Config
+	known known
+	data  *filedata.Data
+
+	mu   sync.Mutex
+	open []*Snapshot // the one that was used last at the end
+}
+
+// Snapshot is the volume as it was. Inodes have the numbers that they have in the present. It goes
+// on working until it is deleted: then what is not in memory is Stale. Safe for concurrent use.
+type Snapshot struct {
+	*ops.Reader
+	Info
+	files ops.ExtentStore
+}
+
+// New makes Snapshots that need Join before files are read.
+func New(cfg Config) *Snapshots {
+	return &Snapshots{cfg: cfg, known: known{master: cfg.Master}}
+}
+
+// Join says where the content of files comes from. That asks Extents for what it needs.
+func (s *Snapshots) Join(d *filedata.Data) { s.data = d }
+
+// All returns which snapshots there are, the oldest first.
+func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
+	said, err := s.known.get(ctx, 0)
+	if err != nil {
+		return nil, err
+	}
+	return said.snapshots, nil
+}
+
+// Hidden reports whether a name that a directory does not have is that of its snapshots.
+func (s *Snapshots) Hidden(ctx context.Context, name string) bool {
+	said, err := s.known.get(ctx, nameAge)
+	return err == nil && name == said.dir && name != ""
+}
+
+// times returns the value of Times.
+func (s *Snapshots) times(ctx context.Context) ([]byte, error) {
+	all, err := s.All(ctx)
+	if err != nil {
+		return nil, err
+	}
+	times := make(map[string]time.Time, len(all))
+	for _, i := range all {
+		times[i.Name] = i.Taken
+	}
+	return json.Marshal(times)
+}
+
+// Find returns the snapshot with a name. Kind NotFound.
+func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
+	is := func(i *Info) bool { return i.Name == name }
+	said, err := s.known.get(ctx, listAge)
+	if err == nil && said.find(is) == nil { // it may have been taken a moment ago
+		said, err = s.known.get(ctx, 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if i := said.find(is); i != nil {
+		return s.use(i), nil
+	}
+	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is none of this name")
+}
+
+// slot returns the snapshot whose inodes have these upper bits. Kind Stale if it is not there any
+// more.
+func (s *Snapshots) slot(ctx context.Context, slot uint64) (*Snapshot, error) {
+	return s.at(ctx, func(i *Info) bool { return i.slot() == slot })
+}
+
+func (s *Snapshots) at(ctx context.Context, is func(*Info) bool) (*Snapshot, error) {
+	said, err := s.known.get(ctx, listAge)
+	if err != nil {
+		return nil, err
+	}
+	if i := said.find(is); i != nil {
+		return s.use(i), nil
+	}
+	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "it is not there any more")
+}
+
+// use returns a snapshot with what is in memory of it, and has it stay there.
+func (s *Snapshots) use(i *Info) *Snapshot {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for at, open := range s.open {
+		// masters that were restored from a backup may use a number again
+		if open.Number == i.Number && open.Taken.Equal(i.Taken) {
+			copy(s.open[at:], s.open[at+1:])
+			s.open[len(s.open)-1] = open
+			return open
+		}
+	}
+	if len(s.open) == maxOpen {
+		s.open = append(s.open[:0], s.open[1:]...)
+	}
+	made := s.make(i)
+	s.open = append(s.open, made)
+	return made
+}
+
+// make returns a snapshot of which nothing is in memory.
+func (s *Snapshots) make(i *Info) *Snapshot {
+	n := metadata.New(metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, MaxNodes: maxNodes,
+		Log: s.cfg.Log}, rows{s.cfg.Master, i.Number})
+	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
+	slot := i.slot()
+	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n},
+		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
+}
+
+// Rows are what the snapshot is read from.
+func (s *Snapshot) Rows() *metadata.DB { return s.files.Names }
+
+// Extents returns the extents of a file that touch r, and its size, for package filedata.
+func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
+	slot, ino := split(number)
+	at, err := s.slot(ctx, slot)
+	if err != nil {
+		return nil, 0, err
+	}
+	return at.files.Extents(ctx, ino, r)
+}
+
+// having returns the snapshots that have a directory of the present. What is there now was there
+// ever since it was made, so they are those from one on.
+func (s *Snapshots) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
+	all, err := s.All(ctx)
+	if err != nil {
+		return nil, err
+	}
+	without, end := 0, len(all) // the first so many do not have it, and from end on all do
+	for without < end {
+		mid := (without + end) / 2
+		switch _, err := s.make(&all[mid]).GetAttr(ctx, dir); {
+		case err == nil:
+			end = mid
+		case lcfs.KindOf(err) == lcfs.Stale:
+			without = mid + 1
+		default:
+			return nil, err
+		}
+	}
+	return all[end:], nil
+}

@@ -1,0 +1,86 @@
+package snapshotfs
+
+import (
+	"sync"
+
+	"lcfs/pkg/lcfs"
+)
+
+// views are the places at which the kernel has entered snapshots. The kernel lets a directory stand
+// in one place only, and moves it there when it is found in another, which fails now and then while
+// others use it. So what was entered at different places has nodes of its own. Those go when the
+// kernel has forgotten them all.
+type views struct {
+	mu   sync.Mutex
+	all  map[uint64]*view // by the upper bits of their nodes
+	ids  map[entry]uint64
+	last uint64
+}
+
+// entry is where a view begins: a directory in a snapshot.
+type entry struct {
+	number uint64 // of the snapshot
+	dir    lcfs.Ino
+}
+
+type view struct {
+	entry
+	told uint64 // how often the kernel was told of its nodes, less what it has forgotten
+}
+
+// enter returns the view that begins at a directory, of which the kernel is about to be told. If
+// there can be no more it is another of the same snapshot. Kind Limit: there is none.
+func (v *views) enter(e entry) (id uint64, err error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	id, ok := v.ids[e]
+	if !ok && len(v.all) < slots {
+		for v.last = v.last%slots + 1; v.all[v.last] != nil; v.last = v.last%slots + 1 {
+		}
+		id, ok = v.last, true
+		v.all[id], v.ids[e] = &view{entry: e}, id
+	}
+	for other, at := range v.all {
+		if ok {
+			break
+		}
+		id, ok = other, at.number == e.number
+	}
+	if !ok {
+		return 0, lcfs.Errorf("find snapshot", lcfs.Limit, "programs look at too many")
+	}
+	v.all[id].told++
+	return id, nil
+}
+
+// number returns the snapshot that a view shows, 0 if there is no such view.
+func (v *views) number(id uint64) uint64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if at := v.all[id]; at != nil {
+		return at.number
+	}
+	return 0
+}
+
+// tell notes that the kernel is told of a node.
+func (v *views) tell(id uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if at := v.all[id]; at != nil {
+		at.told++
+	}
+}
+
+func (v *views) forget(id, times uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	at := v.all[id]
+	if at == nil {
+		return
+	}
+	if at.told -= min(times, at.told); at.told == 0 {
+		delete(v.all, id)
+		delete(v.ids, at.entry)
+	}
+}

@@ -1,0 +1,177 @@
+package dashboard
+
+import (
+	"context"
+	"embed"
+	"encoding/json"
+	"net"
+	"net/http"
+	"net/netip"
+	"strings"
+	"sync"
+	"time"
+)
+
+//go:embed index.html page.css page.js
+var files embed.FS
+
+// policy lets the browser load the three files and the JSON, and nothing else from anywhere.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
+
+const (
+	fresh   = time.Second      // how long an answer is good for all who look
+	timeout = 10 * time.Second // for the masters to answer
+)
+
+// Config is what the page needs of a master. Now and Day return what becomes JSON for page.js.
+type Config struct {
+	Now func(context.Context) (any, error) // how the cluster is
+	Day func() any                         // what it did in the last day
+	Key func() *Key                        // nil: the masters have none yet
+}
+
+type pages struct{ Config }
+
+// Handler returns what serves the page at / and the files beside it.
+func Handler(c Config) http.Handler {
+	p := &pages{c}
+	mux := http.NewServeMux()
+	for path, name := range map[string]string{"/{$}": "index.html", "/page.css": "page.css", "/page.js": "page.js"} {
+		mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Cache-Control", "no-cache") // the next version has others
+			http.ServeFileFS(w, r, files, name)
+		})
+	}
+	day := func(context.Context) (any, error) { return c.Day(), nil }
+	mux.Handle("GET /now.json", p.guarded(&answers{ask: c.Now}))
+	mux.Handle("GET /day.json", p.guarded(&answers{ask: day}))
+	mux.HandleFunc("GET /login", p.login)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", policy)
+		h.Set("Cross-Origin-Opener-Policy", "same-origin")
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("Referrer-Policy", "no-referrer")
+		h.Set("X-Content-Type-Options", "nosniff")
+		mux.ServeHTTP(w, r)
+	})
+}
+
+// guarded lets those through who may see the cluster. The others get two lines, which the page
+// shows: why not, and what to do.
+func (p *pages) guarded(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		if why := p.refusal(r); why != "" {
+			http.Error(w, why, http.StatusForbidden)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func (p *pages) refusal(r *http.Request) string {
+	site := r.Header.Get("Sec-Fetch-Site")
+	switch {
+	case site != "" && site != "same-origin" && site != "none":
+		return "This is not for other sites.\nOpen the page itself."
+	case r.TLS != nil && !p.known(r):
+		return "You are not logged in.\nOpen the link that 'lcfs dashboard' prints on this master. It works for an hour, and this browser stays " +
+			"logged in for a week."
+	case r.TLS != nil:
+		return ""
+	case !fromHere(r):
+		return "This page is for the master's own machine.\n'lcfs dashboard' there says how to look from elsewhere."
+	case !byAddress(r.Host):
+		return "This page has another name here.\nOpen it as localhost or by its address: under a name there could be anybody's site."
+	}
+	return ""
+}
+
+// fromHere reports whether a connection has both ends on this machine.
+func fromHere(r *http.Request) bool {
+	addr, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	if addr == nil {
+		return false
+	}
+	local, err := netip.ParseAddrPort(addr.String())
+	remote, failed := netip.ParseAddrPort(r.RemoteAddr)
+	a, b := local.Addr().Unmap(), remote.Addr().Unmap()
+	return err == nil && failed == nil && (a == b || a.IsLoopback() && b.IsLoopback())
+}
+
+// byAddress reports whether a browser was told an address, or the one name that is always this
+// machine's.
+func byAddress(host string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
+	return err == nil || host == "localhost"
+}
+
+// answers serves the same answer to all who ask at the same time, so that their number costs the
+// masters nothing.
+type answers struct {
+	ask func(context.Context) (any, error)
+
+	mu   sync.Mutex
+	last *answer // guarded by mu
+}
+
+// answer is there once done is closed.
+type answer struct {
+	done chan struct{}
+	body []byte
+	err  error
+	at   time.Time
+}
+
+func (a *answers) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	r := a.get()
+	if r.err != nil {
+		http.Error(w, "The masters do not answer.\n"+r.err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(r.body)
+}
+
+// get asks, or waits for who does.
+func (a *answers) get() *answer {
+	a.mu.Lock()
+	r := a.last
+	mine := r == nil || r.old()
+	if mine {
+		r = &answer{done: make(chan struct{})}
+		a.last = r
+	}
+	a.mu.Unlock()
+	if mine {
+		r.body, r.err = a.fetch()
+		r.at = time.Now()
+		close(r.done)
+	}
+	<-r.done
+	return r
+}
+
+func (r *answer) old() bool {
+	select {
+	case <-r.done:
+		return time.Since(r.at) >= fresh
+	default:
+		return false
+	}
+}
+
+func (a *answers) fetch() ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout) // not the request's: others wait, too
+	defer cancel()
+	v, err := a.ask(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(v)
+}

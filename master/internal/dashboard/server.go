@@ -1,0 +1,120 @@
+package dashboard
+
+import (
+	"context"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"errors"
+	"io/fs"
+	"math/big"
+	"net"
+	"net/http"
+	"os"
+	"time"
+
+	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+const (
+	strangers    = 64 // connections of those who have not logged in
+	strangerLife = 10 * time.Second
+	idle         = time.Minute
+	ownName      = "the page of an lcfs master"
+	ownLife      = 800 * 24 * time.Hour // some browsers take none that lasts longer
+)
+
+// stranger is the key of a connection's *pki.Stranger, which leaves once somebody has logged in.
+type stranger struct{}
+
+// Server returns a server of h for other machines, with TLS. The certificate is read anew for each
+// connection, so that it can be replaced. Who has not logged in gets little: some connections at a
+// time, each for some seconds, which also limits how often he can try a link.
+func Server(h http.Handler, certificate *Certificate) *http.Server {
+	places := pki.NewStrangers(strangers, strangerLife)
+	protocols := &http.Protocols{}
+	protocols.SetHTTP1(true)
+	return &http.Server{
+		Handler: h, Protocols: protocols, ReadHeaderTimeout: strangerLife, IdleTimeout: idle, MaxHeaderBytes: 16 << 10,
+		TLSConfig: &tls.Config{MinVersion: tls.VersionTLS12,
+			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate.load() }},
+		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			return context.WithValue(ctx, stranger{}, places.Enter(conn))
+		},
+	}
+}
+
+// Certificate is a PEM file with a certificate and its key. If there is none, a master makes one
+// that nobody vouches for: browsers warn, and people compare its fingerprint. In its place they can
+// put a file of their own.
+type Certificate struct {
+	Path string
+	Host string // for which to make one
+}
+
+// Fingerprint returns the SHA-256 of the certificate that browsers are shown.
+func (c *Certificate) Fingerprint() (sum [sha256.Size]byte, err error) {
+	cert, err := c.load()
+	if err == nil {
+		sum = pki.Fingerprint(cert.Leaf)
+	}
+	return sum, err
+}
+
+func (c *Certificate) load() (*tls.Certificate, error) {
+	cert, err := c.read()
+	if errors.Is(err, fs.ErrNotExist) || err == nil && cert.Leaf.Subject.CommonName == ownName &&
+		time.Until(cert.Leaf.NotAfter) < ownLife/10 {
+		if err = c.make(); err == nil {
+			cert, err = c.read()
+		}
+	}
+	if err != nil {
+		return nil, lcfs.E("read the page's certificate", lcfs.KindOf(err), err)
+	}
+	return &cert, nil
+}
+
+func (c *Certificate) read() (cert tls.Certificate, err error) {
+	b, err := os.ReadFile(c.Path)
+	if err != nil {
+		return cert, err
+	}
+	return tls.X509KeyPair(b, b)
+}
+
+func (c *Certificate) make() error {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // browsers know no Ed25519
+	if err != nil {
+		return err
+	}
+	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 120))
+	if err != nil {
+		return err
+	}
+	template := &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: ownName},
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(ownLife),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}}
+	if ip := net.ParseIP(c.Host); ip != nil {
+		template.IPAddresses = []net.IP{ip}
+	} else {
+		template.DNSNames = []string{c.Host}
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		return err
+	}
+	secret, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		return err
+	}
+	return disk.Replace(c.Path, append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
+		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: secret})...))
+}

@@ -1,0 +1,263 @@
+package state
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+)
+
+// TestLook looks at rows while they change, and then at damaged ones.
+func TestLook(t *testing.T) {
+	w := newWorkload(t, 11)
+	defer func() { _ = w.m.Close() }()
+	s := w.m.store.(*boltStore)
+	for more, steps := true, 0; more || steps < 3; steps++ {
+		for range 60 {
+			w.step()
+		}
+		if err := w.m.flush(); err != nil {
+			t.Fatal(err)
+		}
+		var err error
+		if more, err = s.look(100); err != nil {
+			t.Fatalf("after %d steps: %v", steps, err)
+		}
+	}
+	scribble(t, filepath.Join(w.m.cfg.Dir, fileName), func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
+	var err error
+	for more := true; more; {
+		more, err = s.look(100)
+	}
+	if lcfs.KindOf(err) != lcfs.Corrupt {
+		t.Errorf("damage was not found: %v", err)
+	}
+}
+
+// TestLookAhead counts how often the kernel is asked for pages, and for how many.
+func TestLookAhead(t *testing.T) {
+	const pages = 10_000
+	page := uintptr(os.Getpagesize())
+	for _, test := range []struct {
+		name        string
+		step        uintptr // from one leaf to the next, in pages
+		asked, most uintptr
+	}{
+		{"in order", 1, pages/(maxAhead/page) + 10, pages + maxAhead/page},
+		{"with gaps", 2, 2*pages/(maxAhead/page) + 10, 2*pages + maxAhead/page},
+		{"in no order", pages - 7777, pages, pages},
+	} {
+		var a ahead
+		asked, all, place := uintptr(0), uintptr(0), uintptr(0)
+		for range pages {
+			for row := range uintptr(3) {
+				if at, size := a.next((1<<20+place)*page + 16 + row*100); size > 0 {
+					asked, all = asked+1, all+size/page
+					if at != (1<<20+place)*page {
+						t.Fatalf("%s: asked for %#x, where page %d is read", test.name, at, place)
+					}
+				}
+			}
+			if place += test.step; test.step > 2 {
+				place %= pages
+			}
+		}
+		if asked > test.asked || all > test.most {
+			t.Errorf("%s: asked %d times, for %d pages of %d", test.name, asked, all, pages)
+		}
+	}
+}
+
+// TestReadAhead goes through many rows, which lie in order, as for a snapshot.
+func TestReadAhead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), fileName)
+	b, err := newBuilder(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range uint64(10_000) {
+		if err := b.put(be.AppendUint64(nil, i), make([]byte, 100)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := b.finish(); err != nil {
+		t.Fatal(err)
+	}
+	s, err := openBolt(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.close()
+	v, err := s.read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.release()
+	c := v.seek(nil).(*boltCursor)
+	for c.key != nil {
+		c.next()
+	}
+	if pages := c.ahead.size / uintptr(os.Getpagesize()); pages < 64 {
+		t.Errorf("the kernel was asked for %d pages at a time", pages)
+	}
+}
+
+// scribble changes a file that others may have open.
+func scribble(t *testing.T, path string, f func(b []byte)) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f(b)
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := file.WriteAt(b, 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := file.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestDamageBehind changes bits in a file that counts as closed in order: what is not found before
+// it is served is found when all rows are looked at.
+func TestDamageBehind(t *testing.T) {
+	w := newWorkload(t, 7)
+	for range 1000 {
+		w.step()
+	}
+	want, path := digest(w.m), filepath.Join(w.m.cfg.Dir, fileName)
+	if err := w.m.Close(); err != nil {
+		t.Fatal(err)
+	}
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	whole = whole[:len(bytes.TrimRight(whole, "\x00"))] // bbolt has made room for more
+	whole = append(whole, make([]byte, 64<<10)...)
+	rnd, behind := rand.New(rand.NewPCG(7, 0)), 0
+	for i := 0; i < 50 || behind < 10; i++ {
+		if i == 1000 {
+			t.Fatalf("only %d of %d changes were found behind", behind, i)
+		}
+		b, dir := flipped(whole, 2*os.Getpagesize()+rnd.IntN(len(whole)-2*os.Getpagesize())), t.TempDir()
+		if err := os.WriteFile(filepath.Join(dir, fileName), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		s, err := openWhole(filepath.Join(dir, fileName), false)
+		if err != nil { // it lies above the rows
+			continue
+		}
+		for more := true; more; {
+			more, err = s.look(100)
+		}
+		if cerr := s.close(); cerr != nil {
+			t.Fatal(cerr)
+		}
+		if err != nil {
+			behind++
+			continue
+		}
+		m := openTest(t, dir)
+		if digest(m) != want && m.Applied() > 0 { // 0: how many pages a leaf has is read only now
+			t.Error("damage was not found")
+		}
+		if err := m.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// TestAnew has a master stop when it finds damage behind, and make its state anew when it starts.
+func TestAnew(t *testing.T) {
+	w := newWorkload(t, 3)
+	for range 100 {
+		w.step()
+	}
+	dir, applied := w.m.cfg.Dir, w.m.Applied()
+	path := filepath.Join(dir, fileName)
+	if err := w.m.Close(); err != nil {
+		t.Fatal(err)
+	}
+	fatal := make(chan error, 1)
+	open := func() *Machine {
+		m, err := Open(Config{Dir: dir, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) {
+			fatal <- err
+			runtime.Goexit()
+		}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
+	}
+	m := open()
+	if m.Applied() != applied {
+		t.Errorf("entry %d is applied, want %d", m.Applied(), applied)
+	}
+	if err := m.Close(); err != nil {
+		t.Fatal(err)
+	}
+	scribble(t, path, func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
+	if err := writeIntactMark(path, false); err != nil {
+		t.Fatal(err)
+	}
+	m = open()
+	if err := <-fatal; !errors.Is(err, lcfs.Corrupt) {
+		t.Errorf("ended by %v", err)
+	}
+	if err := m.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if m = open(); m.Applied() != 0 {
+		t.Error("the damaged state was taken again")
+	}
+	if err := m.Close(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestDeadProcess has processes die: only a state that is known to be whole may be served before
+// its rows are read, and only once until they have been.
+func TestDeadProcess(t *testing.T) {
+	m := openTest(t, t.TempDir())
+	path := filepath.Join(m.cfg.Dir, fileName)
+	die := func() {
+		close(m.stop)
+		m.running.Wait()
+		if err := m.store.close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	whole := func(when string, want bool) {
+		t.Helper()
+		if got, err := wasWhole(path); got != want || err != nil {
+			t.Errorf("%s: whole %v, %v", when, got, err)
+		}
+	}
+	die()
+	whole("died", true)
+	whole("died again before it had looked at all", false)
+	m = openTest(t, m.cfg.Dir)
+	die()
+	m = openTest(t, m.cfg.Dir)
+	die()
+	whole("died after it had looked at all", true)
+	m = openTest(t, m.cfg.Dir)
+	die()
+	scribble(t, path+wholeSuffix, func(b []byte) { b[len(b)-2] ^= 1 })
+	whole("the machine was started again", false)
+	m = openTest(t, m.cfg.Dir)
+	m.cfg.Fatal = func(error) { runtime.Goexit() }
+	m.running.Go(func() { m.fatal(errors.New("a sync failed")) })
+	die()
+	whole("the disk failed", false)
+}

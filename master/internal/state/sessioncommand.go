@@ -1,0 +1,199 @@
+package state
+
+import (
+	"math"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/seal"
+)
+
+// nanoseconds after which a mount of an ended session is no longer expected
+const forgetEnded = 24 * 60 * 60 * 1e9
+
+func (t *tx) beginSession(s *Session) *Result {
+	if t.get(key(tSession, s.SID[:])) != nil {
+		return refuse(lcfs.Exist, "the session lives")
+	}
+	if t.get(key(tEnded, s.SID[:])) != nil {
+		return refuse(lcfs.Fenced, "")
+	}
+	var old [][]byte
+	t.scan(key(tEnded), nil, func(key, val []byte) bool {
+		if int64(be.Uint64(val[1:])) < t.now-forgetEnded {
+			old = append(old, slices.Clone(key))
+		}
+		return true
+	})
+	t.delAll(old)
+	s.Began, s.Acked = t.now, 0
+	t.putRecord(key(tSession, s.SID[:]), s)
+	t.counters().Sessions++
+	return &Result{}
+}
+
+func (t *tx) endSession(sid lcfs.SessionID) *Result {
+	if t.get(key(tSession, sid[:])) == nil {
+		return &Result{}
+	}
+	for _, k := range t.keys(key(tOpen, sid[:]), math.MaxInt) {
+		t.close(t.load(lcfs.ChunkID(lastID(k))))
+	}
+	t.delAll(t.keys(key(tResult, sid[:]), math.MaxInt))
+	t.del(key(tSession, sid[:]))
+	t.sleep(&PutSleepNote{SID: sid})
+	t.put(key(tEnded, sid[:]), be.AppendUint64([]byte{version}, uint64(t.now)))
+	t.counters().Sessions--
+	return &Result{}
+}
+
+// sleep notes what a silent session has, or deletes the note.
+func (t *tx) sleep(k *PutSleepNote) *Result {
+	switch row := key(tSleep, k.SID[:]); {
+	case len(k.Has) > 0 && t.get(key(tSession, k.SID[:])) != nil:
+		t.putRecord(row, k)
+	case len(k.Has) == 0 && t.get(row) != nil:
+		t.del(row)
+	}
+	return &Result{}
+}
+
+func (t *tx) visit(k *LastMount) *Result {
+	switch row := key(tVisit, k.MemberKey[:]); {
+	case k.At != 0:
+		t.putRecord(row, k)
+	case t.get(row) != nil:
+		t.del(row)
+	}
+	return &Result{}
+}
+
+// recorded is the result of a session's command, kept until the mount has received it.
+type recorded struct {
+	Hash   [16]byte
+	Result Result
+}
+
+func (r *recorded) fields(c *codec) {
+	c.fixed(r.Hash[:])
+	r.Result.fields(c)
+}
+
+// mount applies a session's command, once.
+func (t *tx) mount(k *SessionCommand) *Result {
+	s, ok := row(&t.reader, key(tSession, k.SID[:]), parse[Session])
+	if !ok {
+		return refuse(lcfs.Fenced, "")
+	}
+	if k.Seq <= s.Acked || k.Acked >= k.Seq {
+		return refuse(lcfs.Invalid, "the answer to this command has been acknowledged")
+	}
+	answer := resultKey(k.SID, k.Seq)
+	if old, ok := row(&t.reader, answer, parse[recorded]); ok {
+		if old.Hash == k.Hash {
+			return &old.Result
+		}
+		t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
+		return refuse(lcfs.Fenced, "a command came again with other content")
+	}
+	if k.Seq-max(k.Acked, s.Acked) > lcfs.MaxOutstanding {
+		return refuse(lcfs.Limit, "too many unanswered commands")
+	}
+	if k.Acked > s.Acked {
+		t.acknowledge(&s, k.Acked)
+	}
+	if _, ok := k.Body.(*EndSession); ok {
+		return t.applyOrUndo(func() *Result { return t.endSession(k.SID) })
+	}
+	var r *Result
+	if c, ok := k.Body.(*Commit); ok {
+		r = t.commit(k, c)
+	} else {
+		r = t.applyOrUndo(func() *Result { return t.body(k) })
+	}
+	t.putRecord(answer, &recorded{k.Hash, *r})
+	return r
+}
+
+// acknowledge deletes the results that the mount has received.
+func (t *tx) acknowledge(s *Session, upTo uint64) {
+	for seq := s.Acked + 1; seq <= min(upTo, s.Acked+lcfs.MaxOutstanding); seq++ {
+		if r := resultKey(s.SID, seq); t.get(r) != nil {
+			t.del(r)
+		}
+	}
+	s.Acked = upTo
+	t.putRecord(key(tSession, s.SID[:]), s)
+}
+
+func (t *tx) body(k *SessionCommand) *Result {
+	switch b := k.Body.(type) {
+	case *OpenChunk:
+		return t.openChunk(k.SID, b)
+	case *CloseChunk:
+		if c := t.load(b.Chunk); c != nil && c.Session != k.SID {
+			return refuse(lcfs.Invalid, "another session's chunk")
+		}
+		return t.closeChunk(b.Chunk)
+	case *NewRange:
+		return t.newRange(k.SID, b.Count)
+	case *PutKeyring:
+		return t.putKeyring(&b.Keyring)
+	}
+	panic("state: a mount's command that parseEntry let through")
+}
+
+func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
+	cluster, _ := t.cluster()
+	if n := len(k.Servers); n < int(cluster.Settings.MinReplicas) || n > lcfs.MaxReplicas {
+		return refuse(lcfs.Unavailable, "too few servers")
+	}
+	if t.m.sys.NextChunk >= 1<<lcfs.GroupBits {
+		return refuse(lcfs.Limit, "there are no numbers for chunks left")
+	}
+	c := &Chunk{ID: lcfs.ChunkID(t.id48(t.m.sys.NextChunk)), Session: sid, State: ChunkOpen, Changed: t.now}
+	t.m.sys.NextChunk++
+	for _, id := range k.Servers {
+		if s, _ := t.server(id); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver || c.Replica(id) != nil {
+			return refuse(lcfs.Unavailable, "no chunkserver to use: "+string(id))
+		}
+		c.Replicas = append(c.Replicas, Replica{id, lcfs.Epoch(t.id48(t.index)), ReplicaWriting})
+	}
+	h := seal.Header{Chunk: c.ID, D: k.D, E: k.E, Suite: k.Suite, Salt: k.Salt, VID: k.VID}
+	h.Append(c.Header[:0])
+	t.loaded[c.ID] = c
+	return &Result{Chunk: c.ID}
+}
+
+func (t *tx) closeChunk(id lcfs.ChunkID) *Result {
+	if c := t.load(id); c != nil {
+		t.close(c)
+		return &Result{Chunk: id, Length: c.Length}
+	}
+	return &Result{Chunk: id}
+}
+
+func (t *tx) newRange(sid lcfs.SessionID, count uint32) *Result {
+	units := (uint64(count) + RangeUnit - 1) / RangeUnit
+	first := t.m.sys.NextRange
+	if units == 0 || units > MaxRange/RangeUnit || (first+units)*RangeUnit > 1<<lcfs.GroupBits {
+		return refuse(lcfs.Invalid, "inode numbers out of range")
+	}
+	for u := first; u < first+units; u++ {
+		t.put(idKey(tRange, u), append([]byte{version}, sid[:]...))
+	}
+	t.m.sys.NextRange += units
+	return &Result{First: lcfs.Ino(first * RangeUnit), Count: uint32(units * RangeUnit)}
+}
+
+func (t *tx) putKeyring(k *Keyring) *Result {
+	var serial uint64
+	if old, ok := row(&t.reader, tKeyring.All(), parse[Keyring]); ok {
+		serial = old.Serial
+	}
+	if k.Serial != serial+1 {
+		return refuse(lcfs.Conflict, "the keyring has changed")
+	}
+	t.putRecord(tKeyring.All(), k)
+	return &Result{}
+}
