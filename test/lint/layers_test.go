@@ -1,7 +1,6 @@
 // Package lint holds the house's own rules over the whole module, as tests: which package may
-// import which, that every package says what it is, how long files and functions and how wide lines
-// may be, and how many methods a type may have.
-// It only reads the sources.
+// import which, that every package says what it is, and how long files and functions and how wide
+// lines may be. It only reads the sources.
 package lint
 
 import (
