@@ -19,7 +19,7 @@ type reading struct {
 	release chan struct{}
 }
 
-func (r *reading) Look() map[lcfs.ServerID]chunkservers.Info {
+func (r *reading) ListServers() map[lcfs.ServerID]chunkservers.Info {
 	return map[lcfs.ServerID]chunkservers.Info{"cs-0": {Usage: &wire.Usage{Disks: r.disks}}}
 }
 

@@ -15,7 +15,7 @@ type honest struct {
 	free map[lcfs.ServerID]uint64
 }
 
-func (h honest) Look() map[lcfs.ServerID]chunkservers.Info {
+func (h honest) ListServers() map[lcfs.ServerID]chunkservers.Info {
 	out := map[lcfs.ServerID]chunkservers.Info{}
 	for id, free := range h.free {
 		out[id] = chunkservers.Info{Here: true, Usage: &wire.Usage{Free: free}}

@@ -31,7 +31,7 @@ type coldView struct {
 	s *coldStore
 }
 
-func (s *coldStore) bring(keys [][]byte) {
+func (s *coldStore) prefetchPages(keys [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, key := range keys {
