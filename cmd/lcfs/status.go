@@ -16,7 +16,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// status is what `lcfs status` shows; docs/CONTRACTS.md has the fields.
+// status holds the facts that `lcfs status` shows; docs/CONTRACTS.md describes the fields.
 type status struct {
 	Health       string              `json:"health"`
 	Masters      []masterState       `json:"masters"`
@@ -54,10 +54,10 @@ type status struct {
 		What, Remedy string
 	} `json:"reasons"`
 
-	LostFound []string `json:"lost_found"` // the masters do not know of it; see salvaged
+	LostFound []string `json:"lost_found"` // unknown to the masters; status.salvaged finds them
 }
 
-// left is how much there is to copy.
+// left is the amount of copying that remains.
 type left struct {
 	Bytes   uint64 `json:"left_bytes"`
 	Seconds int64  `json:"seconds_left"`
@@ -74,7 +74,7 @@ func (l left) say(rate uint64) string {
 	return text
 }
 
-// about is a time for people.
+// about formats a duration for people, rounded down to one unit.
 func about(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
@@ -96,16 +96,16 @@ type sessionStatus struct {
 	Forgeable              bool
 }
 
-// work says in words what a mount has to itself, what the masters wait for, and whether it is old.
+// work describes the mount's write leases, its pending changes, and whether it needs an update.
 func (s *sessionStatus) work() string {
 	var parts []string
 	if s.Volume {
 		parts = append(parts, "works alone")
 	} else if s.Leases > 0 {
-		parts = append(parts, fmt.Sprintf("directories to itself: %d", s.Leases))
+		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
 	}
 	if s.Recalled > 0 {
-		parts = append(parts, fmt.Sprintf("others wait for %d of them", s.Recalled))
+		parts = append(parts, fmt.Sprintf("other mounts wait for %d of them", s.Recalled))
 	}
 	if s.Oldest >= 1 {
 		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
@@ -120,7 +120,7 @@ func (s *sessionStatus) work() string {
 type masterState struct {
 	ID, Addr      string
 	Leader, Alive bool
-	Votes         *bool `json:"votes"` // nil: an older master does not say
+	Votes         *bool `json:"votes"` // nil: an older master does not report it
 }
 
 type chunkserverStatus struct {
@@ -135,9 +135,9 @@ func statusCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the health of the cluster",
-		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each thing that is wrong, with what to do about it. Without
---master it asks the master on this machine whose data is in --data-dir, or those of the cluster that it has joined. Exit status 0: healthy; 3: not all is as it should be;
-4: bytes are damaged beyond repair.`,
+		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each problem with its remedy. Without --master, the
+command asks the master whose data is in --data-dir, or the masters of the cluster that this machine has joined. Exit
+status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.`,
 		Example: "  lcfs status\n  lcfs status --master host-a:9400 --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := patient(cmd.Context())
@@ -166,7 +166,7 @@ func statusCommand() *cobra.Command {
 	return cmd
 }
 
-// led reports whether the master hears of a leader.
+// led reports whether the master knows of a leader.
 func (a *admin) led(ctx context.Context) bool {
 	ctx, cancel := patient(ctx)
 	defer cancel()
@@ -176,7 +176,8 @@ func (a *admin) led(ctx context.Context) bool {
 		slices.ContainsFunc(s.Masters, func(m masterState) bool { return m.Leader })
 }
 
-// verdict is the exit status, without words: the status has been printed.
+// verdict returns the exit status as an error without a message, because the status is printed
+// already.
 func (s *status) verdict() error {
 	switch {
 	case s.Chunks.Damaged > 0:
@@ -202,21 +203,21 @@ func (s *status) print(w io.Writer) error {
 			r.Inodes)
 		switch {
 		case r.Waits:
-			fmt.Fprint(w, "; it goes on when the machine that made the volume mounts it")
+			fmt.Fprint(w, "; this continues when the machine that made the volume mounts it")
 		case r.Looked >= r.Inodes && r.Behind > 0:
-			fmt.Fprintf(w, "; mounts that may still send some with the old one: %d", r.Behind)
+			fmt.Fprintf(w, "; mounts that may still use the old key: %d", r.Behind)
 		}
 		fmt.Fprintln(w)
 	}
 	return s.printParts(w)
 }
 
-// printParts has a line for each server and mount.
+// printParts prints a line for each server, mount and directory of undone changes.
 func (s *status) printParts(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) {
 		for i, c := range cells {
-			cells[i] = plain(c) // servers and mounts say themselves what they are called
+			cells[i] = plain(c) // servers and mounts choose these texts themselves
 		}
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
@@ -235,7 +236,7 @@ func (s *status) printParts(w io.Writer) error {
 		row("master", m.ID, state, m.Addr)
 	}
 	for _, c := range s.Chunkservers {
-		used := "" // not told yet
+		used := "" // the chunkserver has not reported yet
 		if c.Capacity > 0 {
 			used = fmt.Sprintf("%s of %s used", size(c.Used), size(c.Capacity))
 		}
@@ -256,10 +257,10 @@ func (s *status) printParts(w io.Writer) error {
 	return t.Flush()
 }
 
-// chunks says how many there are, with how many copies.
+// chunks describes how many chunks have how many replicas.
 func (s *status) chunks() string {
 	c := &s.Chunks
-	if len(c.Copies) == 0 { // an older master does not say
+	if len(c.Copies) == 0 { // an older master does not report them
 		return fmt.Sprintf("of %d chunks %d have all copies, %d have fewer, %d are damaged", c.Total, c.Healthy,
 			c.UnderReplicated, c.Damaged)
 	}
@@ -293,7 +294,7 @@ func (s *status) chunks() string {
 	return fmt.Sprintf("%d chunks, %s", c.Total, strings.Join(parts, ", "))
 }
 
-// printCopies says what is being copied and what waits.
+// printCopies prints the progress of repair and rebalancing, and why repairs wait.
 func (s *status) printCopies(w io.Writer) {
 	r, b := &s.Recopies, &s.Balance
 	if r.Chunks > 0 {

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// TestPlain: a text from elsewhere stays a text on one line.
+// TestPlain checks that text from other processes stays on one line and cannot control the
+// terminal.
 func TestPlain(t *testing.T) {
 	for text, want := range map[string]string{
 		`the snapshot "Jürgen's" was taken`:   `the snapshot "Jürgen's" was taken`,
@@ -32,7 +33,7 @@ func TestPlain(t *testing.T) {
 	}
 }
 
-// TestStatusText holds how the numbers of `lcfs status --json` are told to people.
+// TestStatusText checks the text that `lcfs status` prints for given JSON.
 func TestStatusText(t *testing.T) {
 	for _, c := range [][2]string{
 		{`{"chunks": {"total": 3, "healthy": 2, "under_replicated": 1}}`,
