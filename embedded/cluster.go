@@ -24,21 +24,22 @@ import (
 const (
 	// loopback lets the kernel choose a port that only this machine can reach.
 	loopback = "127.0.0.1:0"
-	// quiet does so too, where no connection begins: nobody gets the port while no mount is there.
+	// quiet is like loopback, but on an address from which no connection starts. So no outgoing
+	// connection takes the port while the cluster is stopped.
 	quiet = "127.0.0.2:0"
 
 	addressFile = "address"       // HOST:PORT of the master
-	patience    = 3 * time.Second // for closed chunks, at the end
+	patience    = 3 * time.Second // how long Stop waits for closed chunks to be finalized
 )
 
-// Config of an embedded cluster.
+// Config configures an embedded cluster.
 type Config struct {
-	Dir      string // data directory; made if it is missing
-	Replicas int    // wanted, for a new cluster; 0 = lcfs.DefaultReplicas
+	Dir      string // data directory; created if it is missing
+	Replicas int    // replicas of each chunk, for a new cluster; 0 = lcfs.DefaultReplicas
 	Log      *slog.Logger
-	Fault    *fault.Set // nil but for tests
-	// Lives reports whether the process of a session of before is still there: other processes of
-	// this machine may have mounts too. nil: none is.
+	Fault    *fault.Set // nil except in tests
+	// Lives reports whether the process that owns an earlier session still runs; other processes on
+	// this machine may have mounts, too. nil means that none does.
 	Lives func(lcfs.SessionID) bool
 }
 
@@ -46,11 +47,11 @@ func (c *Config) disk() string { return filepath.Join(c.Dir, "chunkserver-1") }
 
 // Cluster is a running cluster. Safe for concurrent use.
 type Cluster struct {
-	lock   *os.File // the directory
+	lock   *os.File // holds the lock on the data directory
 	master *master.Master
 	cancel context.CancelCauseFunc
 	ctx    context.Context // ends with the cluster; its cause says why
-	parts  []chan struct{} // closed when the part has ended, in the order of starting
+	parts  []chan struct{} // each is closed when its server has ended; in starting order
 }
 
 // Exists reports whether dir has an embedded cluster's data.
@@ -59,9 +60,9 @@ func Exists(dir string) bool {
 	return err == nil
 }
 
-// Start starts the cluster in cfg.Dir, a new one if there is none, and returns when it
-// serves. Kinds: Busy if another process runs it; VersionMismatch; Exist if the
-// directory holds something else.
+// Start starts the cluster in cfg.Dir, creating it if needed, and returns when the cluster serves.
+// Kinds: Busy if another process runs the cluster; VersionMismatch; Exist if the directory holds
+// other data.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
@@ -84,7 +85,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	return c, nil
 }
 
-// outside refuses the directory of a single server, in which nobody would look for a cluster.
+// outside refuses the data directory of a single server: a cluster inside it would be overlooked.
 func outside(dir string) error {
 	if !Exists(dir) && (master.Exists(dir) || chunkserver.Exists(dir)) {
 		return lcfs.Errorf("start cluster", lcfs.NotPermitted, "it is the directory of a single server")
@@ -92,8 +93,8 @@ func outside(dir string) error {
 	return nil
 }
 
-// own makes the directory and locks it, for as long as the process lives or until Stop. Two that
-// begin at the same time would both make a new cluster there. Kind Busy.
+// own creates the directory and locks it until Stop or the end of the process. Otherwise two
+// simultaneous starts would both create a cluster there. Kind Busy.
 func (c *Cluster) own(dir string) error {
 	const op = "start cluster"
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -111,7 +112,7 @@ func (c *Cluster) own(dir string) error {
 	return nil
 }
 
-// sameCluster refuses a chunkserver that would look for its own masters in vain.
+// sameCluster refuses a chunkserver of another cluster, which would never find its masters.
 func sameCluster(masterDir, disk string) error {
 	if !master.Exists(masterDir) || !chunkserver.Exists(disk) {
 		return nil
@@ -132,7 +133,7 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	m.Dir, m.Log, m.Fault = filepath.Join(cfg.Dir, "master"), cfg.Log, cfg.Fault
 	m.Listen, m.Gossip, m.HTTP = lastAddress(cfg.Dir), "", ""
 	m.Private, m.Lives = true, cfg.Lives
-	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.disk()) // else a mount has begun here, and may have died
+	m.Bare = !Exists(cfg.Dir) && !chunkserver.Exists(cfg.disk()) // otherwise a mount has run here, and may have died
 	if cfg.Replicas > 0 {
 		m.Replicas = cfg.Replicas
 	}
@@ -145,7 +146,7 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	err := c.run(ctx, func(ready func()) error {
 		return master.Run(c.ctx, m, func(r *master.Master) { c.master = r; ready() })
 	})
-	if lcfs.KindOf(err) == lcfs.Busy && !Exists(cfg.Dir) { // a service: nobody need wait until it ends
+	if lcfs.KindOf(err) == lcfs.Busy && !Exists(cfg.Dir) { // a service runs the master: waiting is useless
 		return lcfs.E("start cluster", lcfs.NotPermitted, err)
 	}
 	if err == nil && c.Addr() != m.Listen {
@@ -154,10 +155,10 @@ func (c *Cluster) startMaster(ctx context.Context, cfg Config) error {
 	return err
 }
 
-// lastAddress is where the master was the last time, if that is free: there other mounts on
-// this machine look for it.
+// lastAddress returns the master's previous address if it is free, because other mounts on this
+// machine look for the master there. Otherwise it returns an address with port 0.
 func lastAddress(dir string) string {
-	last, _ := os.ReadFile(filepath.Join(dir, addressFile)) // there is none at first
+	last, _ := os.ReadFile(filepath.Join(dir, addressFile)) // missing at the first start
 	for _, addr := range []string{string(last), quiet} {
 		if !strings.HasPrefix(addr, "127.") {
 			continue
@@ -176,7 +177,7 @@ func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 	s.Listen, s.Gossip, s.HTTP = loopback, "", ""
 	s.Masters, s.Network = []string{c.Addr()}, c.Network()
 	if !chunkserver.Exists(s.Disks[0]) || chunkserver.Ended(s.Disks[0]) {
-		if err := c.master.Dismiss(""); err != nil { // an earlier start may have been cut off here
+		if err := c.master.Dismiss(""); err != nil { // an earlier start may have been interrupted here
 			return err
 		}
 		token, err := c.master.CreateToken(lcfs.RoleChunkserver, time.Minute)
@@ -192,7 +193,8 @@ func (c *Cluster) startChunkserver(ctx context.Context, cfg Config) error {
 	})
 }
 
-// run starts a part and waits until it is ready. If it ends by itself, the whole cluster ends.
+// run starts a server and waits until it is ready. If the server ends by itself, the whole cluster
+// ends.
 func (c *Cluster) run(ctx context.Context, part func(ready func()) error) error {
 	ready, ended := make(chan struct{}), make(chan struct{})
 	c.parts = append(c.parts, ended)
@@ -214,16 +216,16 @@ func (c *Cluster) run(ctx context.Context, part func(ready func()) error) error 
 	}
 }
 
-// Addr is HOST:PORT of the master.
+// Addr returns HOST:PORT of the master.
 func (c *Cluster) Addr() string { return c.master.Addr() }
 
-// Network is how mounts in this process reach the cluster.
+// Network returns the network through which mounts in this process reach the cluster.
 func (c *Cluster) Network() client.Network { return c.master.Network() }
 
-// CID is the cluster's id.
+// CID returns the cluster's id.
 func (c *Cluster) CID() lcfs.ClusterID { return c.master.CID() }
 
-// ClientToken makes a token with which a mount can join.
+// ClientToken creates a token with which a mount can join.
 func (c *Cluster) ClientToken() (pki.Token, error) {
 	s, err := c.master.CreateToken(lcfs.RoleClient, time.Minute)
 	if err != nil {
@@ -232,10 +234,11 @@ func (c *Cluster) ClientToken() (pki.Token, error) {
 	return pki.ParseToken(s)
 }
 
-// Failed is closed when the cluster has ended, by Stop or by itself; Err says why.
+// Failed returns a channel that is closed when the cluster has ended, by Stop or by itself. Err
+// says why.
 func (c *Cluster) Failed() <-chan struct{} { return c.ctx.Done() }
 
-// Err is why the cluster has ended, nil after Stop.
+// Err returns the reason why the cluster has ended, or nil after Stop.
 func (c *Cluster) Err() error {
 	if err := context.Cause(c.ctx); err != nil && !errors.Is(err, context.Canceled) {
 		return err
@@ -243,8 +246,8 @@ func (c *Cluster) Err() error {
 	return nil
 }
 
-// Stop ends all parts and returns when they have. Chunks that mounts have closed are finished
-// first, if that works soon, so that their files are whole.
+// Stop stops the master and the chunkserver, and waits for them. First it waits briefly until the
+// chunks that mounts have closed are finalized, so that the chunk files are complete.
 func (c *Cluster) Stop() error {
 	for end := time.Now().Add(patience); c.master != nil && c.ctx.Err() == nil && !c.master.Finished() &&
 		time.Now().Before(end); {

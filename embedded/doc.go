@@ -1,12 +1,13 @@
-// Package embedded runs a whole cluster, one master and one chunkserver, inside this process: what
-// `lcfs mount` starts when it is given no cluster. Both are the ordinary parts on ordinary data
-// directories, DIR/master and DIR/chunkserver-1, so that the same directories can later be run as
-// services and grow. They listen on free ports of loopback, for other processes of this machine;
-// the chunkserver and the mounts of this one call their master without a socket (Network).
+// Package embedded runs a whole cluster, one master and one chunkserver, inside this process. `lcfs
+// mount` starts it when no cluster is given. Both servers are the ordinary ones, with ordinary data
+// directories, DIR/master and DIR/chunkserver-1. So the same directories can later run as services,
+// and the cluster can grow. The servers listen on free loopback ports for other processes on this
+// machine. The chunkserver and the mounts in this process call the master without a socket
+// (Network).
 //
-// It owns the lock on DIR, and never decides anything that a master or chunkserver would decide. It
-// stands above both; only commands and tests import it.
+// The package owns the lock on DIR, and makes no decision that belongs to a master or a
+// chunkserver. It imports both; only commands and tests import it.
 //
-// Goroutines: one for each part, which ends with its context. If either part ends by itself, the
-// other is ended too, and Failed tells whoever has mounts on the cluster.
+// Goroutines: one for each server, which ends with the cluster's context. If one server ends by
+// itself, the other is stopped, too, and Failed tells the owner of the mounts.
 package embedded

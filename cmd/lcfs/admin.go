@@ -23,10 +23,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// admin reaches a master: by its control socket if there is one in the data directory, else over
-// the network.
+// admin connects to a master: through the control socket in the data directory if there is one,
+// otherwise over the network.
 type admin struct {
-	cmd      *cobra.Command // whose flags these are
+	cmd      *cobra.Command // the command that owns these flags
 	dataDir  string
 	stateDir string
 	masters  []string
@@ -38,8 +38,8 @@ func (a *admin) flags(cmd *cobra.Command) {
 		"data directory of a master on this machine, or of a mount with its own cluster")
 }
 
-// places are where a master on this machine may have its data: in the directory that was given, or
-// else also in that which the settings of its service name.
+// places returns the directories in which a master on this machine may have its data: --data-dir
+// and, if that has its default value, the directory in the settings of the master's service.
 func (a *admin) places() []string {
 	dirs := []string{a.dataDir, filepath.Join(a.dataDir, "master")}
 	if a.dataDir != defaultDataDir() {
@@ -51,23 +51,24 @@ func (a *admin) places() []string {
 	return dirs
 }
 
-// serviceDir is the data directory that the settings name for this machine's master; "" if they do
-// not.
+// serviceDir returns the data directory that the configuration file names for this machine's
+// master, or "".
 func serviceDir(cmd *cobra.Command) string {
 	service, _, err := cmd.Root().Find([]string{"master"})
 	if err != nil {
 		return ""
 	}
-	settings, _, _ := readConfig(service) // a broken file was refused before
+	settings, _, _ := readConfig(service) // configure has already refused a broken file
 	dir, _ := settings["data-dir"].(string)
 	return dir
 }
 
-// local connects to the master whose data directory was given. Kind NotFound if none runs there.
+// local connects to the master whose data directory was given. The error has kind NotFound if no
+// master runs there.
 func (a *admin) local() (wire.AdminClient, func(), error) {
 	for _, dir := range a.places() {
 		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
-		// a master that was killed has left its socket
+		// a killed master leaves its socket behind
 		if probe, err := net.Dial("unix", socket); errors.Is(err, os.ErrPermission) {
 			return nil, nil, fail(what, errors.New("only the user that runs it may do that"), permitted(&fs.PathError{Path: dir}))
 		} else if err != nil {
@@ -84,7 +85,8 @@ func (a *admin) local() (wire.AdminClient, func(), error) {
 	return nil, nil, a.none()
 }
 
-// none says where a master is, if none runs in the data directory.
+// none returns the error for a data directory in which no master runs. The error says where to find
+// a master.
 func (a *admin) none() error {
 	f := &failure{what: "find a master", why: "none runs on this machine, in " + a.dataDir, status: exitFailure,
 		cause: lcfs.NotFound, remedy: "run this on a master, as root or with its --data-dir"}
@@ -109,13 +111,14 @@ func (a *admin) none() error {
 	return f
 }
 
-// identities is where this machine's are, also for commands without --state-dir.
+// identities returns the directory of this machine's identities, also for commands without
+// --state-dir.
 func (a *admin) identities() string {
 	return cmp.Or(a.stateDir, os.Getenv("LCFS_STATE_DIR"), defaultStateDir())
 }
 
-// anywhere calls a master: the one on this machine whose data directory was given, else one of the
-// cluster that this machine has joined.
+// anywhere calls the master on this machine whose data directory was given. If that master does not
+// run, anywhere calls a master of the cluster that this machine has joined.
 func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.AdminClient) error) error {
 	masters, missing := a.masters, error(nil)
 	if len(masters) == 0 {
@@ -144,7 +147,7 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 	return m.call(ctx, masters, call)
 }
 
-// elsewhere reports whether the data directory that was given is that of another cluster.
+// elsewhere reports whether the given data directory belongs to a cluster other than joined.
 func (a *admin) elsewhere(joined lcfs.ClusterID) bool {
 	if a.dataDir == defaultDataDir() {
 		return false
@@ -157,7 +160,7 @@ func (a *admin) elsewhere(joined lcfs.ClusterID) bool {
 	return false
 }
 
-// call calls one of these masters.
+// call tries the masters in turn until one is available.
 func (m *membership) call(ctx context.Context, masters []string,
 	call func(context.Context, wire.AdminClient) error) (err error) {
 	for _, addr := range masters {
@@ -168,16 +171,16 @@ func (m *membership) call(ctx context.Context, masters []string,
 		}
 		err = wire.FromStatus(call(ctx, wire.NewAdminClient(conn)))
 		conn.Close()
-		if lcfs.KindOf(err) != lcfs.Unavailable { // that one does not run, or hears of no leader
+		if lcfs.KindOf(err) != lcfs.Unavailable { // Unavailable: this master is down or knows no leader
 			return err
 		}
 	}
 	return err
 }
 
-// status asks whichever master answers.
+// status returns the status, as JSON, from the first master that answers.
 func (a *admin) status(ctx context.Context) (b []byte, err error) {
-	for _, alone := range []bool{false, true} { // if no master leads, any of them can say that
+	for _, alone := range []bool{false, true} { // without a leader, any master reports its own view
 		err = a.anywhere(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 			b, err = statusOf(ctx, c, alone)
 			return err
@@ -189,7 +192,7 @@ func (a *admin) status(ctx context.Context) (b []byte, err error) {
 	return b, err
 }
 
-// statusOf asks one master, which may not answer.
+// statusOf asks one master for the status, with a timeout.
 func statusOf(ctx context.Context, c wire.AdminClient, alone bool) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
@@ -197,7 +200,8 @@ func statusOf(ctx context.Context, c wire.AdminClient, alone bool) ([]byte, erro
 	return r.GetJson(), err
 }
 
-// known reports whether the master at addr takes this machine for a member.
+// known reports whether the master at addr accepts this machine's identity. A master that does not
+// answer counts as accepting.
 func (m *membership) known(ctx context.Context, addr string) bool {
 	conn, err := client.Network{}.DialMaster(addr, m.identity)
 	if err == nil {

@@ -16,14 +16,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// What a background process tells the one that started it ends with one of these.
+// The background process ends its report to the starting process with one of these lines.
 const (
 	readyLine  = "\x00ready"
-	failedMark = "\x00failed " // and why, as one line
+	failedMark = "\x00failed " // followed by the reason, on the same line
 )
 
-// background starts this program again as a process of its own, and returns when that has mounted.
-// If a process already runs on the same data directory, it is asked to mount instead.
+// background starts this program again as a separate process, and returns when that process has
+// mounted. If a process already runs on the same data directory, background asks that process to
+// mount instead.
 func (o *mountOptions) background(cmd *cobra.Command) error {
 	if o.embedded() {
 		if done, err := o.attach(cmd.Context()); done {
@@ -53,11 +54,11 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 		return fail("start in the background", err, "")
 	}
 	defer r.Close()
-	flags := len(os.Args) // they go in front of a "--"
+	flags := len(os.Args) // the added flags go in front of a "--"
 	if i := slices.Index(os.Args, "--"); i > 0 {
 		flags = i
 	}
-	managerOf() // the child is not the service: it must not find the address
+	managerOf() // clears NOTIFY_SOCKET: the child is not the service
 	if err := closeCallersFilesOnExec(); err != nil {
 		return fail("start in the background", err, "")
 	}
@@ -73,9 +74,9 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 	return o.follow(cmd, child, r, log.Name())
 }
 
-// closeCallersFilesOnExec keeps the files that the caller of this process has left open from its
-// children. The process behind the mount outlives the caller: it would hold the lock of a job, and
-// the end of a pipe.
+// closeCallersFilesOnExec keeps child processes from inheriting the files that the caller of this
+// process left open. The process behind the mount outlives the caller, so it would keep holding the
+// lock of a job or the end of a pipe.
 func closeCallersFilesOnExec() error {
 	const firstFile = 3 // exec.Cmd replaces the standard streams
 	open, err := os.ReadDir("/proc/self/fd")
@@ -87,9 +88,9 @@ func closeCallersFilesOnExec() error {
 	return err
 }
 
-// follow prints what the background process says until it is ready or has failed.
+// follow prints the messages of the background process until that process is ready or has failed.
 func (o *mountOptions) follow(cmd *cobra.Command, child *exec.Cmd, r *os.File, log string) error {
-	// who ends this process, and not by Ctrl-C, means both
+	// a signal to this process must end the child, too; only Ctrl-C reaches both by itself
 	defer context.AfterFunc(cmd.Context(), func() { _ = child.Process.Signal(syscall.SIGTERM) })()
 	lines := bufio.NewScanner(r)
 	for lines.Scan() {
@@ -104,9 +105,8 @@ func (o *mountOptions) follow(cmd *cobra.Command, child *exec.Cmd, r *os.File, l
 	return fail("mount at "+o.point, fmt.Errorf("the background process has ended: %w", child.Wait()), "see "+log)
 }
 
-// openLog opens the log of the mounts at point. What is there stays: a process may still write
-// to it, and somebody may want to know why the last mount has ended. A long one is put aside,
-// in place of the one before.
+// openLog opens the log of the mounts at point. It appends, because a process may still write to
+// the log, and the log shows why the last mount ended. A long log is renamed to NAME.old first.
 func openLog(point string) (*os.File, error) {
 	const long = 8 << 20
 	if err := os.MkdirAll(logDir(), 0o700); err != nil {

@@ -131,8 +131,8 @@ Make sure that none of the old masters runs any more.`,
 	return cmd
 }
 
-// owners reads the keys that may open a backup, and the last keyring that was seen with each, or
-// nil.
+// owners reads the keys that may open a backup. For each key it also returns the last keyring that
+// this machine saw, or nil.
 func owners(stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
 	paths := []string{key}
 	if key == "" {

@@ -19,11 +19,12 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// begin is a server that is to start, for what keeps it from that.
+// preflight describes a server that is about to start, in order to find and explain reasons why it
+// cannot.
 type preflight struct {
 	role  lcfs.Role
-	dirs  []string          // the first has its identity
-	ports map[string]string // HOST:PORT by option, of those without which it does not start
+	dirs  []string          // the first directory holds the server's identity
+	ports map[string]string // HOST:PORT by flag name, for the ports that the server must have
 }
 
 func beginMaster(c master.Config) *preflight {
@@ -34,8 +35,8 @@ func beginChunkserver(c chunkserver.Config) *preflight {
 	return &preflight{lcfs.RoleChunkserver, c.Disks, map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
-// explain says why the server does not start or has ended. Whoever cannot find a server's data must
-// not be told to begin anew.
+// explain says why the server did not start or has ended. If the server's data cannot be found, the
+// remedy must not be to create a new server: the disk may only be unmounted.
 func (b *preflight) explain(err error) error {
 	what, help := "run "+b.role.String(), "'lcfs "+b.role.String()+" --help'"
 	var other *net.OpError
@@ -58,7 +59,7 @@ func (b *preflight) explain(err error) error {
 			return fail(what, err, "")
 		}
 	}
-	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // it is another disk than the first
+	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // the missing disk is not the first one
 		return fail(what, err, "mount it, or an empty one in its place")
 	}
 	option := map[lcfs.Role]string{lcfs.RoleMaster: "--data-dir", lcfs.RoleChunkserver: "--disk"}[b.role]
@@ -66,7 +67,7 @@ func (b *preflight) explain(err error) error {
 		option+"; "+help+" says how a new one begins, and what to do if the data is lost")
 }
 
-// ready refuses to make a new server where it could not run, or on a disk that is not mounted.
+// ready refuses to create a server where it could not run, or on a disk that is not mounted.
 func (b *preflight) ready(what string) error {
 	for _, dir := range b.dirs {
 		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
@@ -90,9 +91,9 @@ func (b *preflight) ready(what string) error {
 	return nil
 }
 
-// taken is for an address at which the server cannot listen.
+// taken returns the error for an address at which the server cannot listen.
 func (b *preflight) taken(what string, err *net.OpError) error {
-	if err.Addr == nil { // a name that is no address
+	if err.Addr == nil { // the name does not resolve to an address
 		return fail(what, err, "correct the address")
 	}
 	_, port, _ := net.SplitHostPort(err.Addr.String())
@@ -109,7 +110,7 @@ func (b *preflight) taken(what string, err *net.OpError) error {
 	return fail(what, fmt.Errorf("listen at %s: %w", err.Addr, innermost(err)), "choose another address"+option)
 }
 
-// holder says which process listens at a TCP port, as far as this user may know: proc(5).
+// holder names the process that listens on a TCP port, if this user may see it in proc(5).
 func holder(port string) string {
 	var n uint16
 	_, _ = fmt.Sscan(port, &n)
@@ -148,7 +149,7 @@ func onDisk(dir string) error {
 	return nil
 }
 
-// unmounted returns the mount point in fstab(5) in which dir lies if nothing is mounted there.
+// unmounted returns the mount point in fstab(5) that contains dir, if nothing is mounted there.
 func unmounted(fstab io.Reader, dir string, mounted func(string) bool) (point string) {
 	if abs, err := filepath.Abs(dir); err == nil {
 		dir = abs
@@ -156,7 +157,7 @@ func unmounted(fstab io.Reader, dir string, mounted func(string) bool) (point st
 	for lines := bufio.NewScanner(fstab); lines.Scan(); {
 		f := strings.Fields(lines.Text())
 		if len(f) < 3 || strings.HasPrefix(f[0], "#") || !strings.HasPrefix(f[1], "/") || len(f[1]) <= len(point) ||
-			f[2] == "tmpfs" { // is empty whenever it is mounted, and containers do without it
+			f[2] == "tmpfs" { // a tmpfs starts empty anyway, and containers do not mount it
 			continue
 		}
 		if at := filepath.Clean(f[1]); at != "/" && strings.HasPrefix(dir+"/", at+"/") {

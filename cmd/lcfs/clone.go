@@ -88,7 +88,7 @@ func isThere(dst string) error {
 	return fail("make "+dst, errors.New("it is there already"), "choose another name")
 }
 
-// undo removes the part of a copy that was made before err.
+// undo removes the part of the copy that was made before err.
 func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst string, err error) error {
 	if interrupted(err) {
 		fmt.Fprintf(warn, "lcfs: interrupted: removes what it has copied, %s\n", copied(c))
@@ -105,7 +105,8 @@ func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst s
 	return fail(what, err, "")
 }
 
-// within returns where src and dst really are, which must be in one mount and not in one another.
+// within resolves src and dst to real paths. Both must be in one mount, and dst must not be inside
+// src.
 func within(src, dst string) (from, into string, err error) {
 	if from, err = filepath.EvalSymlinks(src); err == nil {
 		from, err = filepath.Abs(from)
@@ -133,8 +134,8 @@ func within(src, dst string) (from, into string, err error) {
 	return from, into, nil
 }
 
-// copier returns one that prints what fails, and shows on a terminal how far it is. finish ends
-// that and tells how many files have failed.
+// copier returns a Copier that prints its failures, and shows its progress on a terminal. finish
+// ends the progress display and returns the number of failed files.
 func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish func() int) {
 	unix.Umask(0)
 	failed := 0

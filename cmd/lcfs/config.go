@@ -31,7 +31,7 @@ var notSettings = map[string]bool{"config": true, "help": true, "version": true,
 func configure(cmd *cobra.Command) error {
 	settings := false
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { settings = settings || !notSettings[f.Name] })
-	if !settings { // a broken file keeps nobody from unmounting
+	if !settings { // a broken file must not prevent unmounting
 		return nil
 	}
 	file, path, err := readConfig(cmd)
@@ -60,7 +60,7 @@ func set(cmd *cobra.Command, f *pflag.Flag, value, source string) error {
 	return nil
 }
 
-// text is a TOML value as it would stand on the command line.
+// text formats a TOML value as it would appear on the command line.
 func text(v any) string {
 	list, ok := v.([]any)
 	if !ok {
@@ -73,9 +73,9 @@ func text(v any) string {
 	return strings.Join(parts, ",")
 }
 
-// readConfig returns the settings for a command in the configuration file, and the file's path. A
-// section named like the command's page in the manual, such as [lcfs-master], goes before what
-// stands outside of any. (Just [master] would be in the way of the setting master.)
+// readConfig returns a command's settings from the configuration file, and the file's path. A
+// section named like the command's manual page, such as [lcfs-master], overrides the settings
+// outside all sections. (A section [master] would collide with the setting master.)
 func readConfig(cmd *cobra.Command) (map[string]any, string, error) {
 	path, _ := cmd.Root().PersistentFlags().GetString("config")
 	if path == "" {
@@ -131,7 +131,7 @@ func unknownSection(path, key string, commands []*cobra.Command) error {
 	return f
 }
 
-// checkSettings refuses what is no setting of any of these commands.
+// checkSettings refuses keys that are not a setting of any of these commands.
 func checkSettings(path, where string, values map[string]any, commands []*cobra.Command) error {
 	known := map[string]bool{}
 	for _, c := range commands {
@@ -154,7 +154,8 @@ func checkSettings(path, where string, values map[string]any, commands []*cobra.
 	return nil
 }
 
-// root users' files are the machine's, others' their own.
+// isRoot reports whether root runs this program. Root uses the machine's directories; other users
+// use their own.
 func isRoot() bool { return os.Geteuid() == 0 }
 
 func configDir() string {
@@ -178,11 +179,11 @@ func logDir() string {
 	return userDir("XDG_STATE_HOME", ".local/state")
 }
 
-// absolute completes directories as they were typed: a process in the background and a service have
-// another working directory.
+// absolute makes directory paths absolute, because a background process and a service have another
+// working directory.
 func absolute(dirs ...*string) (err error) {
 	for _, dir := range dirs {
-		if *dir == "" { // an option without a value, which must not mean the working directory
+		if *dir == "" { // an empty flag must not come to mean the working directory
 			continue
 		}
 		if *dir, err = filepath.Abs(*dir); err != nil {
@@ -204,16 +205,16 @@ func userDir(variable, below string) string {
 	return filepath.Join(dir, "lcfs")
 }
 
-// faults are the points at which a test has this process fail or die, from LCFS_FAULT; see package
-// fault.
+// faults reads from LCFS_FAULT the points at which a test makes this process fail or die; see
+// package fault.
 func faults() (*fault.Set, error) {
 	set, err := fault.Parse(os.Getenv("LCFS_FAULT"))
 	return set, fail("read LCFS_FAULT", err, "remove it from the environment: it is for tests")
 }
 
-// newLog writes to stderr, which a service manager or a background mount's log file
-// receives. That nobody reads it any more, as when Ctrl-C has ended the program behind a
-// pipe, must not end this one.
+// newLog returns a logger that writes to stderr, which goes to the service manager or to the log
+// file of a background mount. It ignores SIGPIPE: this process must survive the reader of the log,
+// as when Ctrl-C ends the program behind a pipe.
 func newLog(cmd *cobra.Command) *slog.Logger {
 	signal.Ignore(syscall.SIGPIPE)
 	level := slog.LevelInfo

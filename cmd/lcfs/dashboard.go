@@ -45,7 +45,7 @@ opened it stays logged in for a week.`,
 	return cmd
 }
 
-// showDashboard prints the address alone to stdout, so that a program can open it.
+// showDashboard prints only the address to stdout, so that a program can open it.
 func showDashboard(cmd *cobra.Command, r *wire.DashboardReply) error {
 	switch {
 	case r.Link != "":

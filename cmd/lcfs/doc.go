@@ -1,4 +1,4 @@
-// Command lcfs is the whole system: the filesystem that a person mounts, and the services behind
-// it. Each sub-command is a file here that reads flags, calls a package and explains what went
-// wrong; nothing else is decided in this folder.
+// Command lcfs is the one binary of the system: it mounts the filesystem, runs masters and
+// chunkservers, and administers the cluster. Each subcommand has a file here, which reads flags,
+// calls a package and explains errors. All other logic belongs in the packages.
 package main

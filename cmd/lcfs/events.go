@@ -19,7 +19,7 @@ const (
 	eventsEvery = time.Second // with --follow
 )
 
-// event is one in JSON; docs/CONTRACTS.md has the fields.
+// event is the JSON form of an event; docs/CONTRACTS.md describes the fields.
 type event struct {
 	Number uint64    `json:"number"`
 	At     time.Time `json:"at"`
@@ -62,7 +62,8 @@ made, mounts, snapshots, settings. The masters keep the last 10,000, which is a 
 	return cmd
 }
 
-// events shows what q asks for. When it follows, masters may come and go.
+// events prints the events that q selects. With follow it keeps polling, also while no master
+// answers.
 func (a *admin) events(cmd *cobra.Command, q *wire.EventsRequest, follow bool,
 	show func(io.Writer, event) error) error {
 	silent, shown := false, false
@@ -115,8 +116,7 @@ func showEvent(w io.Writer, e event) error {
 	return err
 }
 
-// beginning returns the time from which on a person wants to know something. A day is meant from
-// its beginning.
+// beginning parses the value of --since. A day stands for its beginning.
 func beginning(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	switch when {

@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// explain says what has failed in the process behind mounts, and what to do about it. It may be
-// said to somebody who has asked that process for another mount.
+// explain turns a failure in the process behind mounts into a message with a remedy. The message
+// may go to another command, which has asked that process for a further mount.
 func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Failure) error {
 	const lost = "what was not durable is lost; see the log"
 	switch f.Step {
@@ -69,7 +69,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 			errors.New("this machine joined before there was one, and cannot tell whether this is the right one"),
 			"remove "+m.dir+" and join with a new token")
 	case strange:
-		if m.known(ctx, f.Masters[0]) { // it is the key
+		if m.known(ctx, f.Masters[0]) { // the identity is accepted, so the key is wrong
 			return fail(what, f.Err, keyRemedy)
 		}
 		return fail(what, f.Err, "if that is right, join again with a new token: lcfs mount --join - "+f.At)

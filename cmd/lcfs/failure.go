@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exit statuses; part of what scripts rely on.
+// Exit statuses. Scripts rely on them.
 const (
 	exitFailure  = 1
 	exitUsage    = 2
@@ -39,7 +39,7 @@ func (f *failure) Error() string {
 
 func (f *failure) Unwrap() error { return f.cause }
 
-// misused is a command line that cannot be meant.
+// misused returns the error for an invalid command line.
 func misused(cmd *cobra.Command, format string, args ...any) error {
 	path := cmd.CommandPath()
 	what := strings.TrimPrefix(path, "lcfs ")
@@ -57,8 +57,8 @@ func innermost(err error) error {
 	}
 }
 
-// fail explains err: what was wanted, and what to do about it. A cause that ends in "; REMEDY" is
-// nearer to the fault than the caller.
+// fail wraps err in a failure: what names the attempted action, and remedy the way out. If err
+// already ends in "; REMEDY", that remedy wins, because it comes from nearer the fault.
 func fail(what string, err error, remedy string) error {
 	if err == nil {
 		return nil
@@ -77,7 +77,7 @@ func fail(what string, err error, remedy string) error {
 	return &failure{what: what, why: why, remedy: remedy, status: exitFailure, cause: err}
 }
 
-// withoutPath is for messages that name the file already.
+// withoutPath strips the path from err, for messages that already name the file.
 func withoutPath(err error) error {
 	var e *fs.PathError
 	if errors.As(err, &e) {
@@ -88,7 +88,7 @@ func withoutPath(err error) error {
 
 func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
-// report prints err, if there is one, and gives the exit status.
+// report prints err, if there is one, and returns the exit status.
 func report(w io.Writer, err error) int {
 	if err == nil {
 		return 0

@@ -17,13 +17,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// handover is what --hand-to asks of a server: not to run, but to leave its directories to the user
-// of a service, which then finds nothing that root has made for itself.
+// handover implements --hand-to: instead of running, the server gives its directories to the user
+// of a service. The service then finds no files that only root can use.
 type handover struct {
 	to   string
-	used func(dir string) bool // whether a server's data is in dir
-	// whether the directories were the user's when a server last ran there, so that of its many
-	// files only the folders need a look; nil: never
+	used func(dir string) bool // reports whether dir holds a server's data
+	// known reports whether the user owned the directories when a server last ran there. If so,
+	// only the folders need a check, not the many chunk files. nil means never.
 	known func(dirs []string, uid int) bool
 }
 
@@ -32,7 +32,7 @@ func (h *handover) flag(cmd *cobra.Command) {
 		"do not run, but give the data to this user, as whom a service goes on")
 }
 
-// user is whom the data goes to.
+// user looks up the user who receives the data.
 func (h *handover) user() (uid, gid int, err error) {
 	to, err := user.Lookup(h.to)
 	if err != nil {
@@ -43,8 +43,8 @@ func (h *handover) user() (uid, gid int, err error) {
 	return uid, gid, nil
 }
 
-// makeWay makes what the directories of a new server lie in, where that is missing, open to others.
-// It comes before all else, and refuses a user who does not exist.
+// makeWay creates the missing parents of a new server's directories, readable by all users. It runs
+// before any other step, and refuses a user who does not exist.
 func (h *handover) makeWay(begun bool, dirs ...string) error {
 	if h.to != "" {
 		if _, _, err := h.user(); err != nil {
@@ -56,15 +56,15 @@ func (h *handover) makeWay(begun bool, dirs ...string) error {
 		if _, err := os.Stat(dir); err == nil || h.to == "" || !begun {
 			continue
 		}
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil { // whatever the umask is
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chmod(dir, 0o755)); err != nil { // regardless of the umask
 			return fail("make "+dir, withoutPath(err), "")
 		}
 	}
 	return nil
 }
 
-// run gives each directory away that is a server's, or a new disk. If that server is new, too, it
-// says how to go on.
+// run gives the user each directory that holds a server's data or is a new disk. For a new server
+// it also prints the next steps.
 func (h *handover) run(cmd *cobra.Command, begun bool, dirs ...string) error {
 	uid, gid, err := h.user()
 	if err != nil {
@@ -72,16 +72,16 @@ func (h *handover) run(cmd *cobra.Command, begun bool, dirs ...string) error {
 	}
 	given := false
 	known := h.known != nil && h.known(dirs, uid)
-	for _, dir := range slices.Backward(dirs) { // known looks at the first: it is given last
+	for _, dir := range slices.Backward(dirs) { // known checks the first directory, so give that one last
 		if !h.used(dir) && !newDisk(dir) {
-			continue // the server says what is wrong with it
+			continue // the server will report the problem with this directory
 		}
 		if err := give(dir, uid, gid, known); err != nil {
 			return fail("give the data to "+h.to, err, "run this as root")
 		}
 		given = true
 	}
-	if !given { // no failure: a unit does this before each start, and the server says more
+	if !given { // no failure: a unit runs this before each start, and the server reports more
 		cmd.PrintErrf("Nothing was given to %s: no data of a %s is in %s\n", h.to, cmd.Name(), strings.Join(dirs, ", "))
 	}
 	if begun {
@@ -90,10 +90,10 @@ func (h *handover) run(cmd *cobra.Command, begun bool, dirs ...string) error {
 	return nil
 }
 
-const lostFound = "lost+found" // stays root's: fsck wants it
+const lostFound = "lost+found" // root keeps it, for fsck
 
 // newDisk reports whether an empty disk is mounted at dir. Any other empty directory may be the
-// place of one that is missing, and a chunkserver makes nothing there.
+// mount point of a missing disk, and a chunkserver creates nothing there.
 func newDisk(dir string) bool {
 	var its, above syscall.Stat_t
 	if errors.Join(syscall.Stat(dir, &its), syscall.Stat(filepath.Dir(dir), &above)) != nil || its.Dev == above.Dev {
@@ -103,9 +103,9 @@ func newDisk(dir string) bool {
 	return err == nil && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != lostFound })
 }
 
-// give changes the owner of all that is in dir. The new one may have been there before: nothing
-// outside that he has put a link to becomes his. known: what lies in a folder of chunks that is his
-// is his, too.
+// give changes the owner of everything in dir. The new owner may have had access before, so give
+// follows no symbolic link and skips files with several hard links: they could lead outside dir. If
+// known is set, give skips the content of chunk folders that the user already owns.
 func give(dir string, uid, gid int, known bool) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -119,7 +119,7 @@ func give(dir string, uid, gid int, known bool) error {
 		if path == lostFound {
 			return fs.SkipDir
 		}
-		f, err := root.OpenFile(path, unix.O_PATH|unix.O_NOFOLLOW, 0) // another file may get its name meanwhile
+		f, err := root.OpenFile(path, unix.O_PATH|unix.O_NOFOLLOW, 0) // by descriptor: the name may be replaced
 		if err != nil {
 			return err
 		}
@@ -143,9 +143,10 @@ func give(dir string, uid, gid int, known bool) error {
 	})
 }
 
-// next tells how the service starts, and which options of this command it would not know.
+// next prints how to start the service, and the flags of this command that the service needs in the
+// configuration file.
 func (h *handover) next(cmd *cobra.Command) {
-	file, path, _ := readConfig(cmd) // a broken one was refused before
+	file, path, _ := readConfig(cmd) // configure has already refused a broken file
 	var settings string
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		value := f.Value.String()
@@ -162,5 +163,5 @@ func (h *handover) next(cmd *cobra.Command) {
 	cmd.PrintErrf("All is ready, and belongs to %s. Start the service:\n  systemctl enable --now lcfs-%s\n", h.to, cmd.Name())
 }
 
-// fixed are options of which later starts need to know nothing.
+// fixed lists the flags that only the first start needs.
 var fixed = []string{"join", "id", "replicas", "min-replicas"}

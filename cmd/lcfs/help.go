@@ -8,9 +8,9 @@ import (
 	"golang.org/x/term"
 )
 
-const widest = 100 // columns of a help text; narrower terminals get what they have
+const widest = 100 // maximum columns of a help text
 
-// groups are how the commands stand in 'lcfs --help'. What is named nowhere deals with the cluster.
+// groups arranges the commands in 'lcfs --help'. Commands that are not listed go in the last group.
 var groups = []struct{ title, commands string }{
 	{"Files:", "mount umount sync snapshot restore-files clone info verify"},
 	{"Who can read them:", "key format"},
@@ -42,7 +42,7 @@ func arrange(root *cobra.Command) {
 	root.SetCompletionCommandGroupID(groups[len(groups)-1].title)
 }
 
-// fill breaks the lines of each paragraph anew. Indented ones stay as they are.
+// fill rewraps each paragraph. Indented lines stay as they are.
 func fill(text string, columns int) string {
 	var out strings.Builder
 	at := 0 // column

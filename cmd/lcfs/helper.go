@@ -18,26 +18,27 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 )
 
-// helpers are the names under which mount(8) and umount(8) call this program, as links to it in
-// /sbin, and what turns their arguments into those of lcfs. Nothing else differs.
+// helpers maps the names under which mount(8) and umount(8) call this program, through links in
+// /sbin, to functions that translate their arguments into those of lcfs. Nothing else differs.
 var helpers = map[string]func(args []string) ([]string, error){
 	"mount.lcfs": mountArgs, "mount.fuse.lcfs": mountArgs,
 	"umount.lcfs": umountArgs, "umount.fuse.lcfs": umountArgs,
 }
 
-// Exit statuses of mount(8), which hands on those of its helpers.
+// Exit statuses of mount(8), which passes on the status of its helper.
 const (
 	mountMisused     = 1
 	mountInterrupted = 8
 	mountFailed      = 32
 )
 
-// helperPatience is how long a mount of /etc/fstab waits for masters that do not answer, as those
-// of nfs do for theirs: at boot the network may come late, and after a power cut the masters.
+// helperPatience is how long a mount from /etc/fstab waits for masters that do not answer, as NFS
+// mounts wait for their server. The network may come up late at boot, and the masters after a power
+// cut.
 const helperPatience = 2 * time.Minute
 
-// asHelper makes the program's arguments those of lcfs, if mount(8) or umount(8) has called it, and
-// returns what makes of an exit status the one that they expect.
+// asHelper translates os.Args if mount(8) or umount(8) has called this program. It returns a
+// function that converts an exit status to the one that the caller expects.
 func asHelper() (exit func(status int, interrupted bool) int) {
 	arguments := helpers[filepath.Base(os.Args[0])]
 	if arguments == nil {
@@ -63,7 +64,7 @@ func asHelper() (exit func(status int, interrupted bool) int) {
 	}
 }
 
-// completeEnvironment puts back what mount(8) leaves out for users other than root.
+// completeEnvironment restores the variables that mount(8) removes for users other than root.
 func completeEnvironment() {
 	if os.Getenv("PATH") == "" {
 		_ = os.Setenv("PATH", "/usr/sbin:/usr/bin:/sbin:/bin")
@@ -73,7 +74,7 @@ func completeEnvironment() {
 	}
 }
 
-// mountArgs takes SPEC DIR [-sfnvrw] [-N NAMESPACE] [-t TYPE] [-o OPTIONS].
+// mountArgs translates SPEC DIR [-sfnvrw] [-N NAMESPACE] [-t TYPE] [-o OPTIONS].
 func mountArgs(args []string) ([]string, error) {
 	f := pflag.NewFlagSet("mount", pflag.ContinueOnError)
 	sloppy, fake := f.BoolP("sloppy", "s", false, ""), f.BoolP("fake", "f", false, "")
@@ -88,7 +89,7 @@ func mountArgs(args []string) ([]string, error) {
 		return nil, errors.New("expected what to mount, and where")
 	}
 	spec := rest[0]
-	if filepath.Base(spec) == ownCluster { // mount(8) makes a path of it where there is such a file
+	if filepath.Base(spec) == ownCluster { // mount(8) expands the word to a path if such a file exists
 		spec = ownCluster
 	}
 	masters, err := mastersOf(spec)
@@ -109,8 +110,8 @@ func mountArgs(args []string) ([]string, error) {
 	return append(all, "--", rest[1]), nil
 }
 
-// umountArgs takes DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. What must not wait for servers that may
-// be gone, umount(8) does best without us.
+// umountArgs translates DIR [-flnrv] [-N NAMESPACE] [-t TYPE]. An unmount that must not wait for
+// the servers, which may be gone, is handed back to umount(8).
 func umountArgs(args []string) ([]string, error) {
 	f := pflag.NewFlagSet("umount", pflag.ContinueOnError)
 	force, lazy := f.BoolP("force", "f", false, ""), f.BoolP("lazy", "l", false, "")
@@ -128,8 +129,9 @@ func umountArgs(args []string) ([]string, error) {
 	return []string{"umount", fmt.Sprint("--verbose=", verbose), "--", rest[0]}, nil
 }
 
-// common parses the arguments, with those that all helpers get. A mount namespace is entered first,
-// by a program that has only one thread, as the kernel wants it.
+// common parses the arguments, including the flags that all helpers get. With -N it runs this
+// program again through nsenter, because the kernel lets only a single-threaded process enter a
+// mount namespace.
 func common(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err error) {
 	f.BoolP("no-mtab", "n", false, "")
 	f.StringP("type", "t", "", "")
@@ -139,7 +141,7 @@ func common(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err e
 		return nil, false, err
 	}
 	if *namespace != "" {
-		var others []string // all but this
+		var others []string // the arguments without -N
 		for i := 0; i < len(args); i++ {
 			if args[i] == "-N" {
 				i++
@@ -152,7 +154,7 @@ func common(f *pflag.FlagSet, args []string) (rest []string, verbose bool, err e
 	return f.Args(), verbose, nil
 }
 
-// become runs another program in place of this one. It returns only if that is impossible.
+// become replaces this process with another program. It returns only on failure.
 func become(name string, args ...string) error {
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -161,7 +163,7 @@ func become(name string, args ...string) error {
 	return syscall.Exec(path, append([]string{name}, args...), os.Environ())
 }
 
-// ownCluster stands in /etc/fstab for the cluster that a mount has of its own; none does, too.
+// ownCluster stands in /etc/fstab for a mount's own cluster. The word "none" means the same.
 const ownCluster = "lcfs"
 
 // mastersOf reads the first field of a line in /etc/fstab: HOST[:PORT][,…]:/, or ownCluster.

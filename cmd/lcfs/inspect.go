@@ -60,7 +60,7 @@ func syncCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := append(args, ".")[0]
 			p, q, err := daemon.Serving(cmd.Context(), path)
-			if errors.Is(err, daemon.ErrNoAnswer) { // another user has mounted it, mostly root
+			if errors.Is(err, daemon.ErrNoAnswer) { // another user, usually root, owns the mount
 				return syncOthers(path, q.Mount)
 			}
 			if err != nil {
@@ -71,7 +71,8 @@ func syncCommand() *cobra.Command {
 	}
 }
 
-// syncOthers asks a mount for it through the mount itself.
+// syncOthers syncs another user's mount. It sends the request through the filesystem, as the
+// control socket is closed to this user.
 func syncOthers(path, mount string) error {
 	err := fs.SyncAll(path)
 	switch {

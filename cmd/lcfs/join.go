@@ -15,7 +15,7 @@ import (
 	"lcfs/pkg/pki"
 )
 
-const maxToken = 1 << 16 // bytes that are looked through for one
+const maxToken = 1 << 16 // bytes of input that are searched for a token
 
 func joinFlag(cmd *cobra.Command, to *string, role lcfs.Role) {
 	cmd.Flags().StringVar(to, "join", "",
@@ -23,8 +23,8 @@ func joinFlag(cmd *cobra.Command, to *string, role lcfs.Role) {
 			"token of role %s: '-' reads it from standard input, @FILE from a file; on a command line others can read it", role))
 }
 
-// readToken takes a token from where the argument says: itself, '-' for standard
-// input, '@FILE' for a file.
+// readToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and
+// anything else is the token itself.
 func readToken(arg string) (token string, err error) {
 	const remedy = "use '--join -' and paste it, or '--join @FILE'"
 	name, isFile := strings.CutPrefix(arg, "@")
@@ -46,8 +46,8 @@ func readToken(arg string) (token string, err error) {
 	return token, fail("read the token", err, "copy the whole token, in one line")
 }
 
-// scanToken reads no further than to the end of the token: whoever pastes one need not end the
-// input.
+// scanToken stops reading at the end of the token, so that a person who pastes a token need not end
+// the input.
 func scanToken(r io.Reader) (token string, err error) {
 	lines := bufio.NewScanner(io.LimitReader(r, maxToken))
 	for lines.Scan() {

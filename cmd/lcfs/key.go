@@ -61,7 +61,7 @@ func keyCommand() *cobra.Command {
 		keyRotate())
 	for _, c := range cmd.Commands()[:] {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
-			// the others ask a mount
+			// the other subcommands ask a mount
 			stateDirFlag(c, &stateDir)
 		}
 	}
@@ -99,8 +99,8 @@ volume's root key needs to let this machine in.`,
 	}
 }
 
-// joined lists what this machine has of all clusters, or of those whose volume's id begins with
-// prefix. It is never empty.
+// joined lists this machine's memberships whose volume id begins with prefix. It returns an error
+// rather than an empty list.
 func joined(stateDir, prefix string) ([]*membership, error) {
 	if _, err := os.ReadDir(stateDir); errors.Is(err, os.ErrPermission) {
 		return nil, fail("look for the key in "+stateDir, errors.New("this user may not read it"),
@@ -192,8 +192,8 @@ joins with a token first. The key that is there, if there is one, is kept beside
 	}
 }
 
-// keyPlace finds the file in which the key of id's volume belongs: that of the cluster whose volume
-// it is, or whose volume is not known because no key is left.
+// keyPlace finds the file in which the key id belongs: the key file of the cluster with id's volume
+// or, failing that, of the cluster whose volume is unknown because its key is lost.
 func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 	var same, unknown []string
 	for _, dir := range members(stateDir) {
@@ -250,7 +250,8 @@ func keyAdd() *cobra.Command {
 	return cmd
 }
 
-// passphrase asks on a terminal, with each prompt once, or reads a line from stdin.
+// passphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from
+// stdin.
 func passphrase(prompts ...string) (string, error) {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		line, err := bufio.NewReader(io.LimitReader(os.Stdin, 1<<16)).ReadString('\n')

@@ -61,7 +61,7 @@ had. The recipient is what 'lcfs key show' prints on the machine itself. The vol
 	return cmd
 }
 
-// plain is a text of somebody else's as one line, which a terminal takes for nothing else.
+// plain escapes untrusted text, so that the text stays on one line and cannot control the terminal.
 func plain(s string) string {
 	s = strconv.Quote(s)
 	return strings.ReplaceAll(s[1:len(s)-1], `\"`, `"`)
@@ -69,7 +69,7 @@ func plain(s string) string {
 
 func where(p fs.Place) string { return plain(p.Host + ":" + p.Mount) }
 
-// whereabouts returns where somebody has the volume mounted, or had it.
+// whereabouts returns where the holder of a slot has mounted the volume, or mounted it last.
 func whereabouts(s fs.Slot) string {
 	switch {
 	case len(s.Mounts) > 1:
@@ -86,10 +86,10 @@ func mountPointFlag(cmd *cobra.Command, point *string) {
 	cmd.Flags().StringVar(point, "mount", "", "where the volume is mounted, if several are")
 }
 
-// keyed finds the process behind a mount point, or if that is empty behind the only
-// volume that is mounted here.
+// keyed finds the process behind mountPoint. If mountPoint is empty, it finds the process behind
+// the only volume that is mounted here.
 func keyed(ctx context.Context, mountPoint string) (*daemon.Client, daemon.Request, error) {
-	volumes := map[string]string{} // a mount point of each
+	volumes := map[string]string{} // one mount point for each volume
 	for _, p := range daemon.Processes(ctx) {
 		for _, m := range p.Mounts {
 			volumes[p.Volume] = m

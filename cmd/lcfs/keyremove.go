@@ -13,7 +13,7 @@ import (
 	"lcfs/fs"
 )
 
-// rotation is what 'key remove' and 'key rotate' have in common: both change the volume's key.
+// rotation holds the flags of 'key remove' and 'key rotate', which both change the volume's key.
 type rotation struct {
 	mountPoint    string
 	force, asJSON bool
@@ -56,7 +56,7 @@ or the beginning of a recipient. Who was removed still knows what he has seen, a
 					return err
 				}
 				if !slices.Contains(q.Recipients, s.Recipient) {
-					// some are named by label and recipient
+					// a slot may be named twice, by label and by recipient
 					gone, q.Recipients = append(gone, s), append(q.Recipients, s.Recipient)
 				}
 			}
@@ -115,7 +115,8 @@ func keyRotate() *cobra.Command {
 	return cmd
 }
 
-// change has the process behind a mount change the key, unless that would surprise somebody.
+// change asks the process behind a mount to change the key. Without --force it refuses if the
+// change would end mounts of the first release.
 func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
 	if !r.force {
 		if err := mountsSayWhose(ctx, p, q, what); err != nil {
@@ -125,7 +126,8 @@ func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Reques
 	return fail(what, post(ctx, p, "key-rotate", q, nil), "run this where the volume was made, and see 'lcfs key list'")
 }
 
-// mountsSayWhose refuses what would end mounts of the first release.
+// mountsSayWhose returns an error if the first release has mounts of the volume. They do not say
+// which member they belong to, so the change would end them.
 func mountsSayWhose(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
 	var old []fs.Place
 	if err := post(ctx, p, "key-nameless", q, &old); err != nil {
@@ -139,7 +141,7 @@ func mountsSayWhose(ctx context.Context, p *daemon.Client, q daemon.Request, wha
 		"install this release there and mount again, or end them with 'lcfs key rotate --force'")
 }
 
-// slotOf finds the slot that somebody means.
+// slotOf finds the slot that name identifies, as a label or as the beginning of a recipient.
 func slotOf(slots []fs.Slot, name string) (fs.Slot, error) {
 	var found []fs.Slot
 	for _, s := range slots {

@@ -8,13 +8,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// leastFileSize has room for a chunk and for a segment of the masters' log.
+// leastFileSize is large enough for a chunk and for a segment of the masters' log.
 const leastFileSize = 1 << 30
 
-// liftLimits lifts two resource limits that this process has from its caller (ulimit), as far as
-// the user may: root all of them, others up to the hard limit. They suit a shell or a job. A server
-// or a mount runs for months, and such a limit would end it, or its writes. Limits on memory and
-// threads stay, as they protect the machine; Go itself raises the one on open files.
+// liftLimits raises the limits on file size and processor time that this process inherits (ulimit):
+// root removes them, other users raise them to the hard limit. These limits suit a shell or a job,
+// but a server or a mount runs for months, and they would end the process or fail its writes.
+// Limits on memory and threads stay, as they protect the machine. Go itself raises the limit on
+// open files.
 func liftLimits(w io.Writer) {
 	lift(unix.RLIMIT_FSIZE)
 	if limit := lift(unix.RLIMIT_CPU); limit != unix.RLIM_INFINITY {
@@ -23,7 +24,7 @@ func liftLimits(w io.Writer) {
 	}
 }
 
-// lift returns the limit that remains.
+// lift raises a limit as far as allowed, and returns the limit that remains.
 func lift(resource int) uint64 {
 	limit := unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}
 	if unix.Setrlimit(resource, &limit) != nil && unix.Getrlimit(resource, &limit) == nil {
@@ -33,8 +34,8 @@ func lift(resource int) uint64 {
 	return limit.Cur
 }
 
-// storesFiles refuses to run what stores chunks or the masters' log if liftLimits has left a limit
-// on the size of files that is too low for them.
+// storesFiles refuses to run a process that stores chunks or the masters' log if the limit on file
+// size is still too low after liftLimits.
 func storesFiles(what string) error {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_FSIZE, &limit); err != nil || limit.Cur >= leastFileSize {

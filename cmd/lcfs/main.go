@@ -31,10 +31,10 @@ func main() {
 // services are the commands that a service manager starts.
 var services = []string{"master", "chunkserver", "mount"}
 
-// withoutCoreDumps keeps the keys in this process's memory off the disk. The kernel writes no file
-// for a limit of 1 byte, and unlike with 0 it does not start the program that core_pattern may name
-// either. Where only 0 is allowed, that program gets a dump without memory. PR_SET_DUMPABLE would
-// give /proc/PID to root, where users' mounts look after themselves.
+// withoutCoreDumps keeps the keys in this process's memory off the disk. With a limit of 1 byte the
+// kernel writes no core file and, unlike with 0, does not start the program that core_pattern may
+// name. If the hard limit is 0, that program gets a dump without memory. PR_SET_DUMPABLE is no
+// alternative: it gives /proc/PID to root, and a user's mount reads its own files there.
 func withoutCoreDumps() {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_CORE, &limit) != nil || limit.Max == 0 {
@@ -73,7 +73,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line g
 	return c
 }
 
-// exactly checks the number of arguments.
+// exactly returns a check that there are n arguments.
 func exactly(n int, what string) cobra.PositionalArgs { return between(n, n, what) }
 
 func between(least, most int, what string) cobra.PositionalArgs {
@@ -82,14 +82,14 @@ func between(least, most int, what string) cobra.PositionalArgs {
 			return misused(cmd, "expected %s", what)
 		}
 		if slices.Contains(args, "") {
-			// a variable that is not set: here it would mean the working directory
+			// probably an unset shell variable, which must not mean the working directory
 			return misused(cmd, "expected %s, and got an empty one", what)
 		}
 		return nil
 	}
 }
 
-// group is a command that only has others below it.
+// group returns a command that only holds subcommands.
 func group(name, short string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// manualCommand writes the manual pages that packages have, from the same words as --help.
+// manualCommand writes the manual pages for the packages, from the same texts as --help.
 func manualCommand() *cobra.Command {
 	return &cobra.Command{Use: "manual DIR", Short: "Write manual pages to a directory", Hidden: true,
 		Args: exactly(1, "a directory"),
@@ -61,7 +61,7 @@ type page struct{ strings.Builder }
 
 func (p *page) line(format string, args ...any) { fmt.Fprintf(p, format+"\n", args...) }
 
-// overview is what lcfs(1) has beside its description.
+// overview writes the sections of lcfs(1) that follow the description.
 func (p *page) overview(root *cobra.Command) {
 	p.line(".SH COMMANDS")
 	for _, cmd := range root.Commands() {
@@ -85,7 +85,7 @@ func (p *page) overview(root *cobra.Command) {
 		"end with 3 or 4 if something is not as it should be.")
 }
 
-// command is what a command's page has beside its description.
+// command writes the sections of a command's page that follow the description.
 func (p *page) command(cmd *cobra.Command) {
 	if cmd.HasAvailableLocalFlags() {
 		p.line(".SH OPTIONS")
@@ -143,13 +143,13 @@ func (p *page) example(text string) {
 }
 
 func (p *page) options(flags *pflag.FlagSet) {
-	// who builds packages need not be root
+	// the pages show root's defaults, even if another user builds the package
 	rootsOwn := strings.NewReplacer(defaultDataDir(), "/var/lib/lcfs", configDir(), "/etc/lcfs")
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden || f.Name == "help" {
 			return
 		}
-		value, usage := pflag.UnquoteUsage(f) // value: its type, none for a switch
+		value, usage := pflag.UnquoteUsage(f) // value is the flag's type, empty for a switch
 		name := "--" + f.Name
 		if f.Shorthand != "" {
 			name = "-" + f.Shorthand + ", " + name
@@ -164,11 +164,11 @@ func (p *page) options(flags *pflag.FlagSet) {
 	})
 }
 
-// special is what roff or a typographer would make something else of.
+// special escapes the characters that roff would interpret or typeset differently.
 var special = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`,
 	"\n.", "\n\\&.")
 
-// escape returns text as roff input that shows as it is.
+// escape returns roff input that displays text literally.
 func escape(text string) string {
 	var b strings.Builder
 	for _, r := range special.Replace("\n" + text)[1:] {
@@ -181,5 +181,5 @@ func escape(text string) string {
 	return b.String()
 }
 
-// quoted is one argument of a macro.
+// quoted returns s as one argument of a macro.
 func quoted(s string) string { return `"` + strings.ReplaceAll(escape(s), `"`, `\(dq`) + `"` }

@@ -22,24 +22,25 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// keyFile holds the volume's keys of this machine, beside identity.pem.
+// keyFile holds this machine's keys for the volume. It lies beside identity.pem.
 const keyFile = "volume.key"
 
-// keyringFile is beside it: who could open the volume when this machine last saw that.
+// keyringFile holds the last keyring that this machine saw: the list of members who can open the
+// volume.
 const keyringFile = "keyring"
 
-// joinedFile marks the clusters that this machine has joined with a token, and not
-// made for a mount of its own.
+// joinedFile marks a cluster that this machine has joined with a token, as opposed to a mount's own
+// cluster.
 const joinedFile = "joined"
 
-// dataFile names the data directory of a mount's own cluster.
+// dataFile holds the path of the data directory of a mount's own cluster.
 const dataFile = "data-dir"
 
-// keyRemedy is for a key that is missing or wrong.
+// keyRemedy is the remedy for a missing or wrong key.
 const keyRemedy = "put the right file back, or run 'lcfs key restore' with a recovery copy"
 
-// member is what this machine has of a cluster: DIR/CID/identity.pem, volume.key, keyring,
-// masters and perhaps joined.
+// membership holds this machine's files for one cluster, from DIR/CID: identity.pem, volume.key,
+// keyring, masters and perhaps joined.
 type membership struct {
 	dir      string
 	identity *pki.Identity
@@ -57,19 +58,19 @@ func mastersFlag(cmd *cobra.Command, to *[]string) {
 	cmd.Flags().Var(addresses{to}, "master", "HOST:PORT of a master; several for several masters")
 }
 
-// addresses is an option that names masters.
+// addresses is a flag value that lists masters.
 type addresses struct{ to *[]string }
 
 func (a addresses) String() string {
 	if a.to == nil || len(*a.to) == 0 {
-		return "" // by which pflag knows that there is no default
+		return "" // tells pflag that there is no default
 	}
 	return "[" + strings.Join(*a.to, ",") + "]"
 }
 
 func (a addresses) Type() string { return "stringSlice" }
 
-// Set adds to those that there are.
+// Set appends the addresses in list.
 func (a addresses) Set(list string) error {
 	for _, addr := range strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' }) {
 		if strings.Contains(addr, "/") {
@@ -80,8 +81,7 @@ func (a addresses) Set(list string) error {
 	return nil
 }
 
-// withPort completes a master's address with the port at which masters listen unless told
-// otherwise.
+// withPort adds the masters' default port to an address that has no port.
 func withPort(addr string) string {
 	if _, _, err := net.SplitHostPort(addr); err == nil {
 		return addr
@@ -99,8 +99,8 @@ func members(dir string) []string {
 	return found
 }
 
-// joinedElsewhere returns the masters of each cluster that is not a mount's own. Those joined with
-// earlier versions have no mark, but mostly an address that others can reach.
+// joinedElsewhere returns the masters of each cluster that is not a mount's own. A cluster joined
+// with an earlier version has no joinedFile, but usually has an address other than loopback.
 func joinedElsewhere(dir string) (all [][]string) {
 	for _, dir := range members(dir) {
 		b, _ := os.ReadFile(filepath.Join(dir, "masters"))
@@ -114,8 +114,8 @@ func joinedElsewhere(dir string) (all [][]string) {
 	return all
 }
 
-// findMember reads what this machine has of the cluster of these masters, or without any, of the
-// one cluster that it joined.
+// findMember reads this machine's membership in the cluster of these masters. Without masters, it
+// reads the only membership.
 func findMember(ctx context.Context, dir string, masters []string) (*membership, error) {
 	found := members(dir)
 	if len(found) == 0 {
@@ -141,7 +141,7 @@ func findMember(ctx context.Context, dir string, masters []string) (*membership,
 	return current(loadMember(filepath.Join(dir, cid)))
 }
 
-// current refuses what the masters would refuse.
+// current refuses an identity whose certificate the masters would refuse.
 func current(m *membership, err error) (*membership, error) {
 	if err == nil {
 		err = fail("use this machine's identity", m.identity.Usable(time.Now()),
@@ -150,8 +150,8 @@ func current(m *membership, err error) (*membership, error) {
 	return m, err
 }
 
-// clusterOf asks masters for the id of their cluster. Nothing is proved by it: it only
-// tells which identity to try.
+// clusterOf asks the masters for the id of their cluster. The answer is not authenticated: it only
+// selects the identity to try.
 func clusterOf(ctx context.Context, masters []string) (cid string, err error) {
 	for _, addr := range masters {
 		if cid, err = clusterAt(ctx, addr); err == nil {
@@ -202,8 +202,8 @@ func loadMember(dir string) (*membership, error) {
 	return m, nil
 }
 
-// joinCluster enrols this machine with a token and keeps what it gets. Nothing is
-// written if the token is refused.
+// joinCluster enrols this machine with a token, and saves the new membership. It writes nothing if
+// the token is refused.
 func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, error) {
 	if t.Role != lcfs.RoleClient {
 		return nil, fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
@@ -211,7 +211,7 @@ func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, err
 	}
 	m := &membership{dir: filepath.Join(dir, t.CID.String()), masters: t.Masters}
 	old, is := enrolled(m.dir)
-	// else the cluster has another authority now, or the machine was taken out
+	// joining again is allowed if the authority has been replaced or the machine was removed
 	if is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
 		(&membership{identity: old}).known(ctx, t.Masters[0])) {
 		return nil, fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", m.dir),
@@ -241,7 +241,8 @@ func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, err
 	return m, fail("keep identity", err, "make the directory writable, then join with a new token")
 }
 
-// enrolled reports whether dir has an identity that has not ended, and gives it if it can be read.
+// enrolled reports whether dir holds an identity that has not expired. An unreadable identity
+// counts, too, and is returned as nil.
 func enrolled(dir string) (identity *pki.Identity, is bool) {
 	identity, err := pki.Load(dir)
 	return identity, err == nil && identity.Usable(time.Now()) == nil || err != nil && lcfs.KindOf(err) != lcfs.NotFound
@@ -249,8 +250,8 @@ func enrolled(dir string) (identity *pki.Identity, is bool) {
 
 func (m *membership) saveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.dir, keyFile)) }
 
-// keepDataDir notes where a mount's own cluster has its data. It is only for predecessor, so it may
-// fail.
+// keepDataDir records the data directory of a mount's own cluster. Only predecessor reads the
+// record, so errors are ignored.
 func (m *membership) keepDataDir(data string) {
 	path := filepath.Join(m.dir, dataFile)
 	if was, err := os.ReadFile(path); err != nil || string(was) != data {
@@ -258,8 +259,8 @@ func (m *membership) keepDataDir(data string) {
 	}
 }
 
-// predecessor returns what this machine has of another cluster that had its data in the same place,
-// or "".
+// predecessor returns the membership directory of another cluster that had its data in the same
+// place, or "".
 func (m *membership) predecessor(data string) string {
 	for _, dir := range members(filepath.Dir(m.dir)) {
 		if was, err := os.ReadFile(filepath.Join(dir, dataFile)); err == nil && string(was) == data && dir != m.dir {

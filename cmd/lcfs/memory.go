@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// limitMemory has the process collect its garbage in time if a control group gives it less memory
-// than the machine has. A quarter is left to what is not Go's: files that the kernel keeps, and its
-// own. Who sets GOMEMLIMIT or --memory-limit knows better.
+// limitMemory sets Go's memory limit if a control group limits the process, so that garbage is
+// collected in time. A quarter is left for the page cache and the kernel's own memory. GOMEMLIMIT
+// and --memory-limit take precedence.
 func limitMemory() {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
@@ -25,8 +25,8 @@ func limitMemory() {
 	}
 }
 
-// groupLimit returns the least limit of the control groups that /proc/PID/cgroup names and of those
-// above them, in bytes; math.MaxInt64 if there is none.
+// groupLimit returns the lowest memory limit, in bytes, of the control groups in /proc/PID/cgroup
+// and their ancestors. It returns math.MaxInt64 if there is no limit.
 func groupLimit(root, groups string) int64 {
 	least := int64(math.MaxInt64)
 	for line := range strings.Lines(groups) {
@@ -50,7 +50,7 @@ func groupLimit(root, groups string) int64 {
 			}
 		}
 	}
-	if least >= 1<<60 { // how version 1 says that there is none
+	if least >= 1<<60 { // version 1 reports "no limit" as a huge number
 		return math.MaxInt64
 	}
 	return least

@@ -14,8 +14,9 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// serveMetrics serves those of all mounts of this process at /metrics, until it ends. That somebody
-// else has the address is no reason not to mount: the configuration file may give it to several.
+// serveMetrics serves the metrics of all mounts of this process at /metrics, until the process
+// ends. An address in use does not stop the mount, because the configuration file may give several
+// processes the same address.
 func (o *mountOptions) serveMetrics(log *slog.Logger, say func(string, ...any)) {
 	if o.metrics == "" {
 		return

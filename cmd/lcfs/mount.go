@@ -21,7 +21,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// mountOptions are what `lcfs mount` was told.
+// mountOptions holds the arguments of `lcfs mount`.
 type mountOptions struct {
 	point      string
 	dataDir    string
@@ -30,26 +30,26 @@ type mountOptions struct {
 	join       string
 	zone       string
 	memory     string
-	limit      int64 // bytes, from memory; 0 = none
+	limit      int64 // memory, parsed into bytes; 0 = no limit
 	replicas   int
 	show       daemon.Showing
-	wait       time.Duration // for masters that do not answer
+	wait       time.Duration // how long to wait for masters that do not answer
 	pprof      string
 	metrics    string
-	shown      *fs.Metrics // at metrics
+	shown      *fs.Metrics // served at the address in metrics
 	foreground bool
-	sloppy     bool              // unknown options are left out
-	fake       bool              // look whether it would work
-	remount    bool              // change the options of the mount that is there
-	given      map[string]string // settings that came as options of a table, as they stood there
+	sloppy     bool              // ignore unknown options
+	fake       bool              // only check that the mount would work
+	remount    bool              // change the options of an existing mount
+	given      map[string]string // settings that came with -o, as they were written
 	readyFD    int
-	// --join or --master if it was given without a value, as by a variable that is not set
+	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
 	blank string
-	// the pipe to the process that has started this one in the background; nil without
+	// starter is the pipe to the process that started this one in the background, or nil.
 	starter *os.File
 }
 
-// embedded reports whether the mount brings its own cluster.
+// embedded reports whether the mount runs its own cluster.
 func (o *mountOptions) embedded() bool { return len(o.masters) == 0 && o.join == "" }
 
 func mountCommand() *cobra.Command {
@@ -120,7 +120,7 @@ func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
 	return o.background(cmd)
 }
 
-// check refuses what cannot work before anything is started.
+// check refuses a mount that cannot work, before anything is started.
 func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 	if o.limit, err = memoryLimit(o.memory); err != nil {
 		return misused(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
@@ -159,7 +159,7 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 	return errors.Join(usable(o.dataDir, "--data-dir"), apart(o.point, o.dataDir))
 }
 
-// meant refuses to make a new volume where one of a cluster is wanted, more likely than not.
+// meant refuses to create a new volume if the user probably meant to mount the volume of a cluster.
 func (o *mountOptions) meant(cmd *cobra.Command) error {
 	var remedies []string
 	for _, masters := range joinedElsewhere(o.stateDir) {
@@ -187,7 +187,7 @@ func (o *mountOptions) meant(cmd *cobra.Command) error {
 		remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
 }
 
-// usable refuses a directory that is none, or in which nothing can be made.
+// usable refuses a path that is not a writable directory and cannot be created as one.
 func usable(dir, flag string) error {
 	for at := dir; ; at = filepath.Dir(at) {
 		info, err := os.Stat(at)
@@ -204,8 +204,8 @@ func usable(dir, flag string) error {
 	}
 }
 
-// makeMountPoint makes a missing directory in /mnt or /media, which have no others than mount
-// points, and reports whether it did.
+// makeMountPoint creates a missing directory in /mnt or /media, which hold only mount points. It
+// reports whether it created one.
 func makeMountPoint(path string) bool {
 	parent := filepath.Dir(filepath.Clean(path))
 	return (parent == "/mnt" || parent == "/media") && os.Mkdir(path, 0o755) == nil
@@ -246,7 +246,8 @@ func mountPoint(ctx context.Context, path string) (string, error) {
 	return real, nil
 }
 
-// refused returns why a mount that is at path serves nobody, nil if there is none or it does.
+// refused returns the error with which an lcfs mount at path refuses requests. It returns nil if
+// there is no such mount, or the mount works.
 func refused(ctx context.Context, path string) error {
 	p, q, err := daemon.Serving(ctx, path)
 	if err != nil {
@@ -255,10 +256,10 @@ func refused(ctx context.Context, path string) error {
 	return p.Call(ctx, "info", q, nil)
 }
 
-// apart refuses a mount point in the data directory and the other way round: the
-// filesystem would hold itself.
+// apart refuses a mount point inside the data directory, and the reverse: the filesystem would
+// contain itself.
 func apart(point, data string) error {
-	for dir := data; ; dir = filepath.Dir(dir) { // what does not exist yet has no links to follow
+	for dir := data; ; dir = filepath.Dir(dir) { // resolve the links in the part of the path that exists
 		if real, err := filepath.EvalSymlinks(dir); err == nil {
 			data = filepath.Join(real, strings.TrimPrefix(data, dir))
 			break
@@ -301,15 +302,15 @@ func (o *mountOptions) remote(masters []string) string {
 	return flags
 }
 
-// hides says what nobody sees any more once something is mounted at point.
+// hides warns that a mount at point will hide the files in that directory.
 func hides(w io.Writer, point string) {
 	const named = 3
-	if daemon.Automounted(point) { // to look would mount it
+	if daemon.Automounted(point) { // reading the directory would trigger the mount
 		return
 	}
 	dir, err := os.Open(point)
 	if err != nil {
-		return // who may not look misses nothing
+		return // the user could not see these files anyway
 	}
 	defer dir.Close()
 	names, _ := dir.Readdirnames(1000)

@@ -11,7 +11,7 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 )
 
-// notMounted is for a path in no mount: it names those that there are.
+// notMounted returns the error for a path outside all mounts. The error lists the mounts.
 func notMounted(path string) error {
 	remedy := "nor anywhere else: 'lcfs mount --help' says how it does"
 	if points := slices.Sorted(maps.Keys(daemon.Points())); len(points) > 0 {
@@ -20,7 +20,7 @@ func notMounted(path string) error {
 	return fail(path, daemon.ErrNotMounted, remedy)
 }
 
-// silent is for a mount whose process does not answer this user.
+// silent returns the error for a mount whose process does not answer this user.
 func silent(path, mount string) error {
 	if owner, ok := daemon.Points()[mount]; ok && owner != os.Geteuid() {
 		return fail(path, fmt.Errorf("%s has mounted %s", nameOf(owner), mount), "run this as "+nameOf(owner))

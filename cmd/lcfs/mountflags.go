@@ -30,7 +30,7 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	f.StringVar(&o.pprof, "pprof", "", "HOST:PORT to serve profiles of the process at, for developers")
 	f.BoolVarP(&o.foreground, "foreground", "f", false, "stay in the foreground and log to stderr")
 	f.IntVar(&o.readyFD, "ready-fd", 0, "")
-	// what mount(8) asks for, see helper.go
+	// hidden flags for mount(8); see helper.go
 	f.StringVar(&o.show.Source, "source", "", "")
 	f.BoolVar(&o.sloppy, "sloppy", false, "")
 	f.BoolVar(&o.fake, "fake", false, "")
@@ -41,25 +41,25 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 		"options as in /etc/fstab: ro, noexec, … and the ones here as KEY=VALUE")
 }
 
-// tableOptions are options as they stand in /etc/fstab.
+// tableOptions is the value of -o: options in the syntax of /etc/fstab.
 type tableOptions struct {
 	o   *mountOptions
 	cmd *cobra.Command
 }
 
-// String is what the default is.
+// String returns the default, which is empty.
 func (t *tableOptions) String() string { return "" }
 
-// Type is what the help calls it.
+// Type returns the name of the value in the help.
 func (t *tableOptions) Type() string { return "LIST" }
 
-// forOthers are options that mean something to mount(8), systemd and whoever else reads
-// /etc/fstab; default_permissions is always so.
+// forOthers lists the options that lcfs ignores: they are meant for mount(8), systemd and other
+// readers of /etc/fstab. default_permissions is always on.
 var forOthers = []string{"", "defaults", "auto", "noauto", "nofail", "_netdev", "user", "nouser", "users", "nousers",
 	"owner", "noowner", "group", "nogroup", "comment", "uhelper", "helper", "loud", "silent", "mand", "nomand",
 	"iversion", "noiversion", "default_permissions"}
 
-// Set takes a list of them. Each setting of lcfs mount can be among them.
+// Set parses a list of options. The list may contain any setting of lcfs mount.
 func (t *tableOptions) Set(list string) error {
 	for _, option := range splitOptions(list) {
 		name, value, valued := strings.Cut(option, "=")
@@ -93,7 +93,7 @@ func (t *tableOptions) Set(list string) error {
 	return nil
 }
 
-// splitOptions splits at commas, but not between quotation marks, as security contexts have some.
+// splitOptions splits at commas outside quotation marks; security contexts contain commas.
 func splitOptions(list string) []string {
 	quoted := false
 	return strings.FieldsFunc(list, func(r rune) bool {

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// nearest returns the word that somebody may have meant, "" if none is like it: two letters are
-// wrong, missing, surplus or swapped at most, or the case.
+// nearest returns the word that the user probably meant, or "". Apart from case, that word differs
+// by at most two changed, added or removed letters.
 func nearest(word string, words []string) (best string) {
 	least := 3
 	for _, w := range words {
@@ -21,9 +21,9 @@ func nearest(word string, words []string) (best string) {
 	return best
 }
 
-// distance counts the letters that have to be changed, added or removed to make b of a.
+// distance counts the letters that must be changed, added or removed to turn a into b.
 func distance(a, b string) int {
-	row := make([]int, len(b)+1) // for each beginning of b, with what is done of a
+	row := make([]int, len(b)+1) // distance from the processed part of a to each prefix of b
 	for j := range row {
 		row[j] = j
 	}
@@ -42,7 +42,7 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// unknownCommand suggests the one that may have been meant.
+// unknownCommand returns the error for an unknown command, and suggests a similar one.
 func unknownCommand(cmd *cobra.Command, name string) error {
 	var names []string
 	for _, c := range cmd.Commands() {
@@ -58,7 +58,7 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 	return f
 }
 
-// badFlag returns what is wrong with an option.
+// badFlag explains an error in a flag.
 func badFlag(cmd *cobra.Command, err error) error {
 	var value *pflag.InvalidValueError
 	var name *pflag.NotExistError
@@ -84,7 +84,7 @@ func options(cmd *cobra.Command) (names []string) {
 	return names
 }
 
-// wanted says what the value of an option has to be, if err is that it cannot be read.
+// wanted describes the values that a flag accepts. err is the error from parsing a value.
 func wanted(f *pflag.Flag, err error) string {
 	if want := map[string]string{"int": "want a number", "int64": "want a number", "bool": "want true or false",
 		"duration": "want a time such as 30s, 10m or 12h"}[f.Value.Type()]; want != "" {

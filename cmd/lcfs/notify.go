@@ -10,20 +10,20 @@ import (
 	"time"
 )
 
-// settleLimit is the time that a service manager is asked for when a process has to end: the
-// longest that one takes on its own, and some more. What takes longer hangs.
+// settleLimit is the time that a process asks of its service manager for stopping: the longest
+// normal stop, plus a margin. A process that takes longer hangs.
 const settleLimit = 90 * time.Second
 
-// bootLimit is how long a server keeps its service manager waiting for other machines: the boot of
-// this one may wait for the service, and theirs for this one.
+// bootLimit is how long a server keeps its service manager waiting for other machines. The boot of
+// this machine may wait for the service, while the other machines wait for this one.
 const bootLimit = 30 * time.Second
 
-// serviceManager hears how a service is doing, as systemd does with Type=notify: sd_notify(3) has
-// the words. It is nil, and deaf, for a process that is no such service.
+// serviceManager reports the state of a service to systemd (Type=notify), in the protocol of
+// sd_notify(3). For a process that is no such service it is nil, and its methods do nothing.
 type serviceManager struct{ conn net.Conn }
 
-// managerOf returns who has started this process as a service. The address leaves the environment,
-// as programs that this one starts are not the service.
+// managerOf returns the service manager that started this process. It removes the address from the
+// environment, because child processes are not the service.
 var managerOf = sync.OnceValue(func() *serviceManager {
 	const variable = "NOTIFY_SOCKET"
 	addr := os.Getenv(variable)
@@ -39,19 +39,19 @@ var managerOf = sync.OnceValue(func() *serviceManager {
 	return &serviceManager{conn}
 })
 
-// tell sends a sentence for people and further assignments.
+// tell sends a status line for people, and further assignments.
 func (m *serviceManager) tell(status string, more ...string) {
 	if m != nil {
-		// a manager that is gone needs to know nothing
+		// errors do not matter: the manager is gone
 		_, _ = m.conn.Write([]byte(strings.Join(append(more, "STATUS="+status), "\n")))
 	}
 }
 
-// ready says that the service can be used, and what it does.
+// ready reports that the service can be used, with a status line.
 func (m *serviceManager) ready(status string) { m.tell(status, "READY=1") }
 
-// readySoon says that a server is ready once it has waited for bootLimit, and what for. The
-// function that it returns is for one that serves: it says what.
+// readySoon reports the server as ready after bootLimit at the latest, with the status waits. The
+// server calls the returned function once it really serves.
 func (m *serviceManager) readySoon(ctx context.Context, waits string) (ready func(status string)) {
 	var mu sync.Mutex
 	serves := false
@@ -71,15 +71,15 @@ func (m *serviceManager) readySoon(ctx context.Context, waits string) (ready fun
 	}
 }
 
-// failed says why the service ends, where people look first.
+// failed puts the error into the service's status line, where people look first.
 func (m *serviceManager) failed(err error) { m.tell(oneLine(err)) }
 
-// patient says why this takes long, so that the manager goes on waiting.
+// patient reports why the start takes long, and asks the manager to keep waiting.
 func (m *serviceManager) patient(status string) {
 	m.tell(status, fmt.Sprint("EXTEND_TIMEOUT_USEC=", settleLimit.Microseconds()))
 }
 
-// endsWith says that the service ends once ctx does, and asks for the time that it takes.
+// endsWith reports that the service is stopping once ctx ends, and asks for time to stop.
 func (m *serviceManager) endsWith(ctx context.Context, status string) {
 	if m != nil {
 		context.AfterFunc(ctx, func() {

@@ -11,7 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// post asks the process behind a mount, and tells a person who waits for long.
+// post sends a request to the process behind a mount, and prints a hint if the answer takes long.
 func post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
 	defer time.AfterFunc(10*time.Second, func() {
 		fmt.Fprintln(os.Stderr, "lcfs: still at it; if this does not end, see 'lcfs status' and the log of the mount")
@@ -19,7 +19,7 @@ func post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, 
 	return ifOlder(p.Call(ctx, name, q, result))
 }
 
-// ifOlder explains that the process is of an earlier release, and leaves other errors alone.
+// ifOlder adds a remedy if the process is of an earlier release. It returns other errors unchanged.
 func ifOlder(err error) error {
 	if errors.Is(err, daemon.ErrOlder) {
 		return fail("ask the process behind the mount", err, "unmount, and mount again")
@@ -27,8 +27,7 @@ func ifOlder(err error) error {
 	return err
 }
 
-// serving finds the process behind the mount that path lies in, and makes a request about that
-// path.
+// serving finds the process behind the mount that contains path, and builds a request about path.
 func serving(ctx context.Context, path string) (*daemon.Client, daemon.Request, error) {
 	p, q, err := daemon.Serving(ctx, path)
 	return p, q, notServed(path, q, err)
@@ -45,8 +44,8 @@ func notServed(path string, q daemon.Request, err error) error {
 	return fail("find "+path, err, "")
 }
 
-// attach asks the process that runs on the data directory to mount there too. done is false if
-// there is none; one that is ending, or ends while it is asked, is waited for.
+// attach asks the process that runs on the data directory to mount at o.point, too. done is false
+// if there is no such process. If the process is ending, attach waits for it.
 func (o *mountOptions) attach(ctx context.Context) (done bool, err error) {
 	call, q := "mount", daemon.Request{Mount: o.point}
 	if o.show.ReadOnly || o.show.Source != "" || len(o.show.Kernel) > 0 {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// serveProfiles serves Go's profiles at http://addr/debug/pprof/ until the process ends. They show
-// what the process does, so addr should be on loopback.
+// serveProfiles serves Go's profiles at http://addr/debug/pprof/ until the process ends. Profiles
+// reveal the activity of the process, so addr should be on loopback.
 func serveProfiles(addr string, log *slog.Logger) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {

@@ -18,8 +18,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// interrupted reports whether somebody has pressed Ctrl-C, or has ended this program otherwise. Of
-// several errors the first one counts: a mount that could not save everything is not merely that.
+// interrupted reports whether err comes from Ctrl-C or another signal that ends this program. Of
+// several joined errors only the first counts: a mount that could not save everything was not
+// merely interrupted.
 func interrupted(err error) bool {
 	var first *lcfs.Error
 	if errors.As(err, &first) {
@@ -28,7 +29,7 @@ func interrupted(err error) bool {
 	return errors.Is(err, context.Canceled)
 }
 
-// reason is what an error says without the steps that led to it, which a person need not know.
+// reason returns the cause in err, without the chain of operations, which a person does not need.
 func reason(err error) string {
 	if interrupted(err) {
 		return "interrupted"
@@ -48,16 +49,16 @@ func reason(err error) string {
 	if why := wire.NoAnswer(err); why != "" {
 		text = why
 	}
-	if i := strings.LastIndex(text, kind.Error()+": "); i >= 0 { // a server's error, which has come as text
+	if i := strings.LastIndex(text, kind.Error()+": "); i >= 0 { // a server's error, which arrived as text
 		return text[i+len(kind.Error()+": "):]
 	}
-	if strings.HasSuffix(text, ": "+kind.Error()) { // one without a cause
+	if strings.HasSuffix(text, ": "+kind.Error()) { // an error without a cause
 		return kind.Error()
 	}
 	return text
 }
 
-// remedyFor is what to do about an error that no command has a better word for.
+// remedyFor returns the default remedy for an error, used if the command has no better one.
 func remedyFor(err error) string {
 	if errors.Is(err, fs.ErrPermission) {
 		return permitted(err)
@@ -95,7 +96,7 @@ var systemRemedies = []struct {
 	{unix.ENOTDIR, "give a directory"},
 }
 
-// remedies are for errors that arise in lcfs itself.
+// remedies holds the default remedy for each kind of lcfs error.
 var remedies = map[lcfs.Kind]string{
 	lcfs.Unavailable:     "check that the masters run and can be reached from here",
 	lcfs.Unauthenticated: "join with a new token: 'lcfs token create' on a master makes one",
@@ -113,7 +114,7 @@ var remedies = map[lcfs.Kind]string{
 	lcfs.Unknown:         "see whether it was done, and run it again if not",
 }
 
-// permitted says who may do what this user may not.
+// permitted returns the remedy for a permission error: it names a user who has the permission.
 func permitted(err error) string {
 	const root = "run it as root"
 	var at *fs.PathError

@@ -13,8 +13,7 @@ import (
 	"lcfs/fs"
 )
 
-// change gives a mount that is there other options, as far as the kernel alone has to know them:
-// mount -o remount.
+// change implements mount -o remount. It changes only the options that concern the kernel alone.
 func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 	what := "remount " + path
 	p, q, err := serving(cmd.Context(), path)
@@ -41,7 +40,7 @@ func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 	case err != nil:
 		return fail(what, err, "unmount it, then mount it with the other options")
 	}
-	// mount(8) repeats all that stands in /etc/fstab
+	// mount(8) repeats all options of /etc/fstab
 	maps.DeleteFunc(o.given, func(name, value string) bool { was, ok := p.Given[name]; return ok && was == value })
 	if len(o.given) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "lcfs: %s: done; if you have changed %s, unmount it and mount it again for that\n",

@@ -23,7 +23,7 @@ import (
 	"lcfs/fs"
 )
 
-// shown is how many files are named before somebody is asked.
+// shown is the number of files that are listed before the command asks for confirmation.
 const shown = 30
 
 type restoreFiles struct {
@@ -65,11 +65,11 @@ directory that they are or were in.`,
 	return cmd
 }
 
-// found is a file or directory as it was, below a directory that still is there.
+// found is a file or directory in a snapshot, located through a directory that still exists.
 type found struct {
 	now  string
-	past string   // below now
-	rest []string // none: all that was in the directory
+	past string   // the snapshot's directory, relative to now
+	rest []string // the path below past; empty: the whole directory
 }
 
 func (r *restoreFiles) run(ctx context.Context, paths []string) error {
@@ -99,8 +99,9 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 	return err
 }
 
-// find looks for path in the snapshot that is meant, which it names: first in the past of the
-// directory itself, wherever that was then, and then in that of the directories above.
+// find locates path in the chosen snapshot, and returns the snapshot's name. It looks first in the
+// snapshots of path itself, wherever that directory was at the time, and then in those of the
+// parent directories.
 func (r *restoreFiles) find(path string) (f found, name string, err error) {
 	mount, below, err := daemon.MountOf(path)
 	if err != nil {
@@ -127,10 +128,10 @@ func (r *restoreFiles) find(path string) (f found, name string, err error) {
 	}
 }
 
-// snapshot returns the name of the snapshot that is meant.
+// snapshot returns the name of the snapshot that --from selects.
 func (r *restoreFiles) snapshot(mount string) (string, error) {
 	dir := filepath.Join(mount, r.dir)
-	if name, err := os.Readlink(filepath.Join(dir, r.from)); err == nil { // latest, which is a link to one
+	if name, err := os.Readlink(filepath.Join(dir, r.from)); err == nil { // "latest" is a link to a snapshot
 		return name, nil
 	}
 	taken := map[string]time.Time{}
@@ -152,7 +153,7 @@ func (r *restoreFiles) snapshot(mount string) (string, error) {
 	return name, err
 }
 
-// changes counts the files that do not stay as they are.
+// changes counts the files that the restore changes.
 func changes(counts [4]int) int {
 	return counts[treecopy.Back] + counts[treecopy.Replaced] + counts[treecopy.Permitted]
 }
@@ -172,7 +173,8 @@ func (r *restoreFiles) ask() error {
 	return nil
 }
 
-// pass goes over all that is to be brought back: to show it, or to do what was shown.
+// pass walks over all files to restore. With dry it shows the plan; without, it carries the plan
+// out.
 func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan, dry bool) (counts [4]int, err error) {
 	c, finish := copier(ctx, r.warn)
 	c.Whole = true
@@ -220,7 +222,7 @@ func bring(ctx context.Context, r *treecopy.Restorer, f found) error {
 		return err
 	}
 	defer now.Close()
-	past, err := now.Dir(f.past) // of the same directory, whatever path f.now leads to
+	past, err := now.Dir(f.past) // relative to now, even if f.now has been renamed
 	if err != nil {
 		return err
 	}

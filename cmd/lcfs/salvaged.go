@@ -14,9 +14,9 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 )
 
-// salvaged returns the directories in which mounts have kept what they had to undo. Only mounts can
-// tell, as the names are sealed: those of the cluster on this machine are asked, one of each
-// volume. One that is cut off does not answer in time, and is left out.
+// salvaged returns the directories in which mounts have kept undone changes. Only mounts can find
+// them, because names are sealed. So salvaged asks this machine's mounts of the cluster, one for
+// each volume. It skips a mount that does not answer in time because it is cut off.
 func (s *status) salvaged(ctx context.Context) []string {
 	const patience = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -45,7 +45,7 @@ func (s *status) salvaged(ctx context.Context) []string {
 	return all
 }
 
-// printWhole prints the status as the masters gave it, with what only mounts know.
+// printWhole prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
 func (s *status) printWhole(w io.Writer, fromMasters []byte) error {
 	more, err := json.Marshal(s.LostFound)
 	if err != nil {

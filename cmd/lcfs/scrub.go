@@ -51,7 +51,7 @@ Exit status 0: all is right; 3: some copies could not be reached; 4: some were d
 	return cmd
 }
 
-// showScrub draws a line over the one before.
+// showScrub redraws the progress line.
 func showScrub(w io.Writer, p *wire.ScrubProgress, took time.Duration) {
 	fmt.Fprintf(w, "\r%3d%%  %d of %d copies, %s, %d damaged%s\x1b[K", 100*p.Read/max(p.Total, 1), p.Read, p.Total,
 		size(p.Bytes), p.Damaged, remaining(took, p.Read, p.Total))
@@ -60,8 +60,8 @@ func showScrub(w io.Writer, p *wire.ScrubProgress, took time.Duration) {
 	}
 }
 
-// remaining says for how long something goes on that has done so much of all: nothing in the first
-// seconds, when nobody knows.
+// remaining estimates the time left from the progress so far. It returns "" in the first seconds,
+// when an estimate would be unreliable.
 func remaining(took time.Duration, done, all uint64) string {
 	if took < 3*time.Second || done == 0 || done >= all {
 		return ""

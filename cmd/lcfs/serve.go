@@ -24,7 +24,7 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// serve mounts in this process and stays until the last mount has gone.
+// serve mounts in this process, and returns when the last mount has ended.
 func (o *mountOptions) serve(cmd *cobra.Command) error {
 	manager := managerOf()
 	say := func(format string, args ...any) { fmt.Fprintf(cmd.ErrOrStderr(), format+"\n", args...) }
@@ -36,7 +36,7 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 		debug.SetMemoryLimit(o.limit)
 	}
 	if os.Getenv("GOMAXPROCS") == "" {
-		// a request of the kernel must find a place at once, while others seal data
+		// a kernel request must get a processor at once, even while other goroutines seal data
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2)
 	}
 	log := newLog(cmd)
@@ -72,22 +72,21 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	return s.Wait(cmd.Context())
 }
 
-// leave makes this process one of the background. It has to stay in the group of the one that has
-// started it until something is mounted: where that is at the first look at a directory (autofs),
-// the kernel lets nobody else in there before.
+// leave detaches this process from its starter. Until the filesystem is mounted, the process must
+// stay in the starter's process group: under autofs, the kernel lets no other group into the mount
+// point before that.
 func leave() error {
 	_, err := syscall.Setsid()
 	return errors.Join(err, os.Chdir("/")) // keep no other filesystem busy
 }
 
-// startOnceThere is startServer that tries again while no master answers, for as long as it was
-// told to.
+// startOnceThere calls startServer, and retries for the time of --wait while no master answers.
 func (o *mountOptions) startOnceThere(ctx context.Context, log *slog.Logger, manager *serviceManager,
 	say func(string, ...any)) (*daemon.Server, error) {
 	const pause = time.Second
 	for began, told := time.Now(), false; ; told = true {
 		s, err := o.startServer(ctx, log, say)
-		// a token works once
+		// no retry with --join: a token works only once
 		if lcfs.KindOf(err) != lcfs.Unavailable || len(o.masters) == 0 || o.join != "" || time.Since(began) >= o.wait {
 			return s, err
 		}
@@ -161,7 +160,7 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slo
 	return c
 }
 
-// findCluster joins a cluster with a token, or finds one that this machine has joined.
+// findCluster joins a cluster with a token, or finds a cluster that this machine has joined.
 func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
 	if o.join == "" {
 		return findMember(ctx, o.stateDir, o.masters)
@@ -181,14 +180,15 @@ func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
 	return m, fail("keep identity", disk.Replace(filepath.Join(m.dir, joinedFile), nil), "make the directory writable")
 }
 
-// errAttached: another process has the cluster, and has mounted it here too.
+// errAttached means that another process runs the cluster, and has made this mount, too.
 var errAttached = errors.New("mounted by another process")
 
-// startCluster starts the cluster in the data directory. Another process may use it: one that has
-// started at the same time is asked to mount, one that ends is waited for.
+// startCluster starts the cluster in the data directory. If another process has just started there,
+// startCluster asks that process to mount. If another process is ending there, startCluster waits
+// for it.
 func (o *mountOptions) startCluster(ctx context.Context, log *slog.Logger, points *fault.Set,
 	say func(string, ...any)) (*embedded.Cluster, *membership, error) {
-	// for a process that does not answer yet
+	// how to wait for a process that does not answer yet
 	const poll, limit = 200 * time.Millisecond, 30 * time.Second
 	var cluster *embedded.Cluster
 	var err error
@@ -226,7 +226,7 @@ func (o *mountOptions) startCluster(ctx context.Context, log *slog.Logger, point
 	return cluster, m, nil
 }
 
-// joinOwn returns what this machine has of its own cluster, and joins that if it has nothing yet.
+// joinOwn returns this machine's membership in the mount's own cluster, and joins first if needed.
 func (o *mountOptions) joinOwn(ctx context.Context, cluster *embedded.Cluster) (*membership, error) {
 	dir := filepath.Join(o.stateDir, cluster.CID().String())
 	var m *membership

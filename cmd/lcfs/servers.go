@@ -88,7 +88,8 @@ there with 'lcfs drain', and have it join anew under another name. If it was the
 	return cmd
 }
 
-// newMaster makes the data of one: of the first in a cluster without a token.
+// newMaster creates the data of a master. Without a token it creates the first master of a new
+// cluster.
 func newMaster(ctx context.Context, c *master.Config, join string) error {
 	if !master.Exists(c.Dir) {
 		if err := beginMaster(*c).ready("make a master"); err != nil {
@@ -134,8 +135,8 @@ To mount the filesystem on any machine:
 `, m.CID(), dir)
 }
 
-// notJoined explains why a server is not in the cluster. What exists already is its directory,
-// or to the masters its name.
+// notJoined explains why a server could not join. Kind Exist from a master means that the name is
+// taken; otherwise it means that the directory is in use.
 func notJoined(err error, elsewhere string) error {
 	if lcfs.KindOf(err) != lcfs.Exist {
 		return fail("join the cluster", err, "")

@@ -12,7 +12,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// settings are those of the cluster, with what each does.
+// settings lists the settings of the cluster, each with its description.
 var settings = [][2]string{
 	{"replicas", "copies of each chunk, on as many chunkservers"},
 	{"min-replicas", "nothing is written with fewer chunkservers than this"},
@@ -57,7 +57,7 @@ func setCommand() *cobra.Command {
 			}
 			t := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
 			for _, s := range settings {
-				if value, ok := r.Values[s[0]]; ok { // an older master has fewer
+				if value, ok := r.Values[s[0]]; ok { // an older master has fewer settings
 					fmt.Fprintf(t, "%s=%s\t%s\n", s[0], value, s[1])
 				}
 			}

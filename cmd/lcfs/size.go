@@ -2,7 +2,7 @@ package main
 
 import "fmt"
 
-// size is a number of bytes for people, with three digits, or four below the next unit.
+// size formats a number of bytes for people, with three digits, or four just below the next unit.
 func size(n uint64) string {
 	f, unit := float64(n), 0
 	for ; f >= 1023.5 && unit < 5; unit++ {
@@ -10,12 +10,12 @@ func size(n uint64) string {
 	}
 	format := "%.3g %s"
 	if f >= 100 {
-		format = "%.0f %s" // the other one would write 1000 as 1e+03
+		format = "%.0f %s" // %.3g would write 1000 as 1e+03
 	}
 	return fmt.Sprintf(format, f, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}[unit])
 }
 
-// some is a number of things for people.
+// some formats a count with its noun, in the singular or the plural.
 func some(n int, what string) string {
 	if n != 1 {
 		what += "s"

@@ -26,7 +26,7 @@ until you delete it.`
 	return cmd
 }
 
-// snapshotFlags are those of the commands that clients may use, too.
+// snapshotFlags declares the flags of the commands that also work on clients.
 func snapshotFlags(cmd *cobra.Command, a *admin, asJSON *bool) {
 	a.flags(cmd)
 	stateDirFlag(cmd, &a.stateDir)
@@ -86,19 +86,19 @@ var snapshotRemedies = map[lcfs.Kind]string{
 	lcfs.Unsupported: "run the same version of lcfs on all masters, and try again once they have run for some seconds",
 }
 
-// snapshot is one in JSON.
+// snapshot is the JSON form of a snapshot.
 type snapshot struct {
 	Name      string    `json:"name"`
 	Taken     time.Time `json:"taken"`
-	Scheduled bool      `json:"scheduled"` // taken by itself, and goes by itself
-	Bytes     int64     `json:"bytes"`     // that went after it, and before the next
+	Scheduled bool      `json:"scheduled"` // the schedule takes and deletes it
+	Bytes     int64     `json:"bytes"`     // deleted or overwritten between this snapshot and the next
 }
 
 func snapshotOf(s *wire.Snapshot) snapshot {
 	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes}
 }
 
-// snapshots asks which there are, and how they are taken.
+// snapshots asks a master for the list of snapshots and their schedule.
 func (a *admin) snapshots(ctx context.Context) (r *wire.ListSnapshotsReply, err error) {
 	err = a.anywhere(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
@@ -153,7 +153,7 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 	return t.Flush()
 }
 
-// age is how long ago something was, for people.
+// age formats the age of a snapshot for people.
 func age(d time.Duration) string {
 	for _, u := range []struct {
 		of   time.Duration

@@ -16,8 +16,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// verify has as many chunks checked at a time as the mount thinks right, and shows a person at a
-// terminal how far it is. unread counts the names of which not even the record can be read.
+// verify checks all replicas below path, with the parallelism that the mount suggests, and shows
+// the progress on a terminal. unread counts the names whose inode record cannot be read.
 func verify(ctx context.Context, path string) (v fs.Verification, unread int, err error) {
 	p, q, err := serving(ctx, path)
 	if err != nil {
@@ -38,11 +38,11 @@ func verify(ctx context.Context, path string) (v fs.Verification, unread int, er
 	return v, len(all.Faults), err
 }
 
-// nameFiles adds a line to v for each file that the mount names when it is asked which have bytes
-// in the chunks.
+// nameFiles asks the mount which files have bytes in the chunks, and adds a line to v for each
+// file.
 func nameFiles(ctx context.Context, p *daemon.Client, q daemon.Request, v *fs.Verification, ask string,
 	chunks []lcfs.ChunkID, what string) error {
-	const atOnce = 1 << 15 // a request is bounded
+	const atOnce = 1 << 15 // chunks in one request, whose size is limited
 	named := map[string]bool{}
 	for q.Chunks = range slices.Chunk(chunks, atOnce) {
 		var files []string
@@ -59,7 +59,7 @@ func nameFiles(ctx context.Context, p *daemon.Client, q daemon.Request, v *fs.Ve
 	return nil
 }
 
-// verifyChunks adds to v what the mount finds in all.
+// verifyChunks has the mount verify all chunks, and adds the results to v.
 func verifyChunks(ctx context.Context, p *daemon.Client, q daemon.Request, all *fs.Contents, v *fs.Verification) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -80,7 +80,7 @@ func verifyChunks(ctx context.Context, p *daemon.Client, q daemon.Request, all *
 				err := post(ctx, p, "verify", mine, &found)
 				mu.Lock()
 				if err != nil {
-					cancel(err) // the first one counts
+					cancel(err) // the first error counts
 					return
 				}
 				v.Add(found)

@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// version is set by scripts/build; buildVersion has it for every way of building.
+// version is set by scripts/build. Use buildVersion, which works for every kind of build.
 var version string
 
-// buildVersion says which lcfs this is: what scripts/build has stamped, else what Go has noted of
-// the module or of the tree that it was built in, else at least which Go it was.
+// buildVersion returns the version that scripts/build has stamped. Failing that, it returns the
+// module version or the commit that Go has recorded, or at least the version of Go.
 func buildVersion() string {
 	info, _ := debug.ReadBuildInfo() // nil without modules
 	return versionOf(version, info)

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// snapshotNames is how snapshots are named that are taken by themselves: after the master's time.
+// snapshotNames is the layout of the names of scheduled snapshots, in the master's local time.
 const snapshotNames = "2006-01-02_15.04"
 
-// snapshotAt returns the snapshot that a person means: the one with that name, else the last that
-// was taken up to that minute.
+// snapshotAt returns the snapshot named when. If there is none, it reads when as a time, and
+// returns the last snapshot taken up to that minute.
 func snapshotAt(taken map[string]time.Time, when string, now time.Time) (string, error) {
 	if _, ok := taken[when]; ok {
 		return when, nil
@@ -32,7 +32,7 @@ func snapshotAt(taken map[string]time.Time, when string, now time.Time) (string,
 	return best, nil
 }
 
-// moment returns the time that a person means. A day is meant to its end.
+// moment parses a time as a person writes it. A day stands for its end.
 func moment(when string, now time.Time) (time.Time, error) {
 	today := time.Date(now.Year(), now.Month(), now.Day(), 0, 0, 0, 0, now.Location())
 	switch when {

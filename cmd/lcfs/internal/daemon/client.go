@@ -16,32 +16,33 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Client asks the process behind a mount, another than this. State is what it said at first.
+// Client sends requests to another process that serves mounts. State is that process's first
+// answer.
 type Client struct {
 	http *http.Client
 	State
 }
 
 var (
-	// ErrNotMounted means that a path is in no mount of lcfs.
+	// ErrNotMounted means that a path is in no lcfs mount.
 	ErrNotMounted = errors.New("lcfs has mounted nothing there")
-	// ErrNoAnswer means that the process has not answered: it may have ended meanwhile.
+	// ErrNoAnswer means that the process did not answer; it may have ended.
 	ErrNoAnswer = errors.New("the process does not answer")
-	// ErrOlder means that the process is of a release that does not know the question.
+	// ErrOlder means that the process runs an older release, which does not know the request.
 	ErrOlder = errors.New("it is of an older release of lcfs, which cannot do this")
 )
 
-// Processes returns all of this user's processes with mounts that answer. One that listens at two
-// places may be there twice.
+// Processes returns this user's mount processes that answer. A process with two sockets may be
+// listed twice.
 func Processes(ctx context.Context) []*Client { return processes(ctx, "*", nil) }
 
-// Owner returns the process that runs the cluster in dataDir, nil if there is none.
+// Owner returns the process that runs the cluster in dataDir, or nil.
 func Owner(ctx context.Context, dataDir string) *Client {
 	return one(processes(ctx, dataKey(dataDir), func(c *Client) bool { return c.DataDir == dataDir }))
 }
 
-// Serving returns the process behind the mount that path lies in, and a request about that path.
-// Errors: ErrNotMounted, and ErrNoAnswer with the mount point in the request.
+// Serving returns the process behind the mount that contains path, and a request about path.
+// Errors: ErrNotMounted; ErrNoAnswer, in which case the request holds the mount point.
 func Serving(ctx context.Context, path string) (*Client, Request, error) {
 	at, below, err := find(path)
 	q := Request{Mount: at.point, Path: below}
@@ -58,7 +59,7 @@ func Serving(ctx context.Context, path string) (*Client, Request, error) {
 	return c, q, nil
 }
 
-// behind returns the process that serves what the kernel shows at a place, nil if none answers.
+// behind returns the process that serves the mount at a place, or nil if no such process answers.
 func behind(ctx context.Context, at place) *Client {
 	return one(processes(ctx, "*", func(c *Client) bool { return c.has(at) }))
 }
@@ -70,7 +71,7 @@ func one(found []*Client) *Client {
 	return found[0]
 }
 
-// has reports whether the process serves a place. Those of earlier versions do not tell the device.
+// has reports whether the process serves a place. Earlier versions do not report devices.
 func (c *Client) has(at place) bool {
 	for i, point := range c.Mounts {
 		if point == at.point && (len(c.Devices) == 0 || c.Devices[i] == at.device) {
@@ -80,9 +81,9 @@ func (c *Client) has(at place) bool {
 	return false
 }
 
-// processes lists those of this user whose socket's key matches and that answer, and removes the
-// sockets of dead ones. With want, it returns as soon as one is wanted, and nothing else: others
-// may hang.
+// processes lists this user's processes that answer at a socket with this key, and removes the
+// sockets of dead processes. With want, it returns only the first process that want accepts,
+// without waiting for the rest, which may hang.
 func processes(ctx context.Context, key string, want func(*Client) bool) []*Client {
 	const limit = 5 * time.Second
 	paths := sockets(key)
@@ -114,8 +115,9 @@ func processes(ctx context.Context, key string, want func(*Client) bool) []*Clie
 	return list
 }
 
-// Call asks the process to do what name says; control.go has the names. The answer goes to result,
-// which may be nil. Errors: ErrNoAnswer, ErrOlder, and those of the process with their kind.
+// Call sends the named request to the process; control.go lists the names. The answer is decoded
+// into result, which may be nil. Errors: ErrNoAnswer, ErrOlder, or the process's error with its
+// kind.
 func (c *Client) Call(ctx context.Context, name string, q Request, result any) error {
 	return c.call(ctx, http.MethodPost, name, &q, result)
 }
@@ -130,14 +132,14 @@ func (c *Client) call(ctx context.Context, method, name string, q *Request, resu
 		return err
 	}
 	resp, err := c.http.Do(r)
-	if errors.Is(ctx.Err(), context.Canceled) { // the error names the signal instead
+	if errors.Is(ctx.Err(), context.Canceled) { // err would name the signal instead
 		return ctx.Err()
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode == http.StatusMethodNotAllowed { // all know GET
+	if resp.StatusCode == http.StatusMethodNotAllowed { // an unknown POST matches only the route for GET
 		return ErrOlder
 	}
 	var a reply
@@ -153,14 +155,14 @@ func (c *Client) call(ctx context.Context, method, name string, q *Request, resu
 	return json.Unmarshal(a.Result, result)
 }
 
-// WaitIfEnding returns when the process has stopped its servers, if its last mount has gone.
+// WaitIfEnding waits until the process has stopped its servers, if its last mount has ended.
 func (c *Client) WaitIfEnding(ctx context.Context) {
 	for c.call(ctx, http.MethodGet, "", nil, &c.State) == nil && c.Ending {
 		time.Sleep(20 * time.Millisecond)
 	}
 }
 
-// OnlyReads reports whether the process has made the mount at point to be read-only.
+// OnlyReads reports whether the process created the mount at point as read-only.
 func (c *Client) OnlyReads(point string) bool {
 	for i, at := range c.Mounts {
 		if at == point && i < len(c.Devices) && slices.Contains(c.ReadOnly, c.Devices[i]) {

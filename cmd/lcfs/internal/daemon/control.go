@@ -15,43 +15,43 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// control is how a process with mounts is reached, by this user only. The key in the names of its
-// sockets tells apart the data directories. Requests and answers are JSON over HTTP.
+// control serves the control sockets of a process with mounts, to this user only. A key in the
+// sockets' names identifies the data directory. Requests and answers are JSON over HTTP.
 type control struct {
 	srv  *http.Server
-	file string // one of the sockets
+	file string // path of the socket that is a file
 }
 
-// State answers GET /.
+// State describes the process and its mounts. It is the answer to GET /.
 type State struct {
-	DataDir string   `json:"data_dir"` // "" if the cluster is another's
+	DataDir string   `json:"data_dir"` // "" if the cluster runs elsewhere
 	Volume  string   `json:"volume"`
 	Mounts  []string `json:"mounts"`
 	Devices []string `json:"devices"` // of the mounts, as in /proc/self/mountinfo
-	// those of the mounts that were made to be read-only, by device
+	// ReadOnly lists the devices of the mounts that were created as read-only.
 	ReadOnly []string `json:"read_only,omitempty"`
 	Ending   bool     `json:"ending"`
-	// Config.Given; older processes do not say
+	// Given is Config.Given. Older processes do not send it.
 	Given map[string]string `json:"given,omitempty"`
 }
 
 // Request is the body of all other calls.
 type Request struct {
 	Mount string `json:"mount"`          // mount point
-	Path  string `json:"path,omitempty"` // below it
+	Path  string `json:"path,omitempty"` // relative to the mount point
 
 	Show *Showing `json:"show,omitempty"` // for mount-as
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
-	From       string         `json:"from,omitempty"` // snapshots
+	From       string         `json:"from,omitempty"` // From and To name snapshots
 	To         string         `json:"to,omitempty"`
 }
 
 // dataKey returns the key of a data directory.
 func dataKey(dir string) string { return fmt.Sprintf("%016x", sha256.Sum256([]byte(dir)))[:16] }
 
-// listen makes the control socket and answers there until it is closed.
+// listen creates the control sockets and serves them until close.
 func (s *Server) listen(ctx context.Context) (*control, error) {
 	key := "remote"
 	if s.cfg.Cluster != nil {
@@ -75,7 +75,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 		})
 	}
 	on("mount", func(ctx context.Context, q Request) (any, error) { return nil, s.attach(ctx, q.Mount, s.cfg.Show) })
-	// older processes would ignore how: this they do not know
+	// a call of its own, because older processes would ignore q.Show in "mount"
 	on("mount-as", func(ctx context.Context, q Request) (any, error) {
 		if q.Show == nil {
 			return nil, lcfs.Errorf("mount", lcfs.Invalid, "it is not said how")
@@ -99,7 +99,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	return c, nil
 }
 
-// calls are what can be asked of the volume behind a mount.
+// calls lists the requests about the volume behind a mount.
 var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"sync":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return nil, v.Sync(ctx) },
 	"info":     func(ctx context.Context, v *fs.Volume, q Request) (any, error) { return v.Info(ctx, q.Path) },
@@ -116,7 +116,7 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 		return v.FilesIn(ctx, q.Path, q.Chunks)
 	},
 
-	// who may open the volume
+	// the members who may open the volume
 	"key-list":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Slots(ctx) },
 	"key-nameless": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Nameless(ctx) },
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
@@ -140,12 +140,12 @@ func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member
 func (c *control) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	// answers under way, umount's among them, are finished; the rest breaks with the process
+	// Finish the answers in progress, including that to umount. The rest ends with the process.
 	_ = c.srv.Shutdown(ctx)
 	_ = os.Remove(c.file)
 }
 
-// reply is what answers carry.
+// reply is the body of an answer.
 type reply struct {
 	Error  string          `json:"error,omitempty"`
 	Kind   lcfs.Kind       `json:"kind,omitempty"`
@@ -160,7 +160,7 @@ func answer(w http.ResponseWriter, result any, err error) {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
 	}
-	_ = json.NewEncoder(w).Encode(r) // whoever asked has gone away otherwise
+	_ = json.NewEncoder(w).Encode(r) // fails only if the caller has gone
 }
 
 func (s *Server) state() State {

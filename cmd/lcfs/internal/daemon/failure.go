@@ -5,32 +5,32 @@ import (
 	"errors"
 )
 
-// Failure is a step that has failed. Config.Explain knows what a person can do about it.
+// Failure describes a step that has failed. Config.Explain adds the remedy.
 type Failure struct {
 	Step    Step
 	At      string   // the mount point or directory
-	Masters []string // where they are, as a mount has heard last
+	Masters []string // the last known addresses of the masters
 	Err     error    // never nil
 }
 
-// Step is something that a process with mounts does.
+// Step is an action of the process that can fail.
 type Step int
 
 // The steps.
 const (
-	Listen     Step = iota + 1 // at the control socket; ErrRunDir is one reason
-	OpenVolume                 // and make it, if the cluster has none
-	TakePlace                  // see that nothing else is mounted there
-	Mount                      // have the kernel show the volume
-	Flush                      // what is pending when a mount has gone
-	EndMounts                  // all of them, as the process was told to stop
-	RunCluster                 // in this process
+	Listen     Step = iota + 1 // listen at the control socket; may fail with ErrRunDir
+	OpenVolume                 // open the volume, or create it if the cluster has none
+	TakePlace                  // check that nothing else is mounted at the mount point
+	Mount                      // mount the volume in the kernel
+	Flush                      // flush pending changes after an unmount
+	EndMounts                  // end all mounts, because the process must stop
+	RunCluster                 // run the embedded cluster
 )
 
-// errRequest: a mount does not go.
+// errRequest means that a mount did not end in time.
 var errRequest = errors.New("a request does not end")
 
-// failed returns what a person is told of err, nil if that is nil. The caller does not hold mu.
+// failed returns err as Config.Explain words it, or nil if err is nil. The caller must not hold mu.
 func (s *Server) failed(ctx context.Context, step Step, at string, err error) error {
 	if err == nil {
 		return nil

@@ -2,46 +2,47 @@ package daemon
 
 import "slices"
 
-// life is the coming and going of a process's mounts, and its own end: what is decided, and nothing
-// that waits. The server tells it each event under its lock and does what it says; TestLife goes
-// through every order of events, with the processes before and after.
+// life is the state machine of a process's mounts and of the process's own end. It only decides,
+// and never waits. The server reports each event under its lock, and acts on the result. TestLife
+// tries every order of events, including those of the previous and the next process.
 //
 //	asked        came        gone            flushed
 //	  └─► coming ──► shown ──► flushing ──────► over
 //	        └────────── failed ──────────────────▲
 //
-// A mount is one showing of the volume by the kernel, not a place: the next at the
-// same place is another mount, and may come while the one before is still flushed. So
-// each has a number of its own.
+// A mount is one kernel mount of the volume, not a place. The next mount at the same place may come
+// while the previous one is still being flushed, so each mount has its own number.
 //
-// The process ends with its last mount, in whatever state, or when it is told to stop. From that
-// moment on it takes no other: whoever asks is sent away, waits until the data directory is free,
-// and starts the next process. Nothing takes it back, as the end of the cluster may have begun.
-// What can go wrong, and what then holds:
+// The process ends when its last mount is over, from whatever phase, or when it is told to stop.
+// From then on it accepts no mount: a refused command waits until the data directory is free, and
+// starts the next process. The decision is final, because the cluster may already be stopping.
+// Races and failures:
 //
-//   - The last mount goes and the next is asked for at the same time. Either is first. If it is the
-//     request, the process lives on; else it says that it is ending.
-//   - The process ends between a look at its socket and the request, or in the middle of it: no
-//     answer is as good as "ending".
-//   - It is told to stop while a mount is coming: that goes again as soon as it is there.
-//   - It is told to stop twice, or while it ends by itself: the second time changes nothing.
-//   - It dies. The kernel frees the data directory and its mounts give errors; the next process
-//     takes away the one in its place.
+//   - The last mount ends while the next one is requested. If the request comes first, the process
+//     lives on; otherwise it answers that it is ending.
+//   - The process ends after a command has found its socket, or during the request. The command
+//     treats no answer like "ending".
+//   - The process is told to stop while a mount is coming. That mount is removed as soon as it is
+//     there.
+//   - The process is told to stop twice, or while it is ending anyway. The second time changes
+//     nothing.
+//   - The process dies. The kernel unlocks the data directory, and the mounts return errors. The
+//     next process removes the dead mount at its own mount point.
 type life struct {
-	mounts map[int]phase // those that are not over, by number
+	mounts map[int]phase // the mounts that are not over, by number
 	last   int
-	ending bool // no more are taken
+	ending bool // no more mounts are accepted
 }
 
 type phase string
 
 const (
-	coming   phase = "coming"   // being made
+	coming   phase = "coming"   // being mounted
 	shown    phase = "shown"    // programs can use it
-	flushing phase = "flushing" // the kernel has let it go, and what was written is made durable
+	flushing phase = "flushing" // the kernel has released it; written data is being made durable
 )
 
-// asked takes one more mount and returns its number. false: the process is ending.
+// asked accepts one more mount and returns its number. It returns false if the process is ending.
 func (l *life) asked() (int, bool) {
 	if l.ending {
 		return 0, false
@@ -54,22 +55,23 @@ func (l *life) asked() (int, bool) {
 	return l.last, true
 }
 
-// came notes that the kernel shows the mount. false: it has to go again at once.
+// came records that the kernel shows the mount. It returns false if the mount must be removed at
+// once.
 func (l *life) came(n int) (stays bool) {
 	l.mounts[n] = shown
 	return !l.ending
 }
 
-// gone notes that the kernel has let the mount go, by whatever hand.
+// gone records that the kernel has released the mount, for any reason.
 func (l *life) gone(n int) { l.mounts[n] = flushing }
 
-// over notes that nothing is left of the mount: it is flushed, or was never shown.
+// over records that the mount is finished: it has been flushed, or was never shown.
 func (l *life) over(n int) {
 	delete(l.mounts, n)
 	l.ending = l.ending || len(l.mounts) == 0
 }
 
-// stop takes no more mounts and lists those that have to go now.
+// stop refuses further mounts, and lists the mounts that must be removed now.
 func (l *life) stop() (away []int) {
 	l.ending = true
 	for n, p := range l.mounts {

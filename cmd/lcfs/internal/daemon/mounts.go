@@ -14,17 +14,17 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// mount is one showing of the volume by the kernel.
+// mount is one kernel mount of the volume.
 type mount struct {
 	point  string
 	how    Showing
 	volume *fs.Volume
 	kernel *fs.Mount
-	gone   chan struct{} // closed when all is flushed
-	err    error         // after gone
+	gone   chan struct{} // closed when the final flush has ended
+	err    error         // valid once gone is closed
 }
 
-// attach makes one more mount, for another process that was asked for it.
+// attach adds a mount at the request of another process.
 func (s *Server) attach(ctx context.Context, point string, how Showing) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -35,14 +35,14 @@ func (s *Server) attach(ctx context.Context, point string, how Showing) error {
 		return lcfs.E("mount", lcfs.Exist, errTaken)
 	}
 	if Automounted(point) {
-		// the kernel lets only those in whom its daemon has started, and this process would wait
+		// The kernel admits only processes that the autofs daemon has started. This one would hang.
 		return lcfs.Errorf("mount", lcfs.Unsupported,
 			"it is to be mounted at the first look (autofs), but another mount of the same cluster runs already")
 	}
 	return s.mount(ctx, point, how)
 }
 
-// mount makes a mount, unless the process is ending: kind Busy. The caller holds attaching.
+// mount adds a mount. It fails with kind Busy if the process is ending. The caller holds attaching.
 func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 	ending := lcfs.Errorf("mount", lcfs.Busy, "the process is ending")
 	var n int
@@ -72,7 +72,7 @@ func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 	return nil
 }
 
-// show opens the volume once more and has the kernel show it at point.
+// show opens another instance of the volume and mounts it at point.
 func (s *Server) show(ctx context.Context, point string, how Showing) (*mount, error) {
 	volume, err := s.open(ctx, point, how.ReadOnly)
 	if err != nil {
@@ -90,9 +90,9 @@ func (s *Server) show(ctx context.Context, point string, how Showing) (*mount, e
 	return &mount{point: point, how: how, volume: volume, kernel: kernel, gone: make(chan struct{})}, nil
 }
 
-// open opens the volume, and makes it first if the cluster is new.
+// open opens the volume, and creates it first if the cluster is new.
 func (s *Server) open(ctx context.Context, point string, readOnly bool) (*fs.Volume, error) {
-	const limit = time.Minute // the other mounts may have died with all masters
+	const limit = time.Minute // the other mounts may have died together with all masters
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cfg := s.cfg.Volume
@@ -114,13 +114,14 @@ func (s *Server) open(ctx context.Context, point string, readOnly bool) (*fs.Vol
 
 var errTaken = errors.New("something is mounted there already")
 
-// claim keeps other processes from mounting at point until release, and fails if one has. Without
-// it, of two that begin at the same time the second would cover the first. It does not wait for
-// long, as who has the lock may be waiting for us: flock POINT lcfs mount POINT.
+// claim keeps other processes from mounting at point until release, and fails if something is
+// mounted there. Without it, the second of two simultaneous mounts would cover the first. claim
+// waits only briefly, because the lock's holder may be waiting for this process, as in "flock POINT
+// lcfs mount POINT".
 func claim(point string) (release func(), err error) {
 	const poll, limit = 10 * time.Millisecond, 2 * time.Second
 	release = func() {}
-	if f, err := os.Open(point); err == nil { // who may mount there may mostly read it
+	if f, err := os.Open(point); err == nil { // a user who may mount there can usually read it
 		release = func() { _ = disk.Unlock(f) }
 		for end := time.Now().Add(limit); unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) == unix.EWOULDBLOCK &&
 			time.Now().Before(end); {
@@ -134,7 +135,7 @@ func claim(point string) (release func(), err error) {
 	return release, nil
 }
 
-// follow waits until a mount has gone, by whatever hand, and flushes what is pending.
+// follow waits until a mount has been unmounted, for any reason, and flushes its pending changes.
 func (s *Server) follow(n int, m *mount) {
 	m.kernel.Wait()
 	s.decide(func(l *life) { l.gone(n) })
@@ -160,8 +161,7 @@ func (s *Server) seize(m *mount) {
 	}
 }
 
-// at returns the mount at point: the last of them, as others may still be used there by programs
-// that had them before.
+// at returns the newest mount at point. Programs may still use older, detached mounts there.
 func (s *Server) at(point string) (*mount, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,8 +173,8 @@ func (s *Server) at(point string) (*mount, error) {
 	return nil, lcfs.Errorf("find mount", lcfs.NotFound, "nothing mounted at %s", point)
 }
 
-// unmount returns when everything is flushed, or if no server takes it for a while. Then the
-// process goes on trying.
+// unmount returns when everything is flushed, or when the servers have been unreachable for
+// silenceLimit. In that case the process keeps trying.
 func (s *Server) unmount(point string) error {
 	m, err := s.at(point)
 	if err != nil {

@@ -14,15 +14,16 @@ import (
 	"lcfs/fs"
 )
 
-// place is where the kernel shows a filesystem. Its device tells apart those that are there one
-// after another.
+// place is an entry of the kernel's mount table. The device distinguishes successive mounts at the
+// same point.
 type place struct {
 	point, device, kind string
-	options             string // of the filesystem: user_id is who has mounted it
+	options             string // of the filesystem; user_id is the user who mounted it
 }
 
-// places lists those of a type of filesystem, or all: fields 5, 3 and, behind "-", 1 and 3
-// in /proc/self/mountinfo, proc(5). What lies above another at the same point comes later.
+// places lists the mounts of one filesystem type, or all mounts if kind is "". It reads fields 5, 3
+// and, after "-", 1 and 3 of /proc/self/mountinfo, proc(5). A mount comes after the mount that it
+// covers.
 func places(kind string) []place {
 	b, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
@@ -40,21 +41,20 @@ func places(kind string) []place {
 	return list
 }
 
-// automount is what the kernel shows where the first look at a directory has something mounted
-// there.
+// automount is the filesystem type of a directory whose first access triggers a mount.
 const automount = "autofs"
 
-// Mounted reports whether something is mounted at dir, of whatever filesystem.
+// Mounted reports whether any filesystem is mounted at dir.
 func Mounted(dir string) bool {
 	return slices.ContainsFunc(places(""), func(m place) bool { return m.point == dir && m.kind != automount })
 }
 
-// Automounted reports whether the first look at dir has something mounted there.
+// Automounted reports whether dir is an autofs mount point, whose first access triggers a mount.
 func Automounted(dir string) bool {
 	return slices.ContainsFunc(places(automount), func(m place) bool { return m.point == dir })
 }
 
-// Places lists where lcfs has mounted something, whoever did it.
+// Places lists the lcfs mount points of all users.
 func Places() (points []string) {
 	for _, m := range places("fuse.lcfs") {
 		points = append(points, m.point)
@@ -62,7 +62,7 @@ func Places() (points []string) {
 	return points
 }
 
-// Points returns the mount points of lcfs, and who has mounted each.
+// Points returns the lcfs mount points, each with the id of the user who mounted it.
 func Points() map[string]int {
 	all := map[string]int{}
 	for _, m := range places("fuse.lcfs") {
@@ -75,8 +75,9 @@ func Points() map[string]int {
 	return all
 }
 
-// find returns the mount of lcfs that path lies in, by whomever, "" for none, and the path below
-// it. A symbolic link in a mount is not followed, as that would ask the mount, which may wait.
+// find returns the lcfs mount, of any user, that contains path, and the path relative to that
+// mount. at.point is "" if there is no such mount. find does not follow a symbolic link inside a
+// mount, because the mount may hang.
 func find(path string) (at place, below string, err error) {
 	const links = 40
 	real, err := filepath.Abs(path)
@@ -105,8 +106,8 @@ func find(path string) (at place, below string, err error) {
 	return at, below, err
 }
 
-// MountOf returns the mount of lcfs that path lies in, by whomever, and the path below it. There
-// need be nothing at path. Kind NotFound: it lies in none.
+// MountOf returns the lcfs mount, of any user, that contains path, and the path relative to that
+// mount. path need not exist. The error is ErrNotMounted if no mount contains path.
 func MountOf(path string) (mount, below string, err error) {
 	at, below, err := find(path)
 	if err == nil && at.point == "" {
@@ -115,8 +116,8 @@ func MountOf(path string) (mount, below string, err error) {
 	return at.point, below, err
 }
 
-// Bound reports whether path is where somebody has bound a part of a mount (mount --bind): only the
-// kernel knows of that, not the process behind the mount.
+// Bound reports whether path is a bind mount (mount --bind) of a part of an lcfs mount. Only the
+// kernel knows of bind mounts; the process behind the mount does not.
 func Bound(ctx context.Context, path string) bool {
 	at, below, err := find(path)
 	if err != nil || at.point == "" || below != "" || behind(ctx, at) != nil {
@@ -125,12 +126,11 @@ func Bound(ctx context.Context, path string) bool {
 	return len(processes(ctx, "*", func(c *Client) bool { return slices.Contains(c.Devices, at.device) })) > 0
 }
 
-// RemoveDead unmounts what a mount whose process has died has left at path, and reports whether
-// there was any.
+// RemoveDead unmounts the mount at path if its process has died, and reports whether it did.
 func RemoveDead(ctx context.Context, path string) bool {
 	at, below, err := find(path)
 	if err != nil || at.point == "" || below != "" || behind(ctx, at) != nil {
-		// one that lives may wait for its masters, and who asks it anything would wait too
+		// a live mount may be waiting for its masters, and then statfs would hang
 		return false
 	}
 	var st unix.Statfs_t

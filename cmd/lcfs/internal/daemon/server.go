@@ -15,71 +15,71 @@ import (
 )
 
 const (
-	// how long a mount that has gone may take to flush what is pending
+	// how long a mount may take to flush pending changes after the unmount
 	flushLimit = 5 * time.Minute
-	// how long who unmounts waits while no server takes anything
+	// how long an unmount waits while no server can be reached
 	silenceLimit = 20 * time.Second
-	// flushLimit once the process was told to stop: service managers and shutdowns kill what takes
-	// long
+	// replaces flushLimit once the process is told to stop, because service managers and shutdowns
+	// kill slow processes
 	stopLimit = 40 * time.Second
-	// how long a mount that is in use then may take over what was stored through mappings
+	// how long a mount in use may then take to write back data stored through memory mappings
 	seizeLimit = 5 * time.Second
-	// how much longer than these limits the process waits for a request that does not end
+	// how long the process waits beyond these limits for a request that does not end
 	graceLimit = 15 * time.Second
 )
 
-// Config of the process.
+// Config configures the process.
 type Config struct {
-	// Volume is what all mounts have in common. The process fills in Name, Remains and, as they
-	// change, Masters.
+	// Volume holds the settings that all mounts share. The process fills in Name and Remains, and
+	// keeps Masters up to date.
 	Volume fs.Config
-	// IdentityDir is where the machine's identity is; a renewed certificate is written there.
+	// IdentityDir holds the machine's identity. A renewed certificate is written there.
 	IdentityDir string
-	// SaveKeys keeps the keys of a volume that a mount has made because the cluster had none.
+	// SaveKeys stores the keys of a new volume, which a mount creates if the cluster has none.
 	SaveKeys func(*keys.Identity) error
-	// Made is called once that volume is there.
+	// Made is called after a mount has created the volume.
 	Made func()
-	// OnlyReads is called if this machine may not write, though a mount was to.
+	// OnlyReads is called if a writable mount was requested, but this machine may only read.
 	OnlyReads func()
 
-	Cluster *embedded.Cluster // runs in this process, which stops it; nil if the mounts use another
-	DataDir string            // of Cluster: other processes ask for it
+	Cluster *embedded.Cluster // the embedded cluster, which the server stops; nil if there is none
+	DataDir string            // Cluster's directory, by which other processes find this one
 
-	Show  Showing           // the first mount, and those of older releases that ask for one more
-	Given map[string]string // settings among the first mount's options, for who remounts it
+	Show  Showing           // for the first mount, and for mounts that older releases request
+	Given map[string]string // the settings among the first mount's -o options, for a remount
 
-	// Explain makes of a failure what a person is told, here or through another process.
+	// Explain turns a failure into the error that a person sees, in this process or in another.
 	Explain func(context.Context, Failure) error
 }
 
-// Showing is how one mount shows the volume.
+// Showing holds the options of one mount.
 type Showing struct {
 	fs.MountOptions
-	ReadOnly bool `json:"read_only,omitempty"` // nothing is written, not even what a mount does by itself
+	ReadOnly bool `json:"read_only,omitempty"` // write nothing, not even for maintenance
 }
 
-// Server is the process behind one or more mounts. When it takes mounts and when it ends is decided
-// in life.go.
+// Server is the process behind one or more mounts. life.go decides when it accepts mounts and when
+// it ends.
 type Server struct {
 	cfg     Config
 	log     *slog.Logger
 	told    context.Context // ends when the process is told to stop
 	control *control
 
-	// one at a time: two for the same place would both find it free, two for a new volume both make
-	// one
+	// attaching serialises mounting. Otherwise two mounts could both find a mount point free, or
+	// both create the volume.
 	attaching sync.Mutex
 
 	mu     sync.Mutex
 	life   life
-	mounts map[int]*mount // those that the kernel has shown and that are not over, by life's number
+	mounts map[int]*mount // the mounts that were shown and are not over, by life's number
 	ended  chan struct{}  // closed when life has finished
 	err    error          // the first error of a mount that ended
 }
 
-// Start makes the control socket. Other processes can ask for mounts from now on, but get them only
-// after First. The process is told to stop when ctx ends. Start takes over cfg.Cluster, and stops
-// it if it fails; a caller that does not come to Wait has to call Stop.
+// Start creates the control socket. Other processes can request mounts from now on, but their
+// requests wait for First. The end of ctx tells the process to stop. Start takes over cfg.Cluster,
+// and stops the cluster if Start fails. A caller that does not reach Wait must call Stop.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cfg.Volume.Log, told: ctx, mounts: map[int]*mount{}, ended: make(chan struct{})}
 	s.attaching.Lock() // until First
@@ -92,14 +92,15 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// First makes the mount that the process was started for. Others, which may be asked for already,
-// wait for it; if it fails they have to start a process of their own.
+// First makes the mount that the process was started for. Requests for other mounts wait until
+// First returns. If First fails, the requesting commands must start a process of their own.
 func (s *Server) First(ctx context.Context, point string) error {
 	defer s.attaching.Unlock()
 	return s.mount(ctx, point, s.cfg.Show)
 }
 
-// Wait returns when the last mount has gone, or after ctx has ended with everything flushed.
+// Wait returns when the last mount has ended. If ctx ends first, Wait removes and flushes all
+// mounts.
 func (s *Server) Wait(ctx context.Context) error {
 	var failed <-chan struct{}
 	if s.cfg.Cluster != nil {
@@ -112,16 +113,15 @@ func (s *Server) Wait(ctx context.Context) error {
 			return err
 		}
 	case <-failed:
-		// the mounts stay and give errors: without them programs would go on in the bare
-		// directories
+		// Leave the mounts in place, returning errors. Otherwise programs would carry on in the
+		// bare directories.
 		return s.failed(ctx, RunCluster, s.cfg.DataDir, s.cfg.Cluster.Err())
 	}
 	s.Stop()
 	return s.err
 }
 
-// end takes all mounts away, also those in use, and returns when they are flushed or that takes too
-// long.
+// end removes all mounts, even those in use. It returns when they are flushed, or after a timeout.
 func (s *Server) end() error {
 	var away []*mount
 	s.decide(func(l *life) {
@@ -140,7 +140,7 @@ func (s *Server) end() error {
 	}
 }
 
-// Stop ends the cluster and the control socket. It leaves mounts alone.
+// Stop stops the cluster and closes the control socket. It leaves mounts alone.
 func (s *Server) Stop() {
 	s.stopCluster()
 	s.control.close()
@@ -155,7 +155,7 @@ func (s *Server) stopCluster() {
 	}
 }
 
-// decide tells life of an event, and ends the process if that was the last.
+// decide applies an event to life, and ends the process if life has finished.
 func (s *Server) decide(event func(*life)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -165,7 +165,7 @@ func (s *Server) decide(event func(*life)) {
 	}
 }
 
-// masters returns where the masters are, as a mount has heard last.
+// masters returns the last known addresses of the masters.
 func (s *Server) masters() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -175,8 +175,8 @@ func (s *Server) masters() []string {
 	return s.cfg.Volume.Masters
 }
 
-// Lives reports whether the process of a session is still there. Its mounts may be another's than
-// this process's.
+// Lives reports whether the process that owns a session still runs. That may be another process on
+// this machine.
 func Lives(sid lcfs.SessionID) bool { return fs.Lives(sessionsDir(), sid) }
 
 func sessionsDir() string { return filepath.Join(runDir(), "sessions") }

@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A process with mounts listens at RUNDIR/PID-KEY.sock. A user's RUNDIR goes when the user
-// logs out, and cron and sudo do not say where it is; mounts stay. So those of users listen at
-// an abstract address too, @lcfs-UID/PID-KEY.sock, which lies in no directory and lives as
-// long as the process. Anybody can take such a name and connect to it: both sides ask the
-// kernel who the other one is.
+// A process with mounts listens at RUNDIR/PID-KEY.sock. Mounts outlive a user's RUNDIR, which is
+// removed at logout, and cron and sudo do not pass on its location. So a user's process also
+// listens at the abstract address @lcfs-UID/PID-KEY.sock, which is in no directory and lives as
+// long as the process. Any user can bind or connect to such an address, so both sides ask the
+// kernel for the peer's user.
 
 func runDir() string {
 	if os.Geteuid() == 0 {
@@ -28,10 +28,10 @@ func runDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("lcfs-%d", os.Getuid()))
 }
 
-// ErrRunDir means that another user could pose as our processes.
+// ErrRunDir means that the run directory would let another user pose as this user's processes.
 var ErrRunDir = errors.New("it is not a directory that only this user can change")
 
-// ownRunDir refuses a runDir of another user. A missing one is fine.
+// ownRunDir refuses a runDir that another user owns or can change. A missing directory is fine.
 func ownRunDir() error {
 	var st unix.Stat_t
 	err := unix.Lstat(runDir(), &st)
@@ -44,7 +44,7 @@ func ownRunDir() error {
 	return err
 }
 
-// listenSockets returns at least one listener, and the file to remove in the end.
+// listenSockets returns at least one listener, and the socket file to remove at the end.
 func listenSockets(name string) (all []net.Listener, file string, err error) {
 	file = filepath.Join(runDir(), name)
 	l, err := listenFile(file)
@@ -66,7 +66,7 @@ func listenFile(path string) (net.Listener, error) {
 	if err := ownRunDir(); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(path) // of an earlier process with our number
+	_ = os.Remove(path) // left by an earlier process with the same id
 	l, err := net.Listen("unix", path)
 	if err == nil {
 		err = os.Chmod(path, 0o600)
@@ -76,9 +76,9 @@ func listenFile(path string) (net.Listener, error) {
 
 func abstractDir() string { return fmt.Sprintf("@lcfs-%d/", os.Geteuid()) }
 
-// sockets lists the addresses of this user's processes with this key; "*" is any.
+// sockets lists the addresses of this user's processes with this key; "*" matches every key.
 func sockets(key string) (paths []string) {
-	if ownRunDir() == nil { // else what is there is not ours
+	if ownRunDir() == nil { // otherwise the sockets there cannot be trusted
 		// the pattern is well-formed
 		paths, _ = filepath.Glob(filepath.Join(runDir(), "*-"+key+".sock"))
 	}
@@ -109,8 +109,8 @@ func dialControl(ctx context.Context, path string) (net.Conn, error) {
 	return c, err
 }
 
-// removeSocket removes the file that a dead process has left. One that is just starting refuses
-// connections too, for a moment.
+// removeSocket removes the socket file of a dead process. It checks that the process is gone,
+// because a starting process also refuses connections for a moment.
 func removeSocket(path string) {
 	var pid int
 	if _, err := fmt.Sscanf(filepath.Base(path), "%d-", &pid); err == nil && unix.Kill(pid, 0) == unix.ESRCH {
@@ -118,7 +118,7 @@ func removeSocket(path string) {
 	}
 }
 
-// ownOnly lets no other user in.
+// ownOnly is a listener that accepts only connections of this user.
 type ownOnly struct{ net.Listener }
 
 func (l ownOnly) Accept() (net.Conn, error) {
@@ -131,7 +131,7 @@ func (l ownOnly) Accept() (net.Conn, error) {
 	}
 }
 
-// ofThisUser asks the kernel who the other side is.
+// ofThisUser reports whether the peer runs as this user, according to the kernel.
 func ofThisUser(c net.Conn) bool {
 	const nobody = 65534
 	raw, err := c.(*net.UnixConn).SyscallConn()
@@ -145,7 +145,7 @@ func ofThisUser(c net.Conn) bool {
 	}); controlErr != nil || err != nil {
 		return false
 	}
-	if peer.Uid == nobody { // in a user namespace that is everybody who has no number there
+	if peer.Uid == nobody { // in a user namespace, all unmapped users appear as nobody
 		b, _ := os.ReadFile("/proc/self/uid_map")
 		if strings.Join(strings.Fields(string(b)), " ") != "0 0 4294967295" {
 			return false

@@ -8,18 +8,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// acls are the extended attributes that a directory hands on to what is made in it.
+// acls lists the extended attributes that new files inherit from their directory.
 var acls = []string{"system.posix_acl_access", "system.posix_acl_default"}
 
-// plain takes away what a new file has got from its directory.
+// plain removes the access control lists that a new file has inherited.
 func plain(path string) {
 	for _, name := range acls {
-		_ = unix.Removexattr(path, name) // mostly there is none
+		_ = unix.Removexattr(path, name) // usually there is none
 	}
 }
 
-// ours reports whether what this process makes can have owner and mode of a file from the first
-// moment.
+// ours reports whether this process can create the copy with its final owner and mode.
 func ours(from place) bool {
 	return int(from.Uid) == os.Geteuid() && int(from.Gid) == os.Getegid() && from.Mode&0o7000 == 0
 }
@@ -32,13 +31,14 @@ func dress(from place, copied *os.File) error {
 	return unix.UtimesNanoAt(unix.AT_FDCWD, self(copied), []unix.Timespec{from.Atim, from.Mtim}, 0)
 }
 
-// permit gives it owner, mode and extended attributes.
+// permit gives an open copy the owner, mode and extended attributes of its source.
 func permit(from place, f *os.File) error {
 	path, mode := self(f), from.Mode&0o7777
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
 		if errors.Is(err, unix.EPERM) {
-			// as for every user but root, who may not run as another then
+			// Only root may give files away. The copy keeps this user as its owner, so drop setuid
+			// and setgid.
 			mode &^= 0o6000
 		} else if err != nil {
 			return err
@@ -53,8 +53,8 @@ func permit(from place, f *os.File) error {
 	return unix.Chmod(path, mode)
 }
 
-// xattrs copies extended attributes, access control lists among them. Those of the system's own
-// that only root may set are left out for others.
+// xattrs copies extended attributes, including access control lists. For users other than root it
+// skips the attributes that only root may set.
 func xattrs(from place, path string) error {
 	src := from.dir.at(from.name)
 	list, err := grown(func(b []byte) (int, error) { return unix.Llistxattr(src, b) })
@@ -82,7 +82,7 @@ func Xattr(path, name string) ([]byte, error) {
 	return grown(func(b []byte) (int, error) { return unix.Getxattr(path, name, b) })
 }
 
-// grown calls read with room for what it wants to return.
+// grown calls read with a buffer that is large enough for the result.
 func grown(read func([]byte) (int, error)) ([]byte, error) {
 	for {
 		n, err := read(nil)

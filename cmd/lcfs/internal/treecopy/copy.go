@@ -12,18 +12,18 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// beside is how many files are copied at the same time.
+// beside is the number of files that are copied in parallel.
 const beside = 8
 
-// Copier copies files and trees. Files that are one file with several names stay that, across all
-// that one Copier copies. The process must have no umask.
+// Copier copies files and trees. It preserves hard links across all its copies. The umask of the
+// process must be 0.
 type Copier struct {
-	// Failed is called for each file that was not copied, or not with all of its attributes.
+	// Failed is called for each file that was not copied, or that lacks some attributes.
 	Failed func(error)
-	Files  atomic.Int64 // that were copied, everything with a name counted
-	Bytes  atomic.Int64 // that they have
-	// Whole gives a file its name only once all of it is there, so that nothing is half made even
-	// if this process is killed; that takes longer.
+	Files  atomic.Int64 // names copied so far, of all file types
+	Bytes  atomic.Int64 // bytes copied so far
+	// Whole gives a file its name only once the file is complete, so that even a killed process
+	// leaves no partial file. This is slower.
 	Whole bool
 
 	places chan struct{}
@@ -33,14 +33,14 @@ type Copier struct {
 
 type inode struct{ dev, ino uint64 }
 
-// first is the first name that a file with several got.
+// first is the first copy of a file with several names.
 type first struct {
-	made chan struct{} // closed when it is there, or has failed
-	ino  uint64        // 0: it has failed
+	made chan struct{} // closed when the copy exists or has failed
+	ino  uint64        // 0 if the copy has failed
 	path string
 }
 
-// NewCopier returns one that tells failed of what it could not copy, one call at a time.
+// NewCopier returns a Copier that reports each failure to failed, one call at a time.
 func NewCopier(failed func(error)) *Copier {
 	var mu sync.Mutex
 	return &Copier{places: make(chan struct{}, beside), links: map[inode]*first{}, Failed: func(err error) {
@@ -50,8 +50,8 @@ func NewCopier(failed func(error)) *Copier {
 	}}
 }
 
-// Copy makes a copy of from/name at to/as, where nothing may be. It returns an error only if that
-// does not come to be; once ctx ends, nothing new is begun.
+// Copy copies from/name to to/as, which must not exist. It returns only an error of that top entry;
+// errors below it go to Failed. Once ctx ends, Copy starts no new file.
 func (c *Copier) Copy(ctx context.Context, from *Dir, name string, to *Dir, as string) error {
 	st, err := from.stat(name)
 	if err == nil && st == nil {
@@ -63,15 +63,16 @@ func (c *Copier) Copy(ctx context.Context, from *Dir, name string, to *Dir, as s
 	return c.copy(ctx, place{dir: from, name: name, Stat_t: st}, to, as, true)
 }
 
-// place is a file that is to be copied.
+// place is a file to copy.
 type place struct {
 	dir  *Dir
 	name string
 	*unix.Stat_t
-	dressed bool // its copy is made with its owner and mode
+	dressed bool // the copy is created with its final owner and mode
 }
 
-// copy is Copy. top: to may hand something on to what is made in it, which has to go.
+// copy implements Copy. If top is set, the copy may inherit access control lists from to, which
+// must be removed.
 func (c *Copier) copy(ctx context.Context, from place, to *Dir, as string, top bool) (err error) {
 	switch from.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
@@ -99,8 +100,8 @@ func (c *Copier) tree(ctx context.Context, from place, to *Dir, as string, top b
 	return c.fill(ctx, from, made, top)
 }
 
-// fill copies what a directory has to a new one. That gets its attributes last: it may be one that
-// nobody may write to, and each name that comes changes its times.
+// fill copies the content of a directory into the new directory dst. dst gets its attributes last,
+// because its mode may forbid writing, and each new name changes its times.
 func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error {
 	src, err := from.dir.dirAs(from.name, from.Stat_t)
 	if err != nil {
@@ -122,7 +123,7 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 		one := func() {
 			st, err := src.stat(name)
 			switch {
-			case err == nil && st == nil: // gone meanwhile
+			case err == nil && st == nil: // deleted meanwhile
 			case err == nil && st.Dev != from.Dev:
 				err = src.fail("copy", name, errors.New("it is another filesystem"))
 			case err == nil:
@@ -146,7 +147,7 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 	return dst.fail("set attributes of", "", dress(from, dst.f))
 }
 
-// linked copies a file with several names once, and links the others to that.
+// linked copies a file with several names once, and creates its other names as hard links.
 func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 	key := inode{from.Dev, from.Ino}
 	c.mu.Lock()
@@ -167,10 +168,10 @@ func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 	if f.ino != 0 && c.link(f, to, as) == nil {
 		return nil
 	}
-	return c.single(from, to, as, top) // too many names for one file, say
+	return c.single(from, to, as, top) // the link failed, perhaps at the limit of links
 }
 
-// moved notes that a copy stands elsewhere now, for those that are to be linked to it.
+// moved records that a copy was renamed, so that later hard links find it.
 func (c *Copier) moved(from, to string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,8 +182,8 @@ func (c *Copier) moved(from, to string) {
 	}
 }
 
-// link gives a copy another name. Its directory may have been closed, so its path is looked up
-// again, and what is found there compared.
+// link gives a copy another name. The copy's directory may be closed by now, so link uses the path,
+// and then checks the inode number.
 func (c *Copier) link(f *first, to *Dir, as string) error {
 	err := unix.Linkat(unix.AT_FDCWD, f.path, int(to.f.Fd()), as, 0)
 	if err != nil {
@@ -195,7 +196,7 @@ func (c *Copier) link(f *first, to *Dir, as string) error {
 	return nil
 }
 
-// single copies what is no directory.
+// single copies a file of any type other than a directory.
 func (c *Copier) single(from place, to *Dir, as string, top bool) error {
 	dir := int(to.f.Fd())
 	switch from.Mode & unix.S_IFMT {
@@ -222,7 +223,7 @@ func (c *Copier) single(from place, to *Dir, as string, top bool) error {
 	return to.fail("set attributes of", as, dress(from, made))
 }
 
-// file copies a file and its bytes, which both share then.
+// file copies a regular file. Source and copy then share their bytes.
 func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 	src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_RDONLY)
 	if err != nil {
@@ -264,16 +265,17 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 		}
 	}
 	if e := dst.Close(); err == nil {
-		err = e // what was lost on the way to the disks
+		err = e // close reports errors of writing back
 	}
 	return to.fail("set attributes of", as, err)
 }
 
-// begin makes a file to copy to. unnamed: it gets its name later, and goes if it does not.
+// begin creates the target file. If unnamed is true, the file has no name yet, and vanishes unless
+// the caller links it.
 func (c *Copier) begin(to *Dir, as string, mode uint32) (f *os.File, unnamed bool, err error) {
 	if c.Whole {
 		f, err = to.open(".", unix.O_WRONLY|unix.O_TMPFILE, mode)
-		if err == nil || !errors.Is(err, unix.EOPNOTSUPP) { // as with kernels before 6.2
+		if err == nil || !errors.Is(err, unix.EOPNOTSUPP) { // kernels before 6.2 lack O_TMPFILE here
 			return f, true, err
 		}
 	}

@@ -15,9 +15,9 @@ import (
 // Dir is an open directory.
 type Dir struct {
 	f    *os.File
-	Path string // for people
+	Path string // for messages
 
-	marked []string // what with has found; nil: it has not looked
+	marked []string // cached result of with; nil before the first call
 }
 
 // Open opens the directory at path.
@@ -29,10 +29,10 @@ func Open(path string) (*Dir, error) {
 	return &Dir{f: f, Path: path}, nil
 }
 
-// Close ends the use of it.
+// Close closes the directory.
 func (d *Dir) Close() { _ = d.f.Close() }
 
-// Dir opens a directory in d; a symbolic link is none.
+// Dir opens a subdirectory of d. It does not follow a symbolic link.
 func (d *Dir) Dir(name string) (*Dir, error) {
 	f, err := d.open(name, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -41,7 +41,7 @@ func (d *Dir) Dir(name string) (*Dir, error) {
 	return &Dir{f: f, Path: d.path(name)}, nil
 }
 
-// dirAs is Dir for the directory with the attributes is, and for no other.
+// dirAs is like Dir, but fails unless the directory is the inode that is describes.
 func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
 	f, err := d.openAs(name, is, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
@@ -52,7 +52,7 @@ func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
 
 func (d *Dir) path(name string) string { return filepath.Join(d.Path, name) }
 
-// open opens what has this name in d, if that is no symbolic link.
+// open opens name in d. It does not follow a symbolic link.
 func (d *Dir) open(name string, flags int, mode uint32) (*os.File, error) {
 	for {
 		fd, err := unix.Openat(int(d.f.Fd()), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
@@ -65,12 +65,12 @@ func (d *Dir) open(name string, flags int, mode uint32) (*os.File, error) {
 	}
 }
 
-// errSwapped is for a name that somebody gives to another file while this process works on one.
+// errSwapped means that another process gave the name to another file in the meantime.
 var errSwapped = errors.New("it was replaced by another file meanwhile")
 
-// openAs is open for the file with the attributes is, and for no other.
+// openAs is like open, but fails unless the file is the inode that is describes.
 func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) {
-	f, err := d.open(name, flags|unix.O_NONBLOCK, 0) // a pipe would wait for somebody who writes
+	f, err := d.open(name, flags|unix.O_NONBLOCK, 0) // opening a pipe would wait for a writer
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +85,8 @@ func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) 
 	return f, nil
 }
 
-// newDir makes a directory and opens it. One that somebody puts in its place is taken only if
-// nothing tells the two apart.
+// newDir creates a directory and opens it. If another process swaps the directory in between,
+// newDir accepts the substitute only if it is empty and belongs to this user.
 func (d *Dir) newDir(name string) (*Dir, error) {
 	if err := unix.Mkdirat(int(d.f.Fd()), name, 0o700); err != nil {
 		return nil, d.fail("make", name, err)
@@ -107,8 +107,8 @@ func (d *Dir) newDir(name string) (*Dir, error) {
 	return made, nil
 }
 
-// made opens a link or device that this process has just made like another one, to give it
-// attributes.
+// made opens a link or device that this process has just created, in order to set its attributes.
+// The file must have the type and device number of like.
 func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
 	f, err := d.open(name, unix.O_PATH, 0)
 	if err != nil {
@@ -127,11 +127,11 @@ func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
 	return f, nil
 }
 
-// names lists the directory. It can be called once.
+// names lists the directory. It works only once for each Dir.
 func (d *Dir) names() ([]string, error) { return d.f.Readdirnames(-1) }
 
-// with lists the names that have a mark in them, as they were when it was asked first. Who asks
-// does so always with the same, and not for names.
+// with lists the names that contain mark, and caches the list. Callers must always pass the same
+// mark, and must not also call names.
 func (d *Dir) with(mark string) []string {
 	if d.marked == nil {
 		all, _ := d.names()
@@ -141,7 +141,7 @@ func (d *Dir) with(mark string) []string {
 	return d.marked
 }
 
-// stat returns the attributes of what has this name, nil if nothing has.
+// stat returns the attributes of name, or nil if name does not exist.
 func (d *Dir) stat(name string) (*unix.Stat_t, error) {
 	var st unix.Stat_t
 	err := unix.Fstatat(int(d.f.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)
@@ -151,8 +151,8 @@ func (d *Dir) stat(name string) (*unix.Stat_t, error) {
 	return &st, d.fail("stat", name, err)
 }
 
-// Remove removes what has this name in d, with all that is in it; nothing there is no error.
-// Files of another filesystem that is mounted in it stay, and Remove fails.
+// Remove removes name from d, recursively. A missing name is no error. If another filesystem is
+// mounted inside, Remove leaves its files and fails.
 func (d *Dir) Remove(name string) error {
 	st, err := d.stat(name)
 	if err != nil || st == nil {
@@ -168,7 +168,7 @@ func (d *Dir) Remove(name string) error {
 	return d.fail("remove", name, unix.Unlinkat(int(d.f.Fd()), name, flags))
 }
 
-// empty removes all that is in a directory of d, also if its owner may not write there.
+// empty removes the content of a subdirectory of d, even if its mode forbids writing.
 func (d *Dir) empty(name string) error {
 	f, err := d.open(name, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
@@ -201,10 +201,11 @@ func (d *Dir) empty(name string) error {
 	return err
 }
 
-// at is a path for system calls that take no descriptor: what has this name in d, wherever that is.
+// at returns a path to name in d that stays valid if d is renamed, for system calls that take no
+// descriptor.
 func (d *Dir) at(name string) string { return self(d.f) + "/" + name }
 
-// self is a path that leads to an open file.
+// self returns a path that leads to an open file.
 func self(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
 
 func (d *Dir) fail(op, name string, err error) error {

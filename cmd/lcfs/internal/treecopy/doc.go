@@ -1,14 +1,14 @@
-// Package trees copies directories within a mount, and brings back what they had in a snapshot. It
-// uses nothing but system calls, so whoever may read and write files may do this with them.
+// Package treecopy copies directories within a mount, and restores files from a snapshot. It uses
+// only system calls, so it needs no rights beyond reading and writing the files.
 //
-// Bytes are shared (copy_file_range). Everything else is made as it was: names, hard links, holes,
-// times, modes, access control lists and other extended attributes, and owners as far as the user
+// A copy shares its bytes with the source (copy_file_range). It preserves names, hard links, holes,
+// times, modes, access control lists and other extended attributes. It preserves owners if the user
 // may give files away.
 //
-// A path is looked up once. From then on a Dir holds each directory open, and names in it are
-// reached through that. A file or directory is only opened if it is still the one that was looked
-// at: who can change the tree meanwhile cannot lead a copy by root elsewhere.
+// A path is resolved once. From then on a Dir holds each directory open, and all names are relative
+// to a Dir. A file or directory is opened only if it is still the inode that was examined. So a
+// user who changes the tree meanwhile cannot redirect a copy that root runs.
 //
-// What cannot be copied is told to Copier.Failed, and the rest goes on. Copies of several files run
-// beside one another, as each mostly waits for the mount.
+// If a file cannot be copied, the error goes to Copier.Failed, and the copy continues. Several
+// files are copied in parallel, because each copy mostly waits for the mount.
 package treecopy

@@ -11,24 +11,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Draft is a file or directory that has a hidden name until all of it is there. Beside it is an
-// empty file with a lock, which ends with the process, on whatever machine that runs. The next
-// Draft for the same name finds the file, and removes what an interrupted one has left.
+// Draft is a file or directory that has a hidden name until it is complete. Beside it lies an empty
+// lock file, the mark. The lock ends with the process, on any machine. If the process is killed,
+// the next Draft for the same name finds the mark and removes the leftovers.
 type Draft struct {
-	Name string // under which it is to be made
-	as   string // the name that it is to get
+	Name string // the hidden name, under which the caller creates the draft
+	as   string // the final name
 	dir  *Dir
 	lock *os.File
-	mark string // the lock's name
+	mark string // name of the lock file
 }
 
 const (
 	lockEvery = 100 * time.Millisecond
-	sayAfter  = time.Second // the lock of a process that was killed may last a moment longer
+	sayAfter  = time.Second // the lock of a killed process may linger for a moment
 )
 
-// Draft begins a file or directory that is to be called as. While another process makes one for the
-// same name, Draft waits for that, and calls waiting once. unix.EEXIST: as is taken.
+// Draft begins a file or directory whose final name is as. If another process has a draft for the
+// same name, Draft waits for that process, and calls waiting once. The error is unix.EEXIST if as
+// exists.
 func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, error) {
 	const longest = 200 // of the 255 bytes that a name can have
 	part := strings.ToValidUTF8(as[:min(len(as), longest)], "")
@@ -64,7 +65,8 @@ func (n *Draft) vacant() error {
 	return err
 }
 
-// take locks the mark. first: there was none, so no Draft for this name was interrupted.
+// take locks the mark. first is true if there was no mark, so no Draft for this name was
+// interrupted.
 func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error) {
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(lockEvery) {
 		first = true
@@ -102,9 +104,9 @@ func (n *Draft) holds() bool {
 	return err == nil && is != nil && unix.Fstat(int(n.lock.Fd()), &st) == nil && st.Ino == is.Ino
 }
 
-// removeOld removes what interrupted ones have left.
+// removeOld removes the leftovers of interrupted drafts.
 func (n *Draft) removeOld() error {
-	dir, err := n.dir.Dir(".") // names lists one only once
+	dir, err := n.dir.Dir(".") // a new Dir, because names works only once
 	if err != nil {
 		return err
 	}
@@ -118,14 +120,14 @@ func (n *Draft) removeOld() error {
 	return err
 }
 
-// end gives the lock back, with its mark.
+// end removes the mark and releases the lock.
 func (n *Draft) end() {
 	_ = unix.Unlinkat(int(n.dir.f.Fd()), n.mark, 0)
 	n.lock.Close()
 }
 
-// Publish gives the draft its name. unix.EEXIST: that has been taken meanwhile; then it is left to
-// Discard, as after every error.
+// Publish gives the draft its final name. The error is unix.EEXIST if that name has been taken
+// meanwhile. After any error the caller must call Discard.
 func (n *Draft) Publish() error {
 	dir := int(n.dir.f.Fd())
 	err := unix.Renameat2(dir, n.Name, dir, n.as, unix.RENAME_NOREPLACE)
@@ -135,13 +137,13 @@ func (n *Draft) Publish() error {
 	return n.dir.fail("make", n.as, err)
 }
 
-// Discard removes the draft, as far as it was made.
+// Discard removes the draft, complete or not.
 func (n *Draft) Discard() error {
 	err := n.dir.Remove(n.Name)
 	if err == nil {
 		n.end()
 	} else {
-		n.lock.Close() // the next one tries again
+		n.lock.Close() // keep the mark, so that the next Draft tries again
 	}
 	return err
 }

@@ -10,29 +10,29 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Outcome is what a Restorer does with a file.
+// Outcome is the action that a Restorer takes for a file.
 type Outcome int
 
-// The outcomes. Nothing is ever deleted or written over.
+// The outcomes. A Restorer never deletes or overwrites a file.
 const (
-	Stays     Outcome = iota // it has the same content now
-	Back                     // it is missing now; of a directory, with all that was in it
-	Replaced                 // it has other content now, which gets another name
-	Permitted                // it has the same content, and gets its owner and mode back
+	Stays     Outcome = iota // the file is unchanged
+	Back                     // the file is missing and comes back; a directory, with its content
+	Replaced                 // the content differs; the present file is kept under another name
+	Permitted                // the content is the same; the file gets its owner and mode back
 )
 
-// Restorer brings back files as they were. If it is killed, the next one goes on where it was.
+// Restorer restores files from a snapshot. If the process is killed, the next run resumes the work.
 type Restorer struct {
 	*Copier
-	Dry bool // only tell
-	// Kept and Now are added to the names of files that others replace. Kept is always the same.
+	Dry bool // only report, change nothing
+	// Kept and Now are appended to the name of a replaced file. Kept must be the same in every run.
 	Kept, Now string
 	Told      func(o Outcome, path string)
-	// Plan is filled by a dry run. Another run with it does what that has told, and nothing else.
+	// Plan is filled by a dry run. A real run with the same Plan makes only the planned changes.
 	Plan Plan
 }
 
-// Plan is what was told of files that are to change.
+// Plan holds the changes that a dry run has reported.
 type Plan map[named]fate
 
 type named struct {
@@ -45,7 +45,8 @@ type fate struct {
 	is inode // the file that has the name now, if any
 }
 
-// settle notes what a dry run tells, and refuses what it has not told.
+// settle adds a change to the plan in a dry run. In a real run it refuses a change that is not in
+// the plan.
 func (r *Restorer) settle(o Outcome, now *Dir, name string, is *unix.Stat_t) error {
 	if r.Plan == nil {
 		return nil
@@ -66,8 +67,8 @@ func (r *Restorer) settle(o Outcome, now *Dir, name string, is *unix.Stat_t) err
 	return nil
 }
 
-// Path brings back the file or directory at the path rest below past, which now is the present of,
-// and with it the directories that it was in.
+// Path restores the file or directory at the path rest, with its missing parent directories. past
+// is a directory in the snapshot, and now is the same directory in the present.
 func (r *Restorer) Path(ctx context.Context, past, now *Dir, rest []string) error {
 	name := rest[0]
 	was, err := past.stat(name)
@@ -92,7 +93,7 @@ func (r *Restorer) Path(ctx context.Context, past, now *Dir, rest []string) erro
 	})
 }
 
-// both opens a directory as it was and as it is.
+// both opens a directory in the snapshot and in the present, and calls do.
 func (r *Restorer) both(from place, now *Dir, is *unix.Stat_t, do func(past, now *Dir) error) error {
 	p, err := from.dir.dirAs(from.name, from.Stat_t)
 	if err != nil {
@@ -107,8 +108,8 @@ func (r *Restorer) both(from place, now *Dir, is *unix.Stat_t, do func(past, now
 	return do(p, n)
 }
 
-// below is Path where the first of the directories is missing now. It makes that again without what
-// was in it.
+// below implements Path if the first directory of rest is missing. It recreates that directory
+// without its other content.
 func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []string) error {
 	if err := r.settle(Back, now, from.name, nil); err != nil {
 		return err
@@ -132,11 +133,11 @@ func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []strin
 		return made.fail("set attributes of", "", err)
 	}
 	all := *r
-	all.Plan = nil // it has nothing of a directory that was not there
+	all.Plan = nil // the plan has no entries below a missing directory
 	return all.Path(ctx, past, made, rest[1:])
 }
 
-// All brings back all that a directory had.
+// All restores the whole content of a directory.
 func (r *Restorer) All(ctx context.Context, past, now *Dir) error {
 	names, err := past.names()
 	if err != nil {
@@ -195,7 +196,7 @@ func permitted(from place, is *unix.Stat_t) bool {
 	return from.Mode == is.Mode && from.Uid == is.Uid && from.Gid == is.Gid
 }
 
-// permit gives a file back to whom it belonged, with the mode that it had.
+// permit restores the owner and mode of a file.
 func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
 	if err := r.settle(Permitted, now, from.name, is); err != nil {
 		return err
@@ -214,8 +215,8 @@ func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
 	return nil
 }
 
-// same reports whether what has a name now has the content that a file had, as its type, size and
-// time of the last change tell.
+// same reports whether the present file has the same content as the file in the snapshot, judging
+// by type, size and modification time.
 func same(from place, now *Dir, name string, is *unix.Stat_t) bool {
 	if from.Mode&unix.S_IFMT != is.Mode&unix.S_IFMT || from.Size != is.Size || from.Rdev != is.Rdev {
 		return false
@@ -231,9 +232,8 @@ func same(from place, now *Dir, name string, is *unix.Stat_t) bool {
 	return true
 }
 
-// replace makes the old file under the name that the present one is to have, and then has the two
-// change places: at no moment is there none. A directory is empty then, and filled where it
-// belongs.
+// replace creates the old file under the name that the present file is to get, and then exchanges
+// the two, so that the name always exists. A directory is exchanged empty, and filled afterwards.
 func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.Stat_t) error {
 	if err := r.settle(Replaced, now, from.name, is); err != nil {
 		return err
@@ -269,8 +269,8 @@ func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.S
 	return r.fill(ctx, from, made, true)
 }
 
-// leftover returns the name of the old file if one who was killed had made it, and not yet put it
-// in the place of the present one.
+// leftover returns the name of a copy of the old file that a killed run created but did not
+// exchange, or "".
 func (r *Restorer) leftover(from place, now *Dir) string {
 	if from.Mode&unix.S_IFMT == unix.S_IFDIR || from.Nlink > 1 || r.Kept == "" {
 		return ""
