@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	chunksPage = 100 // looked at in one View: a range may have few on one server
-	// between two looks whether there is room for an order
+	chunksPage = 100 // chunks read in one View; small, as a range may have few chunks on one server
+	// how often quarantine checks whether the stream has room for another order
 	roomEvery = 500 * time.Millisecond
 )
 
-// differences are what a server has otherwise than the state says.
+// differences lists where a server's replicas differ from the state.
 type differences struct {
 	missing []state.MarkStale
-	lost    bool // it had given a receipt for some of what is missing
+	lost    bool // the server has lost bytes for which it had given a receipt
 	unknown map[lcfs.ChunkID]held
 }
 
-// compare finds replicas of closed chunks that the server should have and has not, or not as they
-// were committed, and those that nobody knows. found are the replicas that it has in some ranges,
-// nil: in all.
+// compare adds to d the replicas of closed chunks that the server lacks or that differ from the
+// committed bytes, and the replicas that the state does not know. found holds the server's replicas
+// in the given ranges, or in all ranges if ranges is nil.
 func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *differences) {
 	all := i.c.all
 	newest := lcfs.Epoch(uint64(all.term.Cluster().Incarnation)<<48 | i.applied)
@@ -33,7 +33,7 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 		delete(found, chunk.ID)
 		r := chunk.Replica(i.c.id)
 		if r.State == state.ReplicaStale {
-			// while the server was away; now it can be made whole or erased
+			// it became stale while the server was away; now it can be repaired or erased
 			all.repair.CheckSoon(chunk.ID)
 			i.complete(chunk, h)
 		}
@@ -44,8 +44,8 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 			d.missing = append(d.missing, state.MarkStale{Chunk: chunk.ID, Server: i.c.id, Epoch: r.Epoch})
 			d.lost = d.lost || r.State == state.ReplicaGood
 		}
-		// What was open when the server attached may have grown since. Its finalizing
-		// shows whether all is there.
+		// A chunk that was open when the server attached may have grown since. Finalizing the
+		// replica shows whether it is complete.
 		if r.State == state.ReplicaWriting && h.length < chunk.Synced && chunk.Changed < i.c.since.UnixNano() {
 			d.lost = true
 		}
@@ -55,8 +55,8 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 	}
 }
 
-// eachChunk calls f for the chunks that the state has on the server, those of some ranges in
-// ascending order, or with nil all.
+// eachChunk calls f for each chunk that has a replica on the server, according to the state.
+// ranges, in ascending order, selects the chunks; nil selects all.
 func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	all := ranges == nil
 	for next := lcfs.ChunkID(1); (all || len(ranges) > 0) && !i.c.isOver(); {
@@ -80,9 +80,9 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	}
 }
 
-// conclude lets the server have orders, marks what is missing as STALE and has the server put aside
-// what nobody knows. If it had given a receipt for any of what is missing, it has all
-// others read back. If the stream ends meanwhile, the next inventory counts.
+// conclude opens the stream for orders, marks missing replicas STALE and has the server quarantine
+// unknown replicas. If the server has lost bytes for which it had given a receipt, it must read
+// back all its other replicas. If the stream ends meanwhile, the next inventory does the rest.
 func (i *inventory) conclude(d *differences) {
 	all := i.c.all
 	if d == nil || i.c.isOver() {
@@ -113,10 +113,10 @@ func (i *inventory) conclude(d *differences) {
 	i.quarantine(d.unknown)
 }
 
-// complete has the server add what only the masters have of a chunk, if they come from a backup
-// that was made while it was open. No other order reaches such a replica (state.Restored). It
-// is shorter than what was committed, so that nothing of it is cut off; the copies that the
-// chunk gets are made from it.
+// complete has the server append the bytes of a chunk that only the masters have. The case arises
+// when the masters were restored from a backup made while the chunk was open; no other order
+// reaches such a replica (state.BeginIncarnation). The replica is shorter than the committed
+// length, so finalizing cuts nothing off. Repair then copies the chunk from this replica.
 func (i *inventory) complete(c *state.Chunk, h held) {
 	if c.State == state.ChunkClosed && c.Synced < c.Length && h.length > 0 && h.length < c.Length &&
 		uint16(h.epoch>>48) < i.c.all.term.Cluster().Incarnation {
@@ -124,10 +124,10 @@ func (i *inventory) complete(c *state.Chunk, h held) {
 	}
 }
 
-// is reports whether h is as good as the state takes r to be.
+// is reports whether the server's replica h is as good as the state's row r says.
 func (h held) is(c *state.Chunk, r *state.Replica) bool {
 	switch r.State {
-	case state.ReplicaWriting: // its finalizing shows more
+	case state.ReplicaWriting: // finalizing checks the rest
 		return h.epoch == r.Epoch
 	case state.ReplicaGood:
 		return h.epoch == r.Epoch && h.state == meta.HeldGood && h.length == c.Length && h.root == rootMark(c.Root[:])
@@ -135,14 +135,14 @@ func (h held) is(c *state.Chunk, r *state.Replica) bool {
 	return true
 }
 
-// quarantine has the server put aside what the state does not know. Nothing is deleted: a restored
-// master knows less than there is.
+// quarantine has the server set aside replicas that the state does not know. It deletes nothing:
+// masters restored from a backup do not know the newer chunks.
 func (i *inventory) quarantine(unknown map[lcfs.ChunkID]held) {
 	all := i.c.all
 	for id, h := range unknown {
 		var c state.Chunk
 		all.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
-		if c.Replica(i.c.id) != nil || i.adopt(&c, h) { // placed since
+		if c.Replica(i.c.id) != nil || i.adopt(&c, h) { // placed since the comparison, or adopted now
 			continue
 		}
 		for !i.c.order(id, false, func() *wire.Order {
@@ -151,7 +151,7 @@ func (i *inventory) quarantine(unknown map[lcfs.ChunkID]held) {
 		}) {
 			select {
 			case <-time.After(roomEvery):
-			case <-i.c.ended: // what is left comes again with the next inventory
+			case <-i.c.ended: // the next inventory finds the remaining replicas again
 				return
 			case <-all.term.Done():
 				return
@@ -160,8 +160,8 @@ func (i *inventory) quarantine(unknown map[lcfs.ChunkID]held) {
 	}
 }
 
-// adopt has a replica made anew from what is there: it was copied to the server after the backup
-// that the masters come from.
+// adopt adds a replica to the state that was copied to the server after the backup from which the
+// masters were restored. Repair then rebuilds the replica from the bytes that are already there.
 func (i *inventory) adopt(c *state.Chunk, h held) bool {
 	all := i.c.all
 	if c.State != state.ChunkClosed || uint16(h.epoch>>48) >= all.term.Cluster().Incarnation ||

@@ -1,70 +1,71 @@
-// Package chunkservers knows the chunkservers of a cluster for one leader: their streams, what they
-// were told to do, who of them is dead, and with which tickets others reach them.
+// Package chunkservers tracks the chunkservers of a cluster during one leader's term: their
+// streams, their pending orders, which servers are dead, and the tickets for connecting to them.
 //
-// A chunkserver attaches (stream.go), says what it has (inventory.go), which is compared with the
-// state (compare.go), and then gets orders (orders.go), whose outcome it reports (report.go). What
-// orders there should be others decide.
+// A chunkserver attaches (stream.go) and sends its inventory (inventory.go), which the leader
+// compares with the state (compare.go). Then the server gets orders (orders.go) and reports their
+// outcome (report.go). Package replicas decides which orders to give.
 //
 // # Inventories
 //
-// With each new leader all servers say what they have at once. They say it in sums over ranges of
-// chunk ids, which the state has, too, and are asked for the replicas of ranges that differ, or of
-// which the state says more than that they are good: the newest ones, mostly. So it costs a few
-// replicas, whatever a server has.
+// All servers send their inventories to a new leader at once. An inventory consists of sums over
+// ranges of chunk ids; the state keeps the same sums. The leader asks for the single replicas of a
+// range only if the sums differ, or if the state has replicas there that are not GOOD. These are
+// mostly the newest ranges. So the comparison costs a few replicas, however many a server stores.
 //
-// A range that is equal is as good as one whose replicas were compared one by one: a replica that
-// is missing, of another epoch, length or root, or unknown changes the sum, and one that is not
-// finalized the number. What changes on a server between its sums and its answer, or in the state
-// meanwhile, only makes more to ask for, or is as in an inventory that was a moment on its way. If
-// the stream breaks, all begins anew on the next one. A server that does not answer gets no orders,
-// and keeps nobody waiting. One that lies could do so replica by replica; what it has to prove it
-// proves elsewhere (prove.go).
+// Equal sums are as good as a comparison replica by replica. A replica that is missing, unknown, or
+// has another epoch, length or root changes the sum; a replica that is not finalized changes the
+// count. The server or the state may change between the sums and the server's answer. The leader
+// then merely asks for more, or sees the same as with an inventory that was delayed for a moment.
+// If the stream breaks, the comparison starts again on the next stream. A server that does not
+// answer gets no orders and delays no other server. A server could lie in its sums, but equally
+// about single replicas; where it matters, the server must prove its replica (prove.go).
 //
-// Servers that know no ranges tell all replicas, unasked, and so do others while the state's sums
-// are being made after an update (Attached.ranges).
+// An older server that knows no ranges sends all its replicas unasked. Newer servers do the same
+// while the state still computes its sums after an update (Attached.ranges).
 //
 // # Invariants
 //
-//   - A server gets no orders before its inventory is compared: they would change what is compared.
-//   - There is one order for a chunk at a time on each server. Orders are levels: whoever wants
-//     something gives them again until the state shows it, and those that are under way are passed
-//     over.
-//   - Gossip, broken streams and a mount's word start a probe. Only the log makes a server dead
-//     (watch.go).
-//   - Chunkservers get the keys of an hour before anybody gets tickets of it (tellOn).
-//   - Each refuses all sessions that have ended and whose tickets are still good (refuse.go).
+//   - A server gets no orders before its inventory is compared: orders would change the replicas
+//     under comparison.
+//   - A server has at most one order per chunk. Orders are level-triggered: the caller repeats an
+//     order until the state shows the result, and the stream skips orders that are under way.
+//   - Gossip, a broken stream or a mount's complaint only starts a probe. A server is dead only
+//     once the log says so (watch.go).
+//   - Chunkservers get the keys for an hour before any ticket for that hour is issued (tellOn).
+//   - Every chunkserver refuses the sessions that have ended while their tickets are still valid
+//     (refuse.go).
 //
 // # The list of chunkservers
 //
-// Mounts and chunkservers follow the list of those that live (follow.go). What one of them is told
-// costs the leader as much as has changed, not as much as there is:
+// Mounts and chunkservers follow the list of live chunkservers (follow.go). The cost of updating a
+// follower depends on the size of the change, not on the size of the list:
 //
-//   - A list is named by its content, so the next leader knows what somebody has who says its name
-//     (list.go), and tells him the difference. Only who has a list that this leader has never had
-//     gets the whole.
-//   - What has changed is put into words once, for all who had the same list. Each gets only the
-//     secrets for servers that are new to him. They are HMACs, 32 bytes and 0.3 µs each: too little
-//     to have a mount ask for one when it first needs a server, which it could not do while the
-//     masters elect a leader.
-//   - His ticket says nothing of a server, and outlives the leader.
+//   - A list is named by a hash of its content (list.go). A follower states that name, so even a
+//     new leader can send just the difference. A follower gets the whole list only if the leader
+//     has never had the follower's list.
+//   - The leader encodes a change once for all followers with the same list. Each follower gets
+//     only the secrets for the servers that are new to it. A secret is an HMAC of 32 bytes and
+//     takes 0.3 µs. That is too cheap to make a mount ask when it first needs a server, which the
+//     mount could not do during an election.
+//   - A follower's ticket names no server and stays valid under the next leader.
 //
-// A message that is lost takes the stream with it; on the next one he says what he has. Who says
-// that he has a ticket gets secrets for it only if it is his own and as this master would make it,
-// so a lie gains nothing. If he claims a list that he has not, he lacks servers until he comes
-// without the claim.
+// A message is lost only together with its stream; on the next stream the follower states its list
+// again. The leader sends secrets for a follower's old ticket only if the ticket belongs to that
+// follower and is as this master would issue it, so lying gains nothing. A follower that claims a
+// list it does not have lacks servers until it connects without that claim.
 //
-// When a term begins nobody has attached, and nobody is suspect for that: only whom a probe does
-// not reach (watch.go).
+// At the start of a term no server is attached. That alone makes no server suspect; a failed probe
+// does (watch.go).
 //
 // # Goroutines and locks
 //
-// Start begins to watch, and to tell those who follow, until the term ends. A stream has a reader
-// and a writer, which end with it; nothing waits for a server that does not read: it loses its
-// stream. While its inventory is compared it has another one; only a few of them work at the same
-// time.
+// Start launches two goroutines that run until the term ends: one watches the servers, one updates
+// the followers. Each stream has a reader and a writer goroutine, which end with it. Nothing waits
+// for a server that does not read: that server loses its stream. A third goroutine per stream
+// compares the inventory; only a few comparisons run at a time.
 //
-// One lock guards what is known of the servers and the orders of their streams. It is held for a
-// few map operations, never while the state is read or one of the interfaces is called. Each
-// follower has a lock, which comes before it and is held while he is told, so that what he is sent
-// leaves in order.
+// Servers.mu guards the servers' records and the orders of their streams. It is held for a few map
+// operations, never while reading the state or calling an interface. Each follower has its own
+// lock, taken before Servers.mu and held during an update, so that the follower's messages leave in
+// order.
 package chunkservers

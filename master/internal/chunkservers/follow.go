@@ -13,44 +13,45 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Mounts and chunkservers follow the list of chunkservers. Each says what he has when he comes, is
-// told what is new since then, and from then on what changes. Changes are gathered, the longer the
-// more there are to be told: with a few, each is told at once.
+// Mounts and chunkservers follow the list of chunkservers. A follower states which list it has when
+// it connects, gets the difference, and from then on gets each change. The leader batches changes
+// for longer the more followers there are; a few followers get each change at once.
 //
-// A ticket is good for all servers on the list, and after a change of the leader as before. Each
-// follower gets a new one now and then, not all at the same time.
+// A ticket is valid for all servers on the list, also after a change of leader. The leader renews
+// the followers' tickets from time to time, not all at once.
 const (
-	gatherFor = 200 * time.Microsecond // for each who was told something
-	restFor   = 10 * time.Microsecond  // for each who was looked at
+	gatherFor = 200 * time.Microsecond // pause per follower that got an update
+	restFor   = 10 * time.Microsecond  // pause per follower that was checked
 	gatherMax = time.Second
-	lookEvery = time.Second // for tickets that are due, by the clock on the wall: machines sleep
-	maxLists  = 16          // that differences can be told to
+	lookEvery = time.Second // how often to check for due tickets, by the wall clock: machines sleep
+	maxLists  = 16          // old lists kept for computing differences
 
 	ticketLife = time.Hour // at most
 	ticketVary = 10 * time.Minute
-	ticketLeft = 45 * time.Minute // with less a new one is due
+	ticketLeft = 45 * time.Minute // a ticket with less time left is renewed
 )
 
 type follower struct {
 	all   *Servers
-	of    pki.Ticket // whose tickets: session and role
-	whole bool       // takes only whole lists, from before this rule
+	of    pki.Ticket // the session and role in the follower's tickets
+	whole bool       // an older follower that accepts only whole lists
 	send  func(*wire.Servers)
 
-	// held while something is told, which has to leave in order: send gives it a place in a queue
+	// telling is held during an update, so that send queues the updates in order.
 	telling sync.Mutex
-	has     *serverList // nil: none that this leader knows
-	ticket  pki.Common  // zero: none
+	has     *serverList // the follower's list; nil if this leader does not know it
+	ticket  pki.Common  // zero if the follower has none
 }
 
-// Follow tells a session of the chunkservers, until stop is called. has is what it has already, nil
-// if it takes only whole lists. send must not wait.
+// Follow sends a session the list of chunkservers and its changes, until stop is called. has names
+// the list and ticket that the session already has; it is nil if the mount accepts only whole
+// lists. send must not block.
 func (all *Servers) Follow(sid lcfs.SessionID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
 	return all.follow(pki.Ticket{Session: sid, Role: lcfs.RoleClient}, has, send)
 }
 
-// followAs does the same for a server. That has no session: what stands in its place in its tickets
-// gives it secrets that no other server has.
+// followAs is Follow for a server. A server has no session, so its tickets carry a hash of its id
+// instead, which gives each server its own secrets.
 func (all *Servers) followAs(id lcfs.ServerID, has *wire.KnownServers, send func(*wire.Servers)) (stop func()) {
 	sum := sha256.Sum256([]byte(id))
 	return all.follow(pki.Ticket{Session: lcfs.SessionID(sum[:]), Role: lcfs.RoleChunkserver}, has, send)
@@ -77,8 +78,9 @@ func (all *Servers) follow(of pki.Ticket, has *wire.KnownServers, send func(*wir
 	}
 }
 
-// tell sends what f does not know yet, and reports whether there was any. first: also if that is
-// nothing, as who was suspect may be so no more.
+// tell sends the follower the changes that it lacks, and reports whether it sent a message. With
+// first, tell sends a message even without changes: a server that the follower takes for suspect
+// may have recovered.
 func (f *follower) tell(first bool) (told bool) {
 	f.telling.Lock()
 	defer f.telling.Unlock()
@@ -107,8 +109,8 @@ func (f *follower) tell(first bool) (told bool) {
 	return true
 }
 
-// isDue reports whether f has to get a new ticket: soon, or because it has none that is its own, as
-// this master would make it.
+// isDue reports whether the follower needs a new ticket: its ticket expires soon, belongs to
+// another follower, or is not as this master would issue it.
 func (f *follower) isDue() bool {
 	now := f.all.term.Now()
 	t, hour := f.ticket.Ticket()
@@ -117,14 +119,14 @@ func (f *follower) isDue() bool {
 	return t != f.of || left < ticketLeft || left > ticketLife || hour > pki.Hour(now) || hour < pki.Hour(now)-1
 }
 
-// newest returns the present list.
+// newest returns the current list.
 func (all *Servers) newest() *serverList {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return all.lists[len(all.lists)-1]
 }
 
-// TellServers has all who follow the list hear what has changed, soon.
+// TellServers schedules an update of all followers of the list. It does not block.
 func (all *Servers) TellServers() {
 	select {
 	case all.changed <- struct{}{}:
@@ -132,7 +134,7 @@ func (all *Servers) TellServers() {
 	}
 }
 
-// tellOn tells them, until the term ends.
+// tellOn updates the followers until the term ends.
 func (all *Servers) tellOn() {
 	tick := time.NewTicker(lookEvery)
 	defer tick.Stop()
@@ -144,7 +146,7 @@ func (all *Servers) tellOn() {
 		case <-tick.C:
 		}
 		if now := pki.Hour(all.term.Now()); now != hour {
-			hour = now // chunkservers must know the keys that tickets are made with
+			hour = now // chunkservers need the keys of the new hour before its tickets are issued
 			for _, c := range all.connected() {
 				c.pushKeys()
 			}
@@ -174,7 +176,8 @@ func (all *Servers) following() []*follower {
 	return out
 }
 
-// renew makes a new list if the state, or who is suspect, has changed. One goroutine calls it.
+// renew makes a new list if the servers in the state or the suspects have changed. Only one
+// goroutine calls it.
 func (all *Servers) renew() {
 	var rows []state.Server
 	all.term.View(func(v *state.View) { rows = v.Servers() })

@@ -8,11 +8,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// gossipWith is how many others a chunkserver is told of that it can join: any of them knows the
-// rest.
+// gossipWith is the number of gossip peers that a chunkserver is told to join. Any one peer knows
+// all the rest.
 const gossipWith = 8
 
-// keysFor returns the keys that a chunkserver opens tickets and capabilities with.
+// keysFor returns the keys with which a chunkserver verifies tickets and capabilities.
 func (all *Servers) keysFor(id lcfs.ServerID) *wire.Order {
 	now := all.term.Now()
 	k := &wire.Keys{Now: now.UnixNano()}
@@ -22,7 +22,7 @@ func (all *Servers) keysFor(id lcfs.ServerID) *wire.Order {
 	return &wire.Order{Body: &wire.Order_Keys{Keys: k}}
 }
 
-// TellMasters tells the chunkservers where all masters are, and the key of the gossip.
+// TellMasters sends all chunkservers the addresses of the masters and the gossip key.
 func (all *Servers) TellMasters() {
 	for _, c := range all.connected() {
 		c.push(all.attachedFor(c.id))
@@ -50,7 +50,8 @@ func (all *Servers) attachedFor(id lcfs.ServerID) *wire.Order {
 		Masters:   all.term.Masters(), Gossip: all.gossipAddrs(servers, id)}}}
 }
 
-// gossipAddrs returns where a chunkserver finds others to gossip with: this master, and some more.
+// gossipAddrs returns the gossip addresses for a chunkserver to join: this master's, and those of a
+// few random live servers.
 func (all *Servers) gossipAddrs(servers []state.Server, id lcfs.ServerID) (addrs []string) {
 	if own := all.cfg.Gossip(); own != "" {
 		addrs = append(addrs, own)

@@ -13,24 +13,24 @@ import (
 )
 
 const (
-	maxInventory = 8 << 20 // replicas of one chunkserver, and ranges
-	maxAsked     = 4096    // replicas that a server is asked for at once, unless one range has more
-	comparisons  = 4       // at a time
+	maxInventory = 8 << 20 // most replicas, and most ranges, of one chunkserver
+	maxAsked     = 4096    // most replicas asked for at once, unless a single range has more
+	comparisons  = 4       // most comparisons at a time
 )
 
-// inventory takes what a chunkserver says that it has. It tells sums over ranges of chunk ids, and
-// is asked for the replicas of those ranges that are not as in the state; or, if it is older, it
-// tells all replicas, unasked.
+// inventory receives a chunkserver's account of its replicas. The server sends sums over ranges of
+// chunk ids, and the leader asks for the replicas of the ranges that differ from the state. An
+// older server sends all its replicas unasked.
 type inventory struct {
 	c       *Stream
 	view    func(f func(expected))
 	applied uint64 // index of the state when the server attached
 	ranges  map[uint64]heldRange
 	held    map[lcfs.ChunkID]held
-	answers chan map[lcfs.ChunkID]held // made once ranges is complete
+	answers chan map[lcfs.ChunkID]held // created once all ranges have arrived
 }
 
-// expected is what the state says that a server has.
+// expected reads from the state which replicas a server should have.
 type expected interface {
 	HeldRanges(s lcfs.ServerID, after uint64, limit int) []state.HeldRange
 	ChunksOn(s lcfs.ServerID, after lcfs.ChunkID, limit int) []state.Chunk
@@ -47,7 +47,7 @@ func newInventory(c *Stream, applied uint64) *inventory {
 		view: func(f func(expected)) { c.all.term.View(func(v *state.View) { f(view{v}) }) }}
 }
 
-// heldRange is what a server has of a range.
+// heldRange sums up a server's replicas in one range.
 type heldRange struct {
 	replicas uint32
 	sum      uint64 // see meta.ReplicaSum
@@ -56,7 +56,7 @@ type heldRange struct {
 // held is a replica in an inventory.
 type held struct {
 	epoch  lcfs.Epoch
-	root   uint64 // the beginning of it, if the replica is finalized
+	root   uint64 // the first 8 bytes of the root, if the replica is finalized
 	length uint32
 	state  meta.HeldState
 }
@@ -72,7 +72,7 @@ func rootMark(root []byte) uint64 {
 	return binary.BigEndian.Uint64(root)
 }
 
-// add takes a page of replicas. Kind Limit: there are more than one server can have.
+// add receives a page of replicas. Kind Limit: the server lists more than maxInventory.
 func (i *inventory) add(page *wire.Inventory) error {
 	for _, h := range page.Replicas {
 		i.held[lcfs.ChunkID(h.Chunk)] = heldOf(h)
@@ -91,12 +91,12 @@ func (i *inventory) add(page *wire.Inventory) error {
 	}
 	select {
 	case i.answers <- found:
-	default: // it was not asked
+	default: // the leader did not ask for these replicas
 	}
 	return nil
 }
 
-// addRanges takes a page of ranges. Kinds: Limit, Invalid.
+// addRanges receives a page of ranges. Kinds: Limit, Invalid.
 func (i *inventory) addRanges(page *wire.HeldRanges) error {
 	const op = "read inventory"
 	if len(page.Replicas) != len(page.Ranges) || len(page.Sums) != len(page.Ranges) || i.answers != nil {
@@ -115,7 +115,7 @@ func (i *inventory) addRanges(page *wire.HeldRanges) error {
 	return nil
 }
 
-// compareAll compares all that an older server has. nil: the stream has ended.
+// compareAll compares all replicas of an older server. It returns nil if the stream has ended.
 func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
 	d := &differences{unknown: map[lcfs.ChunkID]held{}}
 	if !i.inTurn(func() { i.compare(found, nil, d) }) {
@@ -124,7 +124,7 @@ func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
 	return d
 }
 
-// compareRanges compares the ranges that differ. nil: the stream has ended.
+// compareRanges compares the ranges that differ. It returns nil if the stream has ended.
 func (i *inventory) compareRanges() *differences {
 	d := &differences{unknown: map[lcfs.ChunkID]held{}}
 	if !i.inTurn(i.dropEqual) {
@@ -157,8 +157,8 @@ func (i *inventory) ask(ranges []uint64) map[lcfs.ChunkID]held {
 	return nil
 }
 
-// inTurn calls f, which needs the processor and memory but waits for nobody, once there are few
-// others at it. false: the stream has ended.
+// inTurn calls f once fewer than the allowed number of comparisons run. f needs processor time and
+// memory, and must not block. inTurn returns false if the stream ends first.
 func (i *inventory) inTurn(f func()) bool {
 	select {
 	case i.c.all.comparing <- struct{}{}:
@@ -172,8 +172,8 @@ func (i *inventory) inTurn(f func()) bool {
 	return true
 }
 
-// dropEqual leaves the ranges of which the server has something else than the state says, or the
-// state says more than that it is good. What there should be and is not has no replicas.
+// dropEqual removes from i.ranges each range that matches the state and has only GOOD replicas. It
+// adds, with no replicas, each range that the state expects and the server did not list.
 func (i *inventory) dropEqual() {
 	for after, more := uint64(0), true; more && !i.c.isOver(); {
 		var page []state.HeldRange

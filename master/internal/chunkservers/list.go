@@ -14,26 +14,26 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// list is where the chunkservers that live were at some moment. Its name is a hash of that, so that
-// a new leader knows what somebody has who heard it from the one before. Who is suspect is no part
-// of the name: each leader finds that out anew.
+// serverList holds the addresses of the live chunkservers at one moment. Its name is a hash of that
+// content, so a new leader recognises a list that a follower got from the previous leader. The
+// suspects are not part of the name: each leader finds its own.
 type serverList struct {
 	name     string
-	servers  []*wire.Server // by id, without tickets
+	servers  []*wire.Server // sorted by id, without tickets
 	suspects []string
 
 	mu      sync.Mutex
-	changes map[string]*change        // by the name of the list that somebody has; guarded by mu
-	keys    map[int64][]pki.ServerKey // of servers, by hour; guarded by mu
+	changes map[string]*change        // by the name of the follower's old list; guarded by mu
+	keys    map[int64][]pki.ServerKey // the servers' keys, by hour; guarded by mu
 }
 
-// change is what somebody has to be told who has another list. It is the same for all of them.
+// change is the difference from an older list. All followers with that list get the same change.
 type change struct {
 	encoded []byte // wire.ServersChange
-	servers []int  // places in the list of those that are in it
+	servers []int  // indexes in the list of the servers that the change names
 }
 
-// newList makes a list of the state's rows.
+// newList builds a list from the state's server rows.
 func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
 	l := &serverList{changes: map[string]*change{}, keys: map[int64][]pki.ServerKey{}}
 	var b []byte
@@ -52,7 +52,7 @@ func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
 	return l
 }
 
-// since returns what is new for somebody who has old, nil if that is not known.
+// since returns the change from the list old to l. If old is nil, the change holds the whole list.
 func (l *serverList) since(old *serverList) *change {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,11 +90,11 @@ func (l *serverList) compare(old *serverList) *change {
 	for _, s := range before {
 		said.Gone = append(said.Gone, s.Id)
 	}
-	c.encoded, _ = proto.Marshal(said) // fails only for what is no UTF-8, which the log has not
+	c.encoded, _ = proto.Marshal(said) // fails only for invalid UTF-8, which the log does not contain
 	return c
 }
 
-// secrets returns those of the tickets for the servers at these places.
+// secrets returns the ticket's secrets for the servers at the given indexes.
 func (l *serverList) secrets(ticket *pki.Common, places []int, of *secrets.Secrets) []byte {
 	_, hour := ticket.Ticket()
 	keys := l.keysOf(hour, of)
@@ -106,7 +106,8 @@ func (l *serverList) secrets(ticket *pki.Common, places []int, of *secrets.Secre
 	return out
 }
 
-// keysOf returns the keys of all servers for an hour that has begun: they do not change any more.
+// keysOf returns the keys of all servers for an hour. The hour must have begun: only then are its
+// keys final.
 func (l *serverList) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -120,7 +121,8 @@ func (l *serverList) keysOf(hour int64, of *secrets.Secrets) []pki.ServerKey {
 	return l.keys[hour]
 }
 
-// whole returns the list for those who take no other, with a ticket for each server.
+// whole returns the whole list, with a ticket for each server, for followers that accept no
+// changes.
 func (l *serverList) whole(ticket *pki.Common, of *secrets.Secrets) *wire.Servers {
 	made, suspects := l.secrets(ticket, l.since(nil).servers, of), l.suspects
 	out := &wire.Servers{}

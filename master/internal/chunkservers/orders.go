@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	maxOrders  = 256              // for one chunkserver, without an answer
-	orderLife  = time.Minute      // without an answer: given again
-	copyLife   = 10 * time.Minute // the same for a copy
-	orderPause = 5 * time.Second  // after a failure
+	maxOrders  = 256              // most unanswered orders for one chunkserver
+	orderLife  = time.Minute      // an unanswered order is repeated after this time
+	copyLife   = 10 * time.Minute // the same for a copy order
+	orderPause = 5 * time.Second  // pause before a failed order is repeated
 )
 
-// order is what a chunkserver was told to do with a replica.
+// order records a task that a chunkserver was given for one replica.
 type order struct {
 	id     uint64
 	copies bool
-	until  time.Time // then it is given again if there is still a reason
+	until  time.Time // after this time the order may be given again
 	failed lcfs.Kind // see Failure
 }
 
-// order tells the server what to do with a replica, unless it is at it or has just
-// failed. false: there is no room.
+// order sends the server an order for a chunk, unless an order for that chunk is under way or has
+// just failed. It returns false if the server has too many orders.
 func (c *Stream) order(chunk lcfs.ChunkID, copies bool, make func() *wire.Order) bool {
 	now := time.Now()
 	c.all.mu.Lock()
@@ -61,9 +61,9 @@ func (c *Stream) order(chunk lcfs.ChunkID, copies bool, make func() *wire.Order)
 	return true
 }
 
-// Failure returns what the server has answered to the last order about a chunk if there is little
-// hope: NotFound if it has no such replica, also because it could not copy it; Corrupt if its
-// replica is not what was committed; or else 0.
+// Failure returns the kind of error of the last order for a chunk, if repeating the order is
+// unlikely to help. NotFound: the server has no such replica, or could not copy it. Corrupt: the
+// replica differs from the committed bytes. Otherwise Failure returns 0.
 func (c *Stream) Failure(chunk lcfs.ChunkID) lcfs.Kind {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
@@ -73,15 +73,16 @@ func (c *Stream) Failure(chunk lcfs.ChunkID) lcfs.Kind {
 	return 0
 }
 
-// FailedDisks counts the disks of the server that have failed for good.
+// FailedDisks counts the server's disks that have failed permanently.
 func (c *Stream) FailedDisks() int {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	return FailedDisks(c.all.byID[c.id].Usage)
 }
 
+// FailedDisks counts the disks in a usage report that have failed permanently.
 func FailedDisks(u *wire.Usage) (n int) {
-	if u.GetDisks() == 0 { // an older version counts all that are sick
+	if u.GetDisks() == 0 { // an older server reports only the number of its sick disks
 		return int(u.GetFailedDisks())
 	}
 	for _, d := range u.Sick {
@@ -92,7 +93,7 @@ func FailedDisks(u *wire.Usage) (n int) {
 	return n
 }
 
-// Copying counts the copies that the server is at.
+// Copying counts the server's copy orders that are under way.
 func (c *Stream) Copying() (n int) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
@@ -104,13 +105,13 @@ func (c *Stream) Copying() (n int) {
 	return n
 }
 
-// Finalize has the server bring its replica of a closed chunk to its final length and check it.
-// This and the other orders report whether there is room for more.
+// Finalize orders the server to bring its replica of a closed chunk to the final length and verify
+// it. Finalize, Erase and Copy return false if the server has too many orders.
 func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
 	return c.order(k.ID, false, func() *wire.Order { return c.all.finalizeOrder(k, epoch) })
 }
 
-// Erase has the server delete a replica.
+// Erase orders the server to delete a replica.
 func (c *Stream) Erase(e *state.EraseOrder) bool {
 	return c.order(e.Chunk, false, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
@@ -118,7 +119,7 @@ func (c *Stream) Erase(e *state.EraseOrder) bool {
 	})
 }
 
-// Copy has the server make a COPYING replica from those on servers that live.
+// Copy orders the server to fill its COPYING replica from the replicas on live servers.
 func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) bool {
 	return c.order(k.ID, true, func() *wire.Order { return c.all.copyOrder(k, to, alive) })
 }
@@ -132,13 +133,13 @@ func (all *Servers) finalizeOrder(c *state.Chunk, epoch lcfs.Epoch) *wire.Order 
 func salt(c *state.Chunk) []byte {
 	h, err := seal.ParseHeader(c.Header[:])
 	if err != nil {
-		panic(err) // the state made it
+		panic(err) // the state wrote this header
 	}
 	return h.Salt[:]
 }
 
-// copyOrder lets the server of a COPYING replica read all others that have the bytes, good ones
-// first.
+// copyOrder builds the order for a COPYING replica. The order lists the GOOD and then the STALE
+// replicas on live servers, each with a capability to read it.
 func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) *wire.Order {
 	o := &wire.Copy{Chunk: uint64(c.ID), Header: bytes.Clone(c.Header[:]), Epoch: uint64(to.Epoch), Length: c.Length,
 		Root: bytes.Clone(c.Root[:])}

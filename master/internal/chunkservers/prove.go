@@ -14,8 +14,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Greet has a chunkserver answer on its data port: that its machine takes connections
-// would not show that it works.
+// PingServer checks that a chunkserver completes the handshake on its data port. An accepted
+// connection alone would not show that the server works.
 func (all *Servers) PingServer(id lcfs.ServerID) error {
 	ctx, cancel := context.WithTimeout(all.term.Context(), probeTimeout)
 	defer cancel()
@@ -34,11 +34,11 @@ func (all *Servers) PingServer(id lcfs.ServerID) error {
 	return err
 }
 
-// Prove has a server show that its disk has the chunk as it was committed: which is LeavesProven or
-// LeavesAnew. Kinds Corrupt, IO, NotFound if it has not, Unavailable.
+// Prove has a server show that its disk holds the chunk as committed. which is wire.LeavesProven or
+// wire.LeavesAnew. Kinds: Corrupt, IO or NotFound if the replica is bad or missing; Unavailable.
 func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 	if all.term.Cluster().Settings.Replicas == 1 {
-		// it may be all that stays: that it was right some hours ago is not enough
+		// this may be the only replica that remains: a check some hours ago is not enough
 		which = wire.LeavesAnew
 	}
 	s := salt(c)
@@ -53,7 +53,7 @@ func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 	return err
 }
 
-// readCapability lets a server, or this master, read a replica.
+// readCapability returns a capability with which a server, or this master, can read a replica.
 func (all *Servers) readCapability(c *state.Chunk, p state.Replica) []byte {
 	now := all.term.Now()
 	capability, _ := all.term.ServerKey(p.Server, now).Capability(pki.Capability{Server: p.Server, Header: c.Header,

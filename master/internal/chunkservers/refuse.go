@@ -8,13 +8,14 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// Who had a session still has its tickets, and chunkservers cannot ask about each of them. So they
-// are told which sessions have ended: of each at once, and of those before when they attach, as
-// they may have been away, or another master may have led.
+// A mount keeps its tickets after its session has ended, and chunkservers cannot ask the leader
+// about every ticket. So the leader tells them which sessions have ended: each session at once, and
+// the earlier ones when a server attaches, since the server may have been away or another master
+// may have led.
 
 const endedPage = 16 << 10 // sessions in one message
 
-// Refuse has all chunkservers that are here refuse sessions that have ended.
+// Refuse tells all attached chunkservers to refuse the given sessions, which have ended.
 func (all *Servers) Refuse(sessions ...lcfs.SessionID) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -25,7 +26,7 @@ func (all *Servers) Refuse(sessions ...lcfs.SessionID) {
 	}
 }
 
-// refuse has the server hear of sessions that have ended. all.mu is held.
+// refuse queues ended sessions for the server. The caller holds all.mu.
 func (c *Stream) refuse(sessions ...lcfs.SessionID) {
 	if c.refused = append(c.refused, sessions...); len(c.refused) > 0 {
 		select {
@@ -35,7 +36,7 @@ func (c *Stream) refuse(sessions ...lcfs.SessionID) {
 	}
 }
 
-// refuseOld has the server hear of all sessions of which there can still be tickets.
+// refuseOld queues all ended sessions whose tickets may still be valid.
 func (c *Stream) refuseOld() {
 	var old []lcfs.SessionID
 	c.all.term.View(func(v *state.View) { old = v.Ended(time.Now().Add(-pki.MaxCredentialLife)) })
@@ -44,7 +45,7 @@ func (c *Stream) refuseOld() {
 	c.refuse(old...)
 }
 
-// pushKeys sends the keys, and which sessions have ended since it did so last.
+// pushKeys sends the keys and a page of the queued ended sessions.
 func (c *Stream) pushKeys() {
 	o := c.all.keysFor(c.id)
 	c.all.mu.Lock()
@@ -53,7 +54,7 @@ func (c *Stream) pushKeys() {
 		o.GetKeys().Ended = append(o.GetKeys().Ended, sid[:])
 	}
 	c.refused = c.refused[n:]
-	c.refuse() // the next page
+	c.refuse() // schedules the next page
 	c.all.mu.Unlock()
 	c.push(o)
 }

@@ -8,7 +8,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// report takes what a server says about one replica.
+// report handles a server's report on one replica.
 func (c *Stream) report(r *wire.Report) {
 	var cmd state.Command
 	var chunk lcfs.ChunkID
@@ -56,9 +56,9 @@ func (c *Stream) report(r *wire.Report) {
 	})
 }
 
-// failed notes that the server could not do what it was told, so that it is not told again at once.
-// A replica that it does not have, that does not match or could not be copied is STALE: repair
-// decides where to try next. One that it is still busy copying is not.
+// failed records that an order has failed, so that it is not repeated at once. If the replica is
+// missing, does not match or could not be copied, failed returns a command that marks it STALE;
+// repair decides where to try next. A replica that the server is still copying stays as it is.
 func (c *Stream) failed(r *wire.Report, chunk lcfs.ChunkID, epoch lcfs.Epoch) state.Command {
 	c.all.log.Warn("order failed", "server", c.id, "chunk", chunk, "err", r.Error)
 	k, copies := lcfs.Kind(r.Kind), false

@@ -13,59 +13,59 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Config is what the chunkservers need of their master.
+// Config holds the parts of the master that Servers needs.
 type Config struct {
 	Term    *term.Term
 	Network client.Network
 	Gossip  func() string  // HOST:PORT of this master's gossip, "" if there is none
-	Copied  *atomic.Uint64 // counts the bytes of replicas that were made anew and verified
+	Copied  *atomic.Uint64 // counts the bytes of replicas that were copied and verified
 }
 
-// Repair is told to which chunks something has happened.
+// Repair is notified of chunks whose replicas have changed.
 type Repair interface{ CheckSoon(lcfs.ChunkID) }
 
-// Servers are the chunkservers of the cluster, as the leader knows them beside the state.
+// Servers holds the leader's knowledge of the chunkservers that is not in the replicated state.
 type Servers struct {
 	cfg     Config
 	term    *term.Term
 	log     *slog.Logger
-	peers   *client.Data // to read from them
+	peers   *client.Data // reads from chunkservers
 	repair  Repair
-	changed chan struct{} // followers may have to be told something
+	changed chan struct{} // signals that followers may need an update
 
-	comparing chan struct{} // has one for each inventory that is being compared
+	comparing chan struct{} // semaphore: one element per running comparison
 
 	mu        sync.Mutex
-	found     time.Time // when one attached last for the first time in this term
+	found     time.Time // when a server last attached for the first time in this term
 	byID      map[lcfs.ServerID]*server
-	lists     []*serverList // of this term, the present one last
+	lists     []*serverList // the recent lists of this term, the current one last
 	followers map[*follower]struct{}
 }
 
-// server is one of them. Guarded by the mu of all.
+// server is the record of one chunkserver. Servers.mu guards it.
 type server struct {
-	stream  *Stream   // nil while it has none
-	heard   time.Time // last message, or the beginning of the term
-	hint    bool      // gossip or a mount says that it may be dead
+	stream  *Stream   // nil while the server is not connected
+	heard   time.Time // time of the last message, or the start of the term
+	hint    bool      // gossip or a mount says that the server may be dead
 	probing bool
-	probed  time.Time // when that began last
-	// the last probe found nobody; of account until it attaches
+	probed  time.Time // when the last probe began
+	// the last probe could not connect; matters only until the server attaches
 	unreachable bool
 	Info
 }
 
-// Info is what others may know.
+// Info describes a chunkserver to other packages.
 type Info struct {
-	Here     bool   // it has a stream
-	Attached bool   // in this term
-	Suspect  bool   // mounts are told to avoid it
-	Silent   string // what was found when it was last looked for
+	Here     bool   // the server has a stream now
+	Attached bool   // the server has attached in this term
+	Suspect  bool   // mounts are told to avoid the server
+	Silent   string // the reason that the last probe gave for the server's silence
 	Usage    *wire.Usage
-	Written  int64  // state.View.Written when that came
-	Trouble  string // what came with it as an error: disks that do not answer
+	Written  int64  // state.View.Written when Usage arrived
+	Trouble  string // the error that came with Usage: disks that do not answer
 }
 
-// New returns those that the state knows, none of which has a stream yet.
+// New returns a Servers with a record for each chunkserver in the state. None has a stream yet.
 func New(c Config) *Servers {
 	all := &Servers{cfg: c, term: c.Term, log: c.Term.Log, byID: map[lcfs.ServerID]*server{},
 		comparing: make(chan struct{}, comparisons),
@@ -83,7 +83,8 @@ func New(c Config) *Servers {
 	return all
 }
 
-// Start begins to watch the chunkservers, until the term ends. It comes before any of them.
+// Start watches the chunkservers and updates the followers until the term ends. Call it before
+// Serve.
 func (all *Servers) Start(r Repair) {
 	all.repair = r
 	all.followAs(all.term.ID, &wire.KnownServers{}, all.peers.SetServers)
@@ -91,10 +92,10 @@ func (all *Servers) Start(r Repair) {
 	all.term.Go(all.tellOn)
 }
 
-// Close ends connections to them, once the term is over.
+// Close closes the data connections to the chunkservers. Call it after the term has ended.
 func (all *Servers) Close() { all.peers.Close() }
 
-// Streams returns those that can be given orders now.
+// Streams returns the streams of the servers that can take orders now.
 func (all *Servers) Streams() map[lcfs.ServerID]*Stream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -107,7 +108,7 @@ func (all *Servers) Streams() map[lcfs.ServerID]*Stream {
 	return out
 }
 
-// Look returns what is known of all.
+// ListServers returns the Info of every chunkserver.
 func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -14,12 +14,13 @@ import (
 )
 
 const (
-	maxToSend = maxOrders + 16 // messages on their way to one chunkserver
-	// keys are sent: the sign of life of the leader, and the key of an hour comes an hour ahead
+	maxToSend = maxOrders + 16 // most messages queued for one chunkserver
+	// beatEvery is how often the keys are sent. They are the leader's heartbeat, and they include
+	// the key of the next hour.
 	beatEvery = 2 * time.Second
 )
 
-// Stream is a chunkserver's stream.
+// Stream is the control stream of one chunkserver.
 type Stream struct {
 	all     *Servers
 	id      lcfs.ServerID
@@ -28,17 +29,18 @@ type Stream struct {
 	cancel  context.CancelFunc
 	ended   <-chan struct{}
 	toSend  chan *wire.Order
-	keysDue chan struct{} // pushKeys should not wait
+	keysDue chan struct{} // signals the writer to call pushKeys now
 
-	// Guarded by the mu of all.
-	refused []lcfs.SessionID // that have ended, and the server has not been told
-	// its inventory is compared: orders before that would change what is compared
+	// Guarded by Servers.mu.
+	refused []lcfs.SessionID // ended sessions that the server has not been told of
+	// the inventory is compared; earlier orders would change the replicas under comparison
 	compared  bool
 	lastOrder uint64
-	orders    map[lcfs.ChunkID]*order // one for a chunk at a time
+	orders    map[lcfs.ChunkID]*order // at most one per chunk
 }
 
-// Serve serves one chunkserver, which has said a, until it or the term ends.
+// Serve serves the stream of one chunkserver until the stream or the term ends. a is the server's
+// first message.
 func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Order], id lcfs.ServerID,
 	a *wire.Attach) error {
 	ctx, cancel := context.WithCancel(stream.Context())
@@ -63,8 +65,9 @@ func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Orde
 	return nil
 }
 
-// attach makes the server ALIVE. What it had open before a restart is closed by that command.
-// applied is the state's index at that moment: what was placed later cannot be in the inventory.
+// attach marks the server ALIVE. If the server has restarted, the same command closes its open
+// chunks. applied is the state's index at that moment: a replica placed later cannot be in the
+// inventory.
 func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, err error) {
 	const op = "attach chunkserver"
 	all := c.all
@@ -80,7 +83,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	if a.Boot < row.Boot && all.isHeard(c.id) {
 		return 0, lcfs.Errorf(op, lcfs.Fenced, "a later process of %s has taken over", c.id)
-	} // without one, its directory is an old copy; the inventory tells what it lacks
+	} // with no later process, the directory is an old copy; the inventory shows what it lacks
 	want := row
 	want.State, want.Boot, want.Zone = state.ServerAlive, a.Boot, state.Text(a.Zone)
 	if want.Addr, err = withHost(ctx, a.Addr); err != nil {
@@ -118,22 +121,22 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 		s.Usage, s.Written = a.Usage, written
 	}
 	all.mu.Unlock()
-	c.refuseOld() // what ends from here on, the stream hears
+	c.refuseOld() // sessions that end from now on reach the stream through Refuse
 	c.pushKeys()
 	all.log.Info("chunkserver attached", "server", c.id, "addr", want.Addr, "boot", a.Boot)
-	if isNews { // to a new leader all come at once, mostly without any
+	if isNews { // all servers attach to a new leader at once, most of them unchanged
 		all.TellServers()
 	}
 	return applied, nil
 }
 
-// written returns what commits have added to the server's replicas.
+// written returns the bytes that commits have added to the server's replicas.
 func (c *Stream) written() (bytes int64) {
 	c.all.term.View(func(v *state.View) { bytes = v.Written(c.id) })
 	return bytes
 }
 
-// isHeard reports whether a server has a stream on which it has spoken lately.
+// isHeard reports whether a server has a stream and has recently sent a message on it.
 func (all *Servers) isHeard(id lcfs.ServerID) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -141,7 +144,7 @@ func (all *Servers) isHeard(id lcfs.ServerID) bool {
 	return s != nil && s.stream != nil && time.Since(s.heard) < suspectAfter
 }
 
-// withHost fills in the host of an address if the server does not know its own.
+// withHost fills in the peer's IP address if addr names no host.
 func withHost(ctx context.Context, addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || port == "0" {
@@ -177,7 +180,7 @@ func (c *Stream) detach() {
 	c.all.log.Info("chunkserver's stream ended", "server", c.id)
 }
 
-// push gives a message its place. It never blocks: a server that does not read loses its stream.
+// push queues a message. It never blocks: a server that does not read loses its stream.
 func (c *Stream) push(o *wire.Order) {
 	o.Term, o.Incarnation = c.all.term.Number, uint32(c.all.term.Cluster().Incarnation)
 	proof := c.all.term.Secrets().LeaderProof(o.Incarnation, o.Term)

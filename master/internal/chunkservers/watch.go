@@ -10,19 +10,20 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// How a chunkserver is found dead. It says something every second.
+// Timeouts for detecting a dead chunkserver. A live server sends a message every second.
 const (
 	watchEvery = 250 * time.Millisecond
-	// of silence: avoided, probed, and dead if nobody listens at its address
+	// after this silence a server is avoided and probed, and is dead if its port refuses
+	// connections
 	suspectAfter = 3 * time.Second
-	deadAfter    = 10 * time.Second // of silence: dead though its machine takes connections
-	findAfter    = 30 * time.Second // the same for a server that has yet to find the new leader
-	findLimit    = 3 * time.Minute  // the same, while others still find it
+	deadAfter    = 10 * time.Second // after this silence a server is dead even if its port accepts connections
+	findAfter    = 30 * time.Second // the same for a server that has not attached to this leader yet
+	findLimit    = 3 * time.Minute  // replaces findAfter while other servers are still attaching
 	probeTimeout = time.Second
 )
 
-// watch finds chunkservers that have died. The log learns of it, gossip only makes it look
-// sooner.
+// watch detects dead chunkservers and records them in the log. Gossip only makes watch probe a
+// server sooner.
 func (all *Servers) watch() {
 	tick := time.NewTicker(watchEvery)
 	defer tick.Stop()
@@ -48,8 +49,8 @@ func (all *Servers) watch() {
 	}
 }
 
-// check looks at one server that the log calls alive. It reports whether mounts should be told of a
-// change.
+// check updates the suspicion of a server that is ALIVE in the log, and probes the server if
+// needed. It reports whether mounts need an update.
 func (all *Servers) check(row state.Server) (changed bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -59,7 +60,7 @@ func (all *Servers) check(row state.Server) (changed bool) {
 		all.byID[row.ID] = s
 	}
 	away, silent := s.stream == nil, time.Since(s.heard)
-	// All are away when a term begins: that says nothing of who has not attached yet.
+	// No server has a stream when a term begins, so that alone makes no server suspect.
 	suspect := away && (s.Attached || s.unreachable) || !away && silent >= suspectAfter
 	changed = suspect != s.Suspect
 	s.Suspect = suspect
@@ -78,8 +79,8 @@ func (all *Servers) check(row state.Server) (changed bool) {
 	return changed
 }
 
-// reattach has a server attach once more that came back while it was being called dead: only that
-// makes it ALIVE in the log.
+// reattach ends the stream of a server that came back while the log was marking it dead. The server
+// then attaches again, which is the only way to become ALIVE.
 func (all *Servers) reattach(id lcfs.ServerID) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -88,8 +89,8 @@ func (all *Servers) reattach(id lcfs.ServerID) {
 	}
 }
 
-// CompareAnew has all servers attach once more, and say what they have. The masters have gone back:
-// they have forgotten what was to be erased, and perhaps more.
+// CompareAnew makes all servers attach again and send their inventories. It is for masters that
+// have gone back to an older state: they have forgotten pending erase orders, and perhaps more.
 func (all *Servers) CompareAnew() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -100,8 +101,8 @@ func (all *Servers) CompareAnew() {
 	}
 }
 
-// probe finds out whether anybody listens at the server's address, and if not, or if it was silent
-// for too long, has the log call it dead.
+// probe connects to the server's address. It marks the server dead in the log if the connection is
+// refused, or if dead says that the server has been silent for too long.
 func (all *Servers) probe(row state.Server, dead bool) {
 	ctx, cancel := context.WithTimeout(all.term.Context(), probeTimeout)
 	defer cancel()
@@ -127,8 +128,8 @@ func (all *Servers) probe(row state.Server, dead bool) {
 	all.mu.Unlock()
 }
 
-// declareDead has the log call a server dead, unless it has changed since row was read:
-// then it has just come back.
+// declareDead marks a server dead in the log. If the server's row has changed since it was read,
+// the server has just come back and stays alive.
 func (all *Servers) declareDead(row state.Server) {
 	var now state.Server
 	all.term.View(func(v *state.View) { now, _ = v.Server(row.ID) })
@@ -144,8 +145,8 @@ func (all *Servers) declareDead(row state.Server) {
 	all.term.Wake()
 }
 
-// Suspect takes the word of a mount, or of the gossip, that servers may be dead: whoever has no
-// stream is probed at once.
+// Suspect takes a hint from a mount or from gossip that servers may be dead. Each of these servers
+// that has no stream is probed at once.
 func (all *Servers) Suspect(ids []string) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
