@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	maxAlive = 64 // keep-alives of one mount that wait for the quorum
-	// between two questions to the other masters whether this one still leads
+	maxAlive = 64 // most keep-alives of one mount that wait for the quorum
+	// least time between two confirmations by the other masters that this one still leads
 	confirmEvery = 100 * time.Millisecond
 )
 
@@ -21,24 +21,25 @@ type beat struct {
 	id   uint64
 }
 
-// keptAlive notes that the mount lives, and has that answered.
+// keptAlive records a keep-alive and queues its answer.
 func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	answer := false
 	t.current(func(table *sessions.Table) { answer = table.Heard(time.Now(), t.sid, k.Returning) })
 	if k.Tally != nil {
 		t.tell(k.Tally.Sum())
-		k.Tally = nil // the rest is kept
+		k.Tally = nil // the rest of the message is stored below
 	}
 	t.tellUndone(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
-	if answer && t.beats.Add(1) <= maxAlive { // else the quorum does not answer; neither do we
+	if answer && t.beats.Add(1) <= maxAlive { // with more, the quorum is not answering
 		t.all.beats.add(beat{t, id})
 	}
 }
 
-// answerAlive answers keep-alives of all mounts, after a majority of the masters has confirmed the
-// leader since they came. What comes meanwhile, or soon after, shares the next question.
+// answerAlive answers a batch of keep-alives from all mounts, once a majority of the masters has
+// confirmed the leader after their arrival. Keep-alives that arrive meanwhile, or soon after, share
+// the next confirmation.
 func (all *Mounts) answerAlive(beats []beat) {
 	err := all.term.Node.Verify(all.term.Context())
 	for _, b := range beats {

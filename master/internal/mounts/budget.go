@@ -6,29 +6,30 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// MaxKept bounds, in bytes, what one mount can make a master keep of each kind: commands on their
-// way through the log and answers, for which the mount waits if there are more; requests that wait
-// for leases of others and unasked messages, which end the stream. Seven programs that copied trees
-// into two mounts, while the master was stopped and killed, needed 2 MiB; one message may have 16.
+// MaxKept bounds the bytes of each kind of message that one mount can make a master keep. At the
+// limit, commands on their way through the log and answers make the mount wait; requests that wait
+// for other mounts' leases and unsolicited messages end the stream. Seven programs that copied
+// trees into two mounts, while the master was stopped and killed, needed 2 MiB; one message may
+// have 16 MiB.
 const MaxKept = 32 << 20
 
-// kept returns about how many bytes a message takes in memory.
+// kept estimates the bytes that a message takes in memory.
 func kept(m proto.Message) int {
 	const around = 256
 	return around + proto.Size(m)
 }
 
-// budget is a number of bytes in use, of at most so many. Something larger than all of it gets
-// through alone.
+// budget is a counting semaphore for bytes. A reservation above the limit succeeds when nothing
+// else is reserved.
 type budget struct {
 	most int
 
 	mu   sync.Mutex
 	used int           // guarded by mu
-	more chan struct{} // guarded by mu: closed when there is more room; nil if nobody waits
+	more chan struct{} // guarded by mu; closed on release; nil if no goroutine waits
 }
 
-// reserve waits until there is room.
+// reserve waits until there is room for n, and takes it.
 func (b *budget) reserve(n int) {
 	for {
 		b.mu.Lock()

@@ -21,28 +21,28 @@ import (
 
 // proposal is a command on its way through the log.
 type proposal struct {
-	id      uint64 // of the message that brought it
+	id      uint64 // of the message that carried the command
 	size    int    // bytes
 	began   time.Time
 	command *wire.Command
-	commit  *meta.Commit        // if it is one
-	visit   *sessions.Access    // of a commit that was proposed
-	leased  bool                // it was not, because of the leases of others
-	wait    func() (any, error) // from consensus; to be called once
+	commit  *meta.Commit        // nil unless the command is a commit
+	visit   *sessions.Access    // set for a commit that was proposed
+	leased  bool                // the commit was refused because of other sessions' leases
+	wait    func() (any, error) // returns the result from consensus; call it once
 }
 
-const maxAside = 64 // chunks of one mount that are opened beside its other commands
+const maxAside = 64 // most chunks that one mount opens out of order at a time
 
-// commands are those of one mount on their way through the log. Their results go out in the order
-// in which they came.
+// commands holds one mount's commands on their way through the log. Their results go out in the
+// order in which the commands arrived.
 type commands struct {
 	t        *mountStream
 	term     *term.Term
-	proposed budget // what they take, in bytes
-	many     budget // how many they are
+	proposed budget // bytes of the commands under way
+	many     budget // number of the commands under way
 	results  workQueue[*proposal]
-	lost     atomic.Bool   // one may not have been taken: later ones must not overtake it
-	aside    chan struct{} // one for each chunk that is opened out of turn
+	lost     atomic.Bool   // a command may have missed the log: later ones must not overtake it
+	aside    chan struct{} // semaphore for chunks that are opened out of order
 }
 
 func newCommands(t *mountStream) *commands {
@@ -52,10 +52,10 @@ func newCommands(t *mountStream) *commands {
 	return q
 }
 
-// propose gives a command its place in the log. Its result is sent by answerResults. Opening a
-// chunk may take time and has no place that it must keep, so that one that needs a look at
-// chunkservers goes its own way. If the command was handed over, its sender runs rest, which
-// spares it the wait for another goroutine.
+// propose submits a command to the log; answerResults sends its result. An OpenChunk that names
+// servers to avoid runs in its own goroutine: it may have to probe chunkservers, and it needs no
+// fixed place in the order. If the command was handed over, its sender runs rest, and so need not
+// wait for another goroutine.
 func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()) {
 	p := &proposal{id: id, size: kept(c), began: time.Now(), command: c}
 	q.proposed.reserve(p.size)
@@ -70,7 +70,7 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 	}
 	q.many.reserve(1)
 	q.submit(p)
-	if !handed || consensus.MayWaitForRoom(q.term.Node) { // a signal has to end such a wait
+	if !handed || consensus.MayWaitForRoom(q.term.Node) { // a signal must be able to end a wait for room
 		q.results.add(p)
 		return nil
 	}
@@ -78,7 +78,7 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 	if work == nil {
 		return nil
 	}
-	q.term.Streams.Add(1) // the master must not end while the sender uses its state
+	q.term.Streams.Add(1) // the master must not stop while the sender uses its state
 	return func() {
 		defer q.term.Streams.Done()
 		work()
@@ -107,14 +107,15 @@ func (q *commands) submit(p *proposal) {
 	}
 }
 
-// repeated reports whether a command has taken effect before: its mount did not get the answer.
+// repeated reports whether the command has already been applied, which means that the mount missed
+// the answer.
 func (q *commands) repeated(seq uint64) (yes bool) {
 	q.term.View(func(v *state.View) { yes = v.Answered(q.t.sid, seq) })
 	return yes
 }
 
-// frees reports whether a command ends what is open or only takes away, so that it is taken even
-// when the disk of the log is nearly full.
+// frees reports whether a command only closes or deletes. The log accepts such a command even when
+// its disk is nearly full.
 func (p *proposal) frees() bool {
 	switch p.command.Body.(type) {
 	case *wire.Command_CloseChunk, *wire.Command_EndSession:
@@ -131,7 +132,7 @@ func (p *proposal) frees() bool {
 	return false
 }
 
-// translate checks a command and makes the log entry for it.
+// translate checks a command and encodes its log entry.
 func (q *commands) translate(p *proposal) ([]byte, error) {
 	c := p.command
 	if c.GetEndSession() == nil && !q.t.mayWrite() {
@@ -144,7 +145,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		m.Body = &state.Commit{Rows: b.Commit}
 		p.commit, err = q.checkCommit(b.Commit)
 	case *wire.Command_OpenChunk:
-		// will do for a repeated one: it gets its answer, even if there is no chunkserver now
+		// a repeated command needs no servers: it gets its first result, even if none is up now
 		m.Body = &state.OpenChunk{}
 		if !q.repeated(c.Seq) {
 			m.Body, err = q.t.all.cfg.Chunks.OpenChunk(b.OpenChunk, &q.t.doubts)
@@ -167,7 +168,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(c.Held) > 0 && p.commit != nil { // known before the orphan can be found
+	if len(c.Held) > 0 && p.commit != nil { // record the opens before the orphan can be found
 		m.Held = inodes(c.Held)
 		q.t.all.mu.Lock()
 		for i := range p.commit.Inodes {
@@ -180,7 +181,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	return state.Encode(time.Now().UnixNano(), m)
 }
 
-// contentHash tells a repeated command from another one under the same number.
+// contentHash tells a repeated command from a different command with the same number.
 func contentHash(c *wire.Command) [16]byte {
 	h := sha256.New()
 	var n [8]byte
@@ -200,7 +201,7 @@ func contentHash(c *wire.Command) [16]byte {
 	return [16]byte(h.Sum(nil))
 }
 
-// checkCommit reads a commit and checks the receipts in it: the state has no key for that.
+// checkCommit parses a commit and verifies its receipts, for which the state has no key.
 func (q *commands) checkCommit(rows []byte) (*meta.Commit, error) {
 	c, err := meta.ParseCommit(rows)
 	if err != nil {
@@ -215,7 +216,7 @@ func (q *commands) checkCommit(rows []byte) (*meta.Commit, error) {
 		var ok bool
 		q.term.View(func(v *state.View) { row, ok = v.Chunk(k.Chunk) })
 		if !ok {
-			continue // refused when it is applied
+			continue // the state will refuse the commit
 		}
 		for _, b := range k.Receipts {
 			r, _, err := pki.ParseReceipt(b)
@@ -231,7 +232,7 @@ func (q *commands) checkCommit(rows []byte) (*meta.Commit, error) {
 	return c, nil
 }
 
-// answerResults sends the results of commands in their order.
+// answerResults sends the results of commands in order.
 func (q *commands) answerResults(proposals []*proposal) {
 	for _, p := range proposals {
 		q.complete(p)
@@ -251,8 +252,8 @@ func (q *commands) complete(p *proposal) {
 		q.lost.Store(err != nil)
 	}
 	if p.command.GetPutKeyring() != nil {
-		// before anything can come that is sealed with a new key; who was refused tries
-		// again from the present one
+		// Send the keyring before anything sealed with a new key. A mount whose keyring was refused
+		// tries again from the current one.
 		q.t.all.keyringChanged()
 		q.t.tellKeyring()
 	}
@@ -281,13 +282,13 @@ func (q *commands) complete(p *proposal) {
 	q.t.all.cfg.Metrics.Did(p.command, r.Kind, time.Since(p.began))
 }
 
-// answer makes what the mount is told of a result.
+// answer builds the message that tells the mount a result.
 func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	d := &wire.Down{Id: p.id}
 	result := &wire.Result{V: r.Index, First: uint64(r.First)}
 	if err := r.Err(); err != nil {
 		d.Kind, d.Error = uint32(r.Kind), err.Error()
-		if r.Kind == lcfs.Unavailable { // final for this number; Unavailable would have it repeated
+		if r.Kind == lcfs.Unavailable { // final for this number, but Unavailable would make the mount retry
 			d.Kind = uint32(lcfs.Busy)
 		}
 	}
@@ -313,7 +314,7 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	return d
 }
 
-// after does what follows from a command that took effect.
+// after performs the leader's follow-up work for an applied command.
 func (q *commands) after(p *proposal, r *state.Result) {
 	if r.Kind != 0 {
 		if r.Kind == lcfs.Fenced {
@@ -323,7 +324,7 @@ func (q *commands) after(p *proposal, r *state.Result) {
 	}
 	switch p.command.Body.(type) {
 	case *wire.Command_EndSession:
-		q.t.all.disconnected(q.t) // it knows, and needs no message
+		q.t.all.disconnected(q.t) // the mount ended the session itself and needs no notice
 		q.t.all.ForgetSession(q.t.sid)
 		q.t.cancel()
 	case *wire.Command_CloseChunk:

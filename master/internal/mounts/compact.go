@@ -6,7 +6,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Compact asks mounts to empty chunks, and reports whether there is one that can.
+// Compact asks mounts to move the live bytes out of chunks. It reports whether any mount can do so.
 func (all *Mounts) Compact(c *wire.Compact) bool {
 	inos := make([]uint64, len(c.Windows))
 	for i, w := range c.Windows {
@@ -19,15 +19,15 @@ func (all *Mounts) Compact(c *wire.Compact) bool {
 	return ok
 }
 
-// divide gives each window to the mount that has a lease to write in the directory of its file, or
-// to any if none has. Another mount has to wait until that one has flushed what programs wrote
-// there, and on a full disk there is no room for that until the chunks are empty. ok: there is a
-// mount that can empty chunks. Those that are read-only cannot.
+// divide assigns each window to the mount that holds the write lease on the file's directory, or to
+// any mount if there is no such lease. Any other mount would have to wait until the holder has
+// flushed its data, and on a full disk that data has no room until the chunks are compacted. ok is
+// false if no mount can compact; read-only mounts cannot.
 func (all *Mounts) divide(c *wire.Compact, files []sessions.Opened) (parts map[*mountStream]*wire.Compact, ok bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	alone := all.table.Writer(lcfs.WholeVolume)
-	other := all.byID[alone] // nil if that one is away: it is not to lose its lease for this
+	other := all.byID[alone] // nil if the holder is away: compaction must not cost it its lease
 	for _, t := range all.byID {
 		if alone == (lcfs.SessionID{}) && !t.readOnly {
 			other = t

@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Flush has all mounts send what their programs have changed, and returns once they have, or when
-// ctx ends. It names those that have not said so: older ones, and those that are away.
+// Flush asks all mounts to send their pending changes, and returns when they have done so or ctx
+// ends. It returns HOST:PATH of each mount that did not confirm, such as an older or an absent one.
 func (all *Mounts) Flush(ctx context.Context) (without []string) {
 	var known []state.Session
 	all.term.View(func(v *state.View) { known = v.Sessions() })
@@ -32,7 +32,7 @@ func (all *Mounts) Flush(ctx context.Context) (without []string) {
 	return without
 }
 
-// flush asks one mount. The channel has whether all was sent.
+// flush asks one mount to flush. The channel reports whether the mount sent everything.
 func (all *Mounts) flush(sid lcfs.SessionID, number uint64) chan bool {
 	done := make(chan bool, 1)
 	all.mu.Lock()
@@ -46,10 +46,10 @@ func (all *Mounts) flush(sid lcfs.SessionID, number uint64) chan bool {
 	return done
 }
 
-// flushing are those who wait for a mount to send everything, by the number of the request.
+// flushing holds the callers that wait for one mount to flush, by the number of the request.
 type flushing struct {
 	mu    sync.Mutex
-	waits map[uint64]chan bool // nil: the mount is older, or has gone
+	waits map[uint64]chan bool // nil if the mount is too old to flush on request, or has gone
 }
 
 func (f *flushing) begin() {
@@ -77,7 +77,7 @@ func (f *flushing) done(r *wire.Flushed) {
 	}
 }
 
-// end tells all who wait that no answer comes.
+// end tells all waiting callers that no answer will come.
 func (f *flushing) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -12,33 +12,33 @@ import (
 )
 
 const (
-	// MaxAsked is how many inodes, names, windows and chunks one Get may name, each.
+	// MaxAsked is the most inodes, names, windows or chunks that one Get may name, per kind.
 	MaxAsked = 4096
-	// MaxExtents is how many extents one answer has; what goes beyond is for the next.
+	// MaxExtents is the most extents in one answer; the mount asks again for the rest.
 	MaxExtents = 64 << 10
 
 	maxCapabilities = pki.OpRead | pki.OpAppend | pki.OpSync
 )
 
-// answer gathers rows, each inode and chunk once.
+// answer collects the rows for a Get, each inode and chunk once.
 type answer struct {
-	unused []bool // whether nobody had each of the inodes open that the mount opens
+	unused []bool // for each inode that the mount opens: no session had it open
 	v      *state.View
 	rows   wire.Rows
 	inodes map[lcfs.Ino]bool
 	chunks []state.Chunk // in the order in which they were first named
 	named  map[lcfs.ChunkID]bool
-	dirs   dirSet        // whose leases cover what was read
-	alone  bool          // there are no others
-	beside []meta.Dentry // whose inodes are to come along with a listing
+	dirs   dirSet        // the directories whose leases cover the rows read
+	alone  bool          // no other session has a lease
+	beside []meta.Dentry // listed names whose inodes are still to be added
 }
 
 func newAnswer(alone bool) *answer {
 	return &answer{alone: alone, inodes: map[lcfs.Ino]bool{}, named: map[lcfs.ChunkID]bool{}}
 }
 
-// answerGet answers a Get that was admitted, at once or when others have returned the
-// leases that stand against it.
+// answerGet answers an admitted Get, at once or after other sessions have returned the conflicting
+// leases.
 func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	if max(len(g.Inodes), len(g.Names), len(g.Windows), len(g.Xattrs), len(g.Chunks), len(g.WindowLists)) > MaxAsked {
 		t.refuse(id, lcfs.Errorf("get", lcfs.Limit, "at most %d of a kind", MaxAsked))
@@ -56,7 +56,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	if len(g.Inodes) > 1 {
 		t.term.State.Fetch(inodes(g.Inodes))
 	}
-	// others are mostly in the same ones
+	// the remaining inodes are mostly in the same directories
 	for _, n := range t.all.withDirs(g.Inodes[:min(len(g.Inodes), 8)]) {
 		dirs.add(n.Dir)
 	}
@@ -105,10 +105,9 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	})
 }
 
-// tryGet answers a Get unless somebody has a lease that stands against it; then it may be
-// tried again when the gate is closed. dirs are the directories of which it is known that it
-// reads what their leases cover. They are found by reading, so the answer may have to be read
-// again, with more of them.
+// tryGet answers a Get unless another session has a conflicting lease; in that case the caller
+// tries again when gate is closed. dirs are the directories whose leases are known to cover the
+// rows. Reading may reveal more such directories; tryGet then adds them and reads again.
 func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
 	for {
 		visit, gate := t.enter(g.Alone, dirs.list, nil)
@@ -130,8 +129,8 @@ func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan 
 	}
 }
 
-// get reads rows of one moment, and tells whose leases cover them. alone: there are no leases of
-// others.
+// get reads rows of one moment, and returns them with the directories whose leases cover them.
+// alone says that no other session has a lease.
 func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 	a := newAnswer(alone)
 	if g.Open {
@@ -143,7 +142,7 @@ func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 		}
 		t.noteOpen(open...)
 		for _, ino := range g.Inodes {
-			if t.all.opens.Freeing(lcfs.Ino(ino)) { // as good as gone
+			if t.all.opens.Freeing(lcfs.Ino(ino)) { // treat the inode as gone
 				a.inodes[lcfs.Ino(ino)] = true
 			}
 		}
@@ -170,7 +169,7 @@ func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 func (a *answer) read(g *wire.Get) {
 	for i, ino := range g.Inodes {
 		if n, ok := a.v.Inode(lcfs.Ino(ino)); a.unused != nil && ok && n.Nlink == 0 && a.unused[i] {
-			continue // whoever took its last name has thrown away what was not written yet
+			continue // the file is deleted: the mount that removed its last name has dropped the unwritten data
 		}
 		a.inode(lcfs.Ino(ino))
 	}
@@ -189,7 +188,7 @@ func (a *answer) read(g *wire.Get) {
 		a.window(lcfs.Ino(w.Ino), w.Index, w.From)
 	}
 	for _, w := range g.WindowLists {
-		if len(a.rows.Windows) >= state.MaxList { // mounts ask for one file's
+		if len(a.rows.Windows) >= state.MaxList { // a mount asks for the windows of one file only
 			break
 		}
 		windows := a.v.Windows(lcfs.Ino(w.Ino), uint64(w.From), w.Index)
@@ -197,8 +196,8 @@ func (a *answer) read(g *wire.Get) {
 			a.rows.Windows = append(a.rows.Windows, windows[i].Append(nil))
 		}
 	}
-	// an honest mount asks for one inode's; if there are more, what is missing shows when they are
-	// verified
+	// An honest mount asks for the attributes of one inode. If a mount asks for more, it notices
+	// the missing ones when it verifies them.
 	room := 4 * lcfs.MaxXattrs
 	for _, ino := range g.Xattrs {
 		for _, x := range a.v.Xattrs(lcfs.Ino(ino)) {
@@ -246,7 +245,7 @@ func listLimit(l *wire.List) int {
 	return min(int(l.Limit), state.MaxList)
 }
 
-// names adds a directory and some of its names; more: others follow.
+// names adds a directory and a page of its names. more says that further names follow.
 func (a *answer) names(l *wire.List, names []meta.Dentry, more bool) {
 	a.inode(lcfs.Ino(l.Ino))
 	for i := range names {
@@ -258,12 +257,12 @@ func (a *answer) names(l *wire.List, names []meta.Dentry, more bool) {
 	a.rows.More = more
 }
 
-// besideAtOnce is how many inodes are read while no command is applied.
+// besideAtOnce is the number of inodes read in one View, which blocks the applying of commands.
 const besideAtOnce = 256
 
-// some adds some of the inodes that came up in the listing of a directory, but for those that take
-// another lease than the one on the directory: nobody may need them, and somebody may have the
-// lease. They may be newer than the listing.
+// some adds the next batch of the inodes from a directory listing. It skips inodes that another
+// directory's lease covers: the mount may not need them, and another session may hold that lease.
+// The inodes may be newer than the listing.
 func (a *answer) some(v *state.View) {
 	part := a.beside[:min(len(a.beside), besideAtOnce)]
 	a.v, a.beside = v, a.beside[len(part):]
@@ -293,9 +292,10 @@ func (a *answer) window(ino lcfs.Ino, index uint32, from int64) {
 	}
 }
 
-// chunkRows returns chunks with capabilities for this session: to read, or as their writer.
-// Replicas that are being erased are left out, unless the whole chunk is, which somebody may still
-// need for a moment (Config.EraseGrace), and those on dead servers that others have replaced.
+// chunkRows returns chunks with capabilities for this session, to read or, with write, to append.
+// It omits replicas on dead servers that have been replaced. It also omits replicas that are being
+// erased, unless the whole chunk is: a mount may need such a chunk for a moment longer
+// (Config.EraseGrace).
 func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkRow {
 	ops := pki.OpRead
 	if write {
@@ -330,7 +330,8 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 	return rows
 }
 
-// isReplaced reports whether a replica is on a dead server while enough good ones are not.
+// isReplaced reports whether a replica is on a dead server while live servers have enough good
+// ones.
 func (all *Mounts) isReplaced(c *state.Chunk, id lcfs.ServerID, replicas int) bool {
 	good, dead := 0, false
 	all.term.View(func(v *state.View) {
@@ -345,7 +346,7 @@ func (all *Mounts) isReplaced(c *state.Chunk, id lcfs.ServerID, replicas int) bo
 	return dead && good >= replicas
 }
 
-// older tells which inodes are still sealed under old epochs.
+// older lists inodes that are still sealed under old key epochs.
 func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
 	r := &wire.OlderReply{}
 	defer func() { all.renewal.note(o, r) }()
@@ -359,8 +360,8 @@ func (all *Mounts) older(o *wire.Older) *wire.OlderReply {
 	return r
 }
 
-// redo returns committed bytes that the masters hold, from the offset that was asked for,
-// without a gap; maybe none.
+// redo returns the committed bytes that the masters hold from the requested offset on, without a
+// gap. The answer may be empty.
 func (t *mountStream) redo(g *wire.GetRedo) *wire.Redo {
 	var off uint32
 	var data []byte

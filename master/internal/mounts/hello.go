@@ -11,10 +11,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const maxDead = 64 // sessions that one mount reports as dead
+const maxDead = 64 // most sessions that one mount may report as dead
 
-// hello begins the session or goes on with it. It returns the keyring that is in the welcome. Who
-// has no slot gets one that shows him that.
+// hello begins or resumes the session. It returns the welcome and the keyring in it. A mount
+// without a slot in the keyring gets the welcome together with the error, so it can see why.
 func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error) {
 	const op = "open session"
 	if len(h.GetSid()) != len(t.sid) {
@@ -35,7 +35,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the session is that of another member")
 	}
 	if known || servedBefore(h) {
-		// this master may have slept while another one began the session, or ended it
+		// this master may have been suspended while another leader began or ended the session
 		if err := all.term.Node.Verify(t.ctx); err != nil {
 			return nil, nil, err
 		}
@@ -51,8 +51,8 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 		}
 	}
 	if !known && servedBefore(h) {
-		// begun after the backup that the masters come from, or long gone; what the mount
-		// knows under its leases is void
+		// The session began after the backup from which the masters were restored, or ended long
+		// ago. The mount's leases and its cache are void.
 		return nil, nil, lcfs.Errorf(op, lcfs.Fenced, "the masters do not know the session any more")
 	}
 	if refused != nil {
@@ -76,7 +76,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	if err = t.register(h, claim, held, w); err != nil {
 		return nil, nil, err
 	}
-	k, err := t.checkKeyring(w) // from now on endRemoved finds this mount; it may have looked before
+	k, err := t.checkKeyring(w) // endRemoved finds this mount from now on, but may have run just before
 	if err != nil {
 		all.End(t.sid, removedKey)
 		return w, nil, err
@@ -86,20 +86,21 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	return w, k, nil
 }
 
-// servedBefore reports whether a session has been served before: it has answers, or something that
-// only masters give. What is open is of no account, as that outlives sessions.
+// servedBefore reports whether the session has been served before: it has answers, leases or locks.
+// Open files do not count, as they outlive sessions.
 func servedBefore(h *wire.Hello) bool {
 	return h.Acked > 0 || h.Lease != 0 || len(h.Read)+len(h.Write)+len(h.Locks) > 0
 }
 
-// register makes t the stream of its session, which has what h and held say. claim is the lease on
-// the volume that it says it holds; the welcome tells whether that is so, and what else is over.
+// register makes t the stream of its session, with the leases and open inodes in h and the locks in
+// held. claim is the number of the volume lease that the mount claims. register records in the
+// welcome whether the claim holds and whether the read leases have ended.
 func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
 	const op = "open session"
 	all := t.all
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
 	all.update(func(table *sessions.Table) {
-		// a mount that has gone meanwhile may have said another hello since, and that counts
+		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
 		if late = gone || table.Overdue(time.Now(), t.sid); late {
 			return
@@ -128,7 +129,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	}
 	known := false
 	all.term.View(func(v *state.View) { _, known = v.Session(t.sid) })
-	if !known { // it was ended while it said hello
+	if !known { // the session was ended during the hello
 		all.ForgetSession(t.sid)
 		return lcfs.Errorf(op, lcfs.Fenced, "the session has just ended")
 	}
@@ -139,7 +140,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	return nil
 }
 
-// begin enters a new session in the log.
+// begin records a new session in the log.
 func (t *mountStream) begin(h *wire.Hello) error {
 	own := state.Session{SID: t.sid, Client: t.client, Host: state.Text(h.Host), MountPoint: state.Text(h.Mount),
 		Began: time.Now().UnixNano()}
@@ -151,7 +152,7 @@ func (t *mountStream) begin(h *wire.Hello) error {
 	return nil
 }
 
-// endDead ends a session whose process has died, as another mount of the same member can tell.
+// endDead ends a session whose process has died, as reported by another mount of the same machine.
 func (t *mountStream) endDead(sid []byte) {
 	var old state.Session
 	var known bool

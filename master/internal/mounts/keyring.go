@@ -9,11 +9,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// The keyring says who may open the volume. Masters cannot open it, but they see whether a session
-// is that of somebody in it, and serve no other. Mounts of the first release do not say whose they
-// are: they are served until the volume's key has been changed once.
+// The keyring lists the members that may open the volume. Masters cannot decrypt it, but they can
+// verify that a session belongs to a member, and they serve no other session. Mounts of the first
+// release name no member; they are served until the volume's key has been changed once.
 
-// readKeyring takes over the keyring from the state.
+// readKeyring loads the keyring from the state.
 func (all *Mounts) readKeyring() error {
 	var row state.Keyring
 	var formatted bool
@@ -29,11 +29,10 @@ func (all *Mounts) readKeyring() error {
 	return nil
 }
 
-// keyringChanged has mounts hear of a new keyring, and ends the sessions of those who are no longer
-// in it.
+// keyringChanged sends a new keyring to the mounts, and ends the sessions of removed members.
 func (all *Mounts) keyringChanged() {
 	all.ringing.Lock()
-	err := all.readKeyring() // the latest, should there be several
+	err := all.readKeyring() // the latest, if it has changed several times
 	all.ringing.Unlock()
 	if err != nil {
 		all.log.Error("the keyring makes no sense", "err", err)
@@ -42,13 +41,13 @@ func (all *Mounts) keyringChanged() {
 	all.term.Go(func() {
 		all.endRemoved()
 		for _, t := range all.connected() {
-			all.term.Go(t.tellKeyring) // each may be slow
+			all.term.Go(t.tellKeyring) // any mount may be slow
 		}
 	})
 }
 
-// endRemoved ends the sessions of those who are not in the keyring, and has the cluster refuse
-// their machines, whose certificates are good for more than mounts.
+// endRemoved ends the sessions of members that are not in the keyring. It also makes the cluster
+// refuse their machines, whose certificates allow more than mounting.
 func (all *Mounts) endRemoved() {
 	k := all.ring.Load()
 	if k == nil {
@@ -72,12 +71,12 @@ func (all *Mounts) endRemoved() {
 	all.endAway(shared)
 }
 
-// checkMember decides who may have a session. key is the member key that he has proven to hold, or
-// nil.
+// checkMember returns an error unless the mount may have a session. key is the member key that the
+// mount has proven to hold, or nil.
 func checkMember(k *keys.Keyring, key *[32]byte) error {
 	const op = "open session"
 	if k == nil {
-		return nil // whoever makes the volume is first in its keyring
+		return nil // no volume yet: its creator becomes the first member
 	}
 	if key == nil {
 		if k.Closed() {
@@ -92,7 +91,7 @@ func checkMember(k *keys.Keyring, key *[32]byte) error {
 	return nil
 }
 
-// rights are what a keyring lets a member do.
+// rights caches a member's permissions under one keyring.
 type rights struct {
 	in    *keys.Keyring
 	write bool
@@ -113,7 +112,7 @@ func (t *mountStream) mayWrite() bool {
 	return r.write
 }
 
-// identify notes whose session this is, if the mount says so.
+// identify verifies and records the mount's member key, if the hello has one.
 func (t *mountStream) identify(h *wire.Hello) error {
 	if len(h.Member) == 0 {
 		return nil
@@ -127,8 +126,7 @@ func (t *mountStream) identify(h *wire.Hello) error {
 	return nil
 }
 
-// checkKeyring puts the present keyring into a welcome, and decides whether the mount is served
-// under it.
+// checkKeyring puts the current keyring into a welcome, and checks that it admits the mount.
 func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	k := t.all.ring.Load()
 	if k != nil {
@@ -137,8 +135,8 @@ func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	return k, checkMember(k, t.memberKey)
 }
 
-// tellKeyring has a mount know the present keyring. It does nothing before the mount was greeted,
-// nor for one of the first release, which would not listen.
+// tellKeyring sends the current keyring if the mount lacks it. It does nothing before the welcome,
+// or for a mount of the first release, which would ignore the message.
 func (t *mountStream) tellKeyring() {
 	if k := t.knows.Load(); k == nil || k == t.all.ring.Load() || t.memberKey == nil {
 		return
@@ -152,22 +150,23 @@ func (t *mountStream) tellKeyring() {
 	}
 }
 
-// reply sends what was read. It may be sealed with a new key, which the mount has to know first.
+// reply sends rows to the mount. They may be sealed with a new key, so the keyring goes first.
 func (t *mountStream) reply(d *wire.Down) {
 	t.tellKeyring()
 	t.out.put(d)
 }
 
-// know notes which keyring the mount has.
+// know records which keyring the mount has.
 func (t *mountStream) know(k *keys.Keyring) {
 	t.since.Store(time.Now().UnixNano())
 	t.knows.Store(k)
 }
 
-// for what a mount seals with the key that it had a moment ago until it sends it
+// lag is the time that may pass between a mount sealing with its previous key and sending the
+// result.
 const lag = time.Second
 
-// behind reports whether the mount may still send what it has sealed before it knew the present
+// behind reports whether the mount may still send data that it sealed before it got the current
 // keyring.
 func (t *mountStream) behind() bool {
 	if t.knows.Load() != t.all.ring.Load() {
@@ -177,11 +176,10 @@ func (t *mountStream) behind() bool {
 	return heard < since || said.GetPending() > 0 && heard-int64(said.GetOldest())*int64(time.Millisecond) < since
 }
 
-// keyring checks that a keyring may replace the present one, for which the state has no means:
-// when the command is applied only its serial is compared, by old masters and new ones. That is
-// enough for what was checked here, as no two keyrings that took effect have the same serial:
-// if another one was faster, this one is refused. A command that is repeated because its answer
-// was lost gets that answer.
+// keyring checks that a new keyring may replace the current one, and returns the command for it.
+// The state cannot do this check: old and new masters alike compare only the serial. That suffices,
+// because no two applied keyrings have the same serial: if another keyring was faster, the state
+// refuses this one. A command that is repeated because its answer was lost gets the first answer.
 func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	next, err := keys.ParseKeyring(b)
 	if err != nil {
@@ -204,7 +202,7 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 		return nil, err
 	}
 	if next.Closed() && !understood && !repeated {
-		// for the next time: it asks the others
+		// ask the other masters, so that the next try can succeed
 		t.term.Go(func() { t.all.cfg.Understood(&state.LastMount{}) })
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
 			"a master is of an older release, or has not answered since this one leads: it could lead, and would serve those who were taken out")

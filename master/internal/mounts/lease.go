@@ -12,14 +12,14 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// tellLeases sends decisions about leases to mounts. mu is held, so that a recall cannot overtake
+// tellLeases sends lease decisions to mounts. The caller holds all.mu, so a recall cannot overtake
 // its grant.
 func (all *Mounts) tellLeases(actions []sessions.Action) {
 	for _, a := range actions {
 		t := all.byID[a.SID]
 		switch {
 		case t == nil:
-		case a.Kind == sessions.Grant && a.Number != 0: // how mounts know the lease on the whole volume
+		case a.Kind == sessions.Grant && a.Number != 0: // a number marks the lease on the whole volume
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Number: a.Number}}})
 		case a.Kind == sessions.Grant:
 			t.out.push(&wire.Down{Body: &wire.Down_Grant{Grant: &wire.Grant{Dirs: numbers(a.Dirs), Write: a.Write}}})
@@ -47,8 +47,8 @@ func inodes(list []uint64) []lcfs.Ino {
 	return out
 }
 
-// readLeases returns what a hello says of leases on directories. After a long silence those to read
-// are over.
+// readLeases returns the directory leases that a hello claims. If the session slept, its read
+// leases have ended and are left out.
 func readLeases(h *wire.Hello, slept bool) []sessions.Lease {
 	returning := make(map[uint64]bool, len(h.Owed))
 	for _, ino := range h.Owed {
@@ -67,11 +67,11 @@ func readLeases(h *wire.Hello, slept bool) []sessions.Lease {
 	return out
 }
 
-// MaxNamed is how many inodes one list of a message may have: as many as a program can have open,
-// unless its system was told otherwise.
+// MaxNamed is the most inodes in one list of a message. It equals Linux's default limit on the open
+// files of a program.
 const MaxNamed = 1 << 20
 
-// tooMany refuses a message that would keep everybody else waiting.
+// tooMany refuses a message with a list so long that handling it would block all other mounts.
 func tooMany(up *wire.Up) error {
 	h, r := up.GetHello(), up.GetReturned()
 	for _, list := range [][]uint64{h.GetOpen(), h.GetRead(), h.GetWrite(), h.GetOwed(), r.GetOpen(), r.GetDirs(),
@@ -83,7 +83,7 @@ func tooMany(up *wire.Up) error {
 	return nil
 }
 
-// withDirs finds the directories whose leases cover these inodes.
+// withDirs pairs each inode with the directory whose lease covers it.
 func (all *Mounts) withDirs(inos []uint64) []sessions.Opened {
 	out := make([]sessions.Opened, 0, len(inos))
 	for page := range slices.Chunk(inos, term.PageSize) {
@@ -97,7 +97,7 @@ func (all *Mounts) withDirs(inos []uint64) []sessions.Opened {
 	return out
 }
 
-// dirSet is a set of directories in the order in which they were named.
+// dirSet is a set of directories in insertion order.
 type dirSet struct {
 	list []lcfs.Ino
 	has  map[lcfs.Ino]bool
@@ -113,7 +113,7 @@ func (s *dirSet) add(ino lcfs.Ino) {
 	}
 }
 
-// dirsOf returns the directories whose leases cover what a commit changes.
+// dirsOf returns the directories whose leases cover the changes of a commit.
 func dirsOf(c *meta.Commit) []lcfs.Ino {
 	var s dirSet
 	for i := range c.Inodes {
@@ -122,8 +122,8 @@ func dirsOf(c *meta.Commit) []lcfs.Ino {
 	return s.list
 }
 
-// enter asks whether a request may be worked on, as Table.Enter. If not, it may be asked
-// again when the gate is closed.
+// enter begins an access, see sessions.Table.BeginAccess. If it returns no access, the caller tries
+// again when gate is closed. made are the directories that the request creates.
 func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (visit *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
@@ -135,7 +135,7 @@ func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (visit *sessions.
 	return visit, t.all.gate
 }
 
-// leave ends what enter began; done tells whether the request took effect.
+// leave ends an access that enter began. done says whether the request took effect.
 func (t *mountStream) leave(v *sessions.Access, done bool) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()

@@ -5,23 +5,23 @@ import (
 	"time"
 )
 
-// stays is how long a goroutine waits for more work.
+// stays is how long an idle worker waits for more work.
 const stays = 100 * time.Millisecond
 
-// line is work that is done in its order, by a goroutine that is there while there is any: most
-// mounts do nothing most of the time, and there may be thousands.
+// workQueue runs work in order, in a goroutine that exists only while there is work: there may be
+// thousands of mounts, and most are idle most of the time.
 type workQueue[T any] struct {
 	run  func(func()) // starts a goroutine
-	work func([]T)    // does what has gathered
-	// The goroutine of a busy line stays for a moment after its work, unless this is closed: the
-	// next one would have to let its stack grow again. nil: it ends at once.
+	work func([]T)    // processes a batch
+	// The worker lingers for a moment after its work, until done is closed: a new goroutine would
+	// have to grow its stack again. If done is nil, the worker ends at once.
 	done <-chan struct{}
 
 	mu      sync.Mutex
 	todo    []T
-	there   bool          // the line's goroutine
-	working bool          // work is running, or is lent
-	more    chan struct{} // something was added; has room for one
+	there   bool          // the worker goroutine exists
+	working bool          // work is running, in the worker or in a caller of lend
+	more    chan struct{} // signals added work; capacity 1
 }
 
 func (l *workQueue[T]) add(v T) {
@@ -31,8 +31,8 @@ func (l *workQueue[T]) add(v T) {
 	l.wake()
 }
 
-// lend is add, but if the line is idle the work on v is left to the caller, who has to run rest.
-// Later work waits for that.
+// lend is like add, but if the queue is idle it leaves the work on v to the caller, which must run
+// rest. Later work waits for rest.
 func (l *workQueue[T]) lend(v T) (rest func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -50,7 +50,7 @@ func (l *workQueue[T]) lend(v T) (rest func()) {
 	}
 }
 
-// wake has the goroutine work if there is work that nobody else will look at. mu is held.
+// wake starts or signals the worker if there is work and none is running. The caller holds mu.
 func (l *workQueue[T]) wake() {
 	switch {
 	case !l.due():
@@ -81,7 +81,8 @@ func (l *workQueue[T]) all() {
 	l.there = false
 }
 
-// await reports whether there is more work within a moment. mu is held, but not while it waits.
+// await reports whether more work arrives within a moment. The caller holds mu; await releases it
+// while waiting.
 func (l *workQueue[T]) await() bool {
 	late := time.NewTimer(stays)
 	defer late.Stop()

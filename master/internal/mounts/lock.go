@@ -9,18 +9,17 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// locking is a request about a lock that has no answer yet.
+// locking is a lock request that has no answer yet.
 type locking struct {
-	id   uint64      // of its message
-	test *locks.Lock // what it tests; nil if it asks for a lock
+	id   uint64      // of the request's message
+	test *locks.Lock // the lock to test; nil if the request acquires a lock
 }
 
-// tests is set in the numbers of tests, which mounts do not number.
+// tests is the bit that marks the request number of a test. Mounts do not number tests themselves.
 const tests = 1 << 63
 
-// setLock does what a mount asks for a program that uses fcntl(2) or flock(2). No lease on a
-// directory matters here: a lock protects only what is read and written after it was given, and
-// that waits for the lease.
+// setLock handles a mount's request for fcntl(2) or flock(2). Directory leases play no part: a lock
+// protects only the reads and writes after it was granted, and those wait for the leases.
 func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 	lock, err := s.Lock.Of(t.sid)
 	if err != nil {
@@ -49,17 +48,18 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 	recallLocks(all, now, lock.File())
 }
 
-// lockRecall is a lease on locks that requests wait for.
+// lockRecall is a recalled lease on a file's locks, for which requests wait.
 type lockRecall struct {
 	holder lcfs.SessionID
 	since  time.Time
 }
 
-// returnLocksWithin is longer than a silent session lasts that is in another's way.
+// returnLocksWithin is the time for returning a lease on locks. It exceeds the time after which a
+// silent session that blocks another is ended.
 const returnLocksWithin = sessions.SilentLimit * 3 / 2
 
-// recallLocks asks for the lease on a file's locks, if requests wait for one. A holder without a
-// stream ends the lease with its next hello. all.mu is held.
+// recallLocks recalls the lease on a file's locks, if requests wait for it. A holder without a
+// stream ends the lease with its next hello. The caller holds all.mu.
 func recallLocks(all *Mounts, now time.Time, file locks.File) {
 	sid, ask := all.locks.Recall(file)
 	if !ask {
@@ -72,8 +72,8 @@ func recallLocks(all *Mounts, now time.Time, file locks.File) {
 }
 
 // endLateLeases ends the stream of each mount that has not returned a lease on locks in time. Until
-// its next hello its leases count as locks on the whole files: a request that must not wait is
-// refused then. all.mu is held.
+// that mount's next hello, its leases count as locks on the whole files, so requests that must not
+// wait are refused. The caller holds all.mu.
 func endLateLeases(all *Mounts, now time.Time) {
 	for file, r := range all.recalls {
 		if !all.locks.Recalled(file) {
@@ -84,8 +84,8 @@ func endLateLeases(all *Mounts, now time.Time) {
 	}
 }
 
-// dropStream ends the stream of a session. The session keeps its locks, and waits for none any
-// more. all.mu is held.
+// dropStream ends the stream of a session and returns the session's locks. The session keeps them,
+// but no longer waits for any. The caller holds all.mu.
 func dropStream(all *Mounts, sid lcfs.SessionID) (held []locks.Lock) {
 	if t := all.byID[sid]; t != nil {
 		t.cancel()
@@ -96,7 +96,7 @@ func dropStream(all *Mounts, sid lcfs.SessionID) (held []locks.Lock) {
 	return held
 }
 
-// leaseLocks lets the mount decide about a file's locks, if no other mount has any.
+// leaseLocks lets the mount manage a file's locks itself, if no other mount has any.
 func (t *mountStream) leaseLocks(id uint64, l *wire.LockLease) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
@@ -107,7 +107,8 @@ func (t *mountStream) leaseLocks(id uint64, l *wire.LockLease) {
 	t.out.pushLock(d)
 }
 
-// returnLocks takes a lease back. An error ends the stream: the next hello lists all locks.
+// returnLocks takes back a lease on locks. An error ends the stream; the next hello lists all
+// locks.
 func (t *mountStream) returnLocks(l *wire.LockLease) error {
 	held, err := readLocks(t.sid, l.Held)
 	t.all.mu.Lock()
@@ -120,8 +121,8 @@ func (t *mountStream) returnLocks(l *wire.LockLease) error {
 	return err
 }
 
-// conflicting returns what stands in the way of a lock, for a program of this mount; nil if
-// nothing does. all.mu is held.
+// conflicting returns a lock that conflicts with the given one, as a program on this mount should
+// see it, or nil. The caller holds all.mu.
 func (t *mountStream) conflicting(lock locks.Lock) *wire.Lock {
 	other, found := t.all.locks.Test(lock)
 	if !found {
@@ -140,7 +141,7 @@ func (t *mountStream) cancelLock(id, number uint64) {
 	t.out.pushLock(&wire.Down{Id: id})
 }
 
-// readLocks reads the locks in a hello, or in a lease that is returned.
+// readLocks parses the locks in a hello or in a returned lease.
 func readLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	if len(list) > 2*locks.MaxHeld {
 		return nil, lcfs.Errorf("open session", lcfs.Limit, "%d locks", len(list))
@@ -155,8 +156,8 @@ func readLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	return held, nil
 }
 
-// decideLocks begins to decide about locks once it is known who has them. Until then it tells the
-// sessions' table that some are waited for. all.mu is held.
+// decideLocks opens the lock table once all sessions have reported their locks. Until then it tells
+// the session table when requests wait. The caller holds all.mu.
 func (all *Mounts) decideLocks() {
 	switch {
 	case all.locks.Closed && all.table.Settled():
@@ -166,12 +167,12 @@ func (all *Mounts) decideLocks() {
 	}
 }
 
-// tellLocks tells mounts what the table says. all.mu is held.
+// tellLocks sends the lock table's answers to the mounts. The caller holds all.mu.
 func (all *Mounts) tellLocks(list []locks.Answer) {
 	for _, a := range list {
 		t := all.byID[a.SID]
 		if t == nil {
-			continue // it asks again on its next stream
+			continue // the mount asks again on its next stream
 		}
 		asked := t.locking[a.Number]
 		delete(t.locking, a.Number)

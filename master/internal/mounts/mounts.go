@@ -20,67 +20,70 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Config is what the mounts need of the rest of a leader.
+// Config holds the parts of the leader that Mounts needs.
 type Config struct {
 	Term    *term.Term
 	Servers Servers
 	Chunks  Chunks
 	Metrics Metrics
-	// Understood reports whether the log may have a command, and asks the other masters if need be.
+	// Understood reports whether all masters support a command. It asks the other masters if
+	// needed.
 	Understood func(state.Command) bool
-	// ShutOut has the cluster refuse the certificate of a machine, and reports whether it does.
+	// ShutOut makes the cluster refuse a machine's certificate, and reports whether that succeeded.
 	ShutOut func(machine string) bool
-	// CheckMemory refuses a mount that remembers what the masters have forgotten. Kinds: Fenced, it
-	// has to begin another session; Unavailable while it may turn out that they have not. nil: the
-	// mount remembers nothing, or is older.
+	// CheckMemory refuses a mount that has seen log entries which the masters have lost. Kinds:
+	// Fenced, the mount must begin a new session; Unavailable, the masters may yet turn out to have
+	// the entries. The position is nil if the mount has seen nothing or is of an older release.
 	CheckMemory func(context.Context, *wire.LogPosition) error
 	Fault       *fault.Set
 }
 
-// Servers are the chunkservers.
+// Servers is the leader's interface to the chunkservers.
 type Servers interface {
-	// Follow tells a session where they are, until stop is called. has is what the mount has of
-	// that already. send must not wait.
+	// Follow sends a session the list of chunkservers and its changes, until stop is called. has
+	// names the list that the mount already has. send must not block.
 	Follow(sid lcfs.SessionID, has *wire.KnownServers, send func(*wire.Servers)) (stop func())
-	// Refuse has them refuse sessions that have ended.
+	// Refuse tells the chunkservers to refuse sessions that have ended.
 	Refuse(sessions ...lcfs.SessionID)
 }
 
-// Chunks are where the bytes of files go.
+// Chunks places new chunks and knows the free space.
 type Chunks interface {
-	// OpenChunk chooses servers for a new one.
+	// OpenChunk chooses the servers for a new chunk.
 	OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error)
-	// Complain notes that a chunk failed on servers.
+	// ReportFailures records that writing a chunk failed on the given servers.
 	ReportFailures(chunk lcfs.ChunkID, on []string, d *placement.Doubts)
-	// StatFS returns how much there is and how much room.
+	// StatFS returns the volume's used and free space.
 	StatFS() *wire.StatFSReply
 }
 
-// Metrics are told how long things take.
+// Metrics receives the durations of requests.
 type Metrics interface {
-	// Got notes that rows were read for a mount.
+	// Got records that rows were read for a mount.
 	Got(took time.Duration)
-	// Did notes that a mount has got the result of a command.
+	// Did records that a mount got the result of a command.
 	Did(c *wire.Command, outcome lcfs.Kind, took time.Duration)
 }
 
 const decideEvery = 250 * time.Millisecond
 
-// Mounts are those that have a session, and what each has of the volume.
+// Mounts holds the leader's knowledge of all sessions: their streams, leases, locks and open
+// inodes.
 type Mounts struct {
 	cfg  Config
 	term *term.Term
 	log  *slog.Logger
 
-	// held while a note of a silent session, or its end, gets its place in the log; before mu
+	// noting is held while a sleep note, or its removal, is submitted to the log. Take it before
+	// mu.
 	noting  sync.Mutex
-	ring    atomic.Pointer[keys.Keyring] // nil: there is no volume yet
-	ringing sync.Mutex                   // held while it is replaced
+	ring    atomic.Pointer[keys.Keyring] // nil while there is no volume
+	ringing sync.Mutex                   // held while ring is replaced
 	renewal renewal
-	flushes atomic.Uint64 // how often all were asked to send what they have
+	flushes atomic.Uint64 // number of the last Flush
 	changes atomic.Uint64
 	turns   changeQueues
-	hellos  chan func() // for greet
+	hellos  chan func() // work for the greet goroutines
 	beats   workQueue[beat]
 	begun   workQueue[state.Session]
 
@@ -92,10 +95,10 @@ type Mounts struct {
 	byID    map[lcfs.SessionID]*mountStream
 	tallies tallies
 	news    MountEvents
-	gate    chan struct{} // closed and replaced when requests that wait should ask again
+	gate    chan struct{} // closed and replaced when waiting requests should try again
 }
 
-// New returns the sessions that are in the log, none of which has a stream yet.
+// New returns a Mounts with the sessions that the state lists. None has a stream yet.
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*Tally{}},
@@ -119,7 +122,8 @@ func New(c Config) (*Mounts, error) {
 	return all, nil
 }
 
-// Start lets time pass for the sessions, and does what the leader before may not have come to.
+// Start launches the goroutines that check timeouts and handle hellos. It also finishes cleanup
+// that the previous leader may have left undone.
 func (all *Mounts) Start() {
 	all.term.Go(all.decideOn)
 	for range greetings {
@@ -129,26 +133,26 @@ func (all *Mounts) Start() {
 	all.term.Go(all.endRemoved)
 }
 
-// connected returns those that have a stream.
+// connected returns the current stream of each connected session.
 func (all *Mounts) connected() []*mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return slices.Collect(maps.Values(all.byID))
 }
 
-// Info is what is known of a session.
+// Info describes a session.
 type Info struct {
 	state.Session
 	State            string // "live", "late" or "lost"
-	Volume           bool   // it has the lease on the whole volume
-	Leases, Recalled int    // on directories
-	Pending          uint32 // batches of changes that have no answer, as the mount said last
+	Volume           bool   // the session has the lease on the whole volume
+	Leases, Recalled int    // directory leases that it has, and that it has yet to return
+	Pending          uint32 // unanswered batches of changes, from the last keep-alive
 	Oldest           time.Duration
 	Tally            Tally
-	Forgeable        bool // the mount is connected, and of a release whose extents do not name their key
+	Forgeable        bool // the mount is connected, and its release writes extents that do not name their key
 }
 
-// Look returns what is known of all sessions.
+// ListSessions returns the Info of every session.
 func (all *Mounts) ListSessions() (out []Info) {
 	all.term.View(func(v *state.View) {
 		for _, s := range v.Sessions() {
@@ -174,17 +178,17 @@ func (all *Mounts) ListSessions() (out []Info) {
 	return out
 }
 
-// Changes is a number that is another one after a session has begun, ended or got a new stream.
+// Changes returns a counter that grows whenever a session begins, ends or gets a new stream.
 func (all *Mounts) Changes() uint64 { return all.changes.Load() }
 
-// TellMasters tells all where the masters are.
+// TellMasters sends all mounts the addresses of the masters.
 func (all *Mounts) TellMasters() {
 	for _, t := range all.connected() {
 		t.out.push(&wire.Down{Body: &wire.Down_Welcome{Welcome: &wire.Welcome{Masters: all.term.Masters()}}})
 	}
 }
 
-// decideOn lets time pass for the sessions.
+// decideOn checks the timeouts of sessions and of lock leases until the term ends.
 func (all *Mounts) decideOn() {
 	tick := time.NewTicker(decideEvery)
 	defer tick.Stop()
@@ -206,7 +210,7 @@ func (all *Mounts) decideOn() {
 	}
 }
 
-// update tells the table of an event, and does what it decides.
+// update applies an event to the session table and carries out the table's decisions.
 func (all *Mounts) update(event func(t *sessions.Table)) {
 	all.mu.Lock()
 	event(all.table)
@@ -228,7 +232,7 @@ func (all *Mounts) update(event func(t *sessions.Table)) {
 	}
 }
 
-// End ends a session in the log that its mount has not ended.
+// End ends a session in the log without its mount's consent.
 func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	var s state.Session
 	all.term.View(func(v *state.View) { s, _ = v.Session(sid) })
@@ -243,7 +247,7 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	all.ForgetSession(sid)
 }
 
-// Ended forgets a session that has ended in the log.
+// ForgetSession releases everything that a session held. The session must have ended in the log.
 func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	all.mu.Lock()
 	all.opens.Replace(sid, nil)
@@ -256,7 +260,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 		t.tellEnded()
 	}
 	all.changes.Add(1)
-	all.cfg.Servers.Refuse(sid) // after the mount, which then gets no more rows that it could not use
+	all.cfg.Servers.Refuse(sid) // after the mount is told, so it gets no rows that it cannot use
 	all.update(func(t *sessions.Table) {
 		all.opens.Replace(sid, nil) // requests that were under way may have added some
 		t.Ended(sid)

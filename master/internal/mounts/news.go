@@ -8,30 +8,30 @@ import (
 )
 
 const (
-	maxNews    = 1000 // of each kind
+	maxNews    = 1000 // most events of each kind
 	removedKey = "its key does not open the volume any more"
 )
 
-// News is what people should hear of mounts, as far as this leader knows it.
+// MountEvents holds the events of mounts that this leader knows and that people should see.
 type MountEvents struct {
-	Ended  map[string]string // by session: why the masters ended it, not the mount
-	Undone map[string]Undone // by HOST:PATH, the last
+	Ended  map[string]string // by session: why the masters ended it
+	Undone map[string]Undone // by HOST:PATH: the latest undo
 }
 
-// Undone says that a mount had to undo changes, which are in lost+found.
+// Undone says that a mount had to undo changes, and saved them in lost+found.
 type Undone struct {
 	At      int64 // by the clock of the mount
 	Changes uint32
 }
 
-// News returns what there is.
+// MountEvents returns a copy of the events.
 func (all *Mounts) MountEvents() MountEvents {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return MountEvents{maps.Clone(all.news.Ended), maps.Clone(all.news.Undone)}
 }
 
-// keep notes one more, and forgets all before if they are too many.
+// keep adds an event. If the map is full, keep first drops all earlier events.
 func keep[V any](news map[string]V, key string, v V) {
 	if len(news) >= maxNews {
 		clear(news)
@@ -39,7 +39,7 @@ func keep[V any](news map[string]V, key string, v V) {
 	news[key] = v
 }
 
-// tellUndone notes what the mount says of it in every keep-alive.
+// tellUndone records a new undo. The mount reports its latest undo in every keep-alive.
 func (t *mountStream) tellUndone(k *wire.KeepAlive) {
 	if k.Undone == t.told.Load().GetUndone() {
 		return

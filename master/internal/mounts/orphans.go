@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	freeWorkers  = 32  // commands at once
-	freeTogether = 256 // orphans that one command frees
+	freeWorkers  = 32  // most commands at once
+	freeTogether = 256 // most orphans in one command
 )
 
-// FreeOrphans frees inodes without names that nobody holds open. Who holds what is known once all
-// sessions have said hello. If there were many, more may come soon: the sooner they go, the fewer
-// of their rows are written to the disk before.
+// FreeOrphans frees the inodes that have no name and that no session holds open. It does nothing
+// until all sessions have said hello, as only then are the open inodes known. After freeing many,
+// it schedules another round, since more may follow: the sooner they are freed, the fewer of their
+// rows reach the disk.
 func (all *Mounts) FreeOrphans() {
 	all.mu.Lock()
 	known := all.table.Settled()
@@ -37,8 +38,8 @@ func (all *Mounts) FreeOrphans() {
 	}
 }
 
-// freeable returns those of some orphans that nobody holds open. Nobody can open them any more
-// until they are freed.
+// freeable returns the orphans of a page that no session holds open. From now on no session can
+// open them.
 func (all *Mounts) freeable(page []state.Orphan) (inos []lcfs.Ino) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -50,7 +51,7 @@ func (all *Mounts) freeable(page []state.Orphan) (inos []lcfs.Ino) {
 	return inos
 }
 
-// freeOrphans returns when it has freed inodes, or failed to.
+// freeOrphans frees inodes, and returns when that has succeeded or failed.
 func (all *Mounts) freeOrphans(inos []lcfs.Ino) {
 	if len(inos) == 0 {
 		return
@@ -80,7 +81,7 @@ func (all *Mounts) free(inos []lcfs.Ino) {
 		all.mu.Unlock()
 	}()
 	var cmd state.Command = &state.FreeOrphans{Inos: inos}
-	if len(inos) == 1 { // older masters know this one
+	if len(inos) == 1 { // older masters know only this command
 		cmd = &state.FreeOrphan{Ino: inos[0]}
 	}
 	for more := true; more; {

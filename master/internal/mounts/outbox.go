@@ -8,34 +8,34 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const endLimit = time.Second // for a mount to read the last message
+const endLimit = time.Second // time for a mount to read the last message
 
-// outbox is the only way to a mount: one queue, which one goroutine at a time sends. It is shut
-// until the welcome.
+// outbox queues all messages to a mount; one goroutine at a time sends them. Nothing is sent before
+// the welcome.
 //
-// Whoever puts an answer sends it, with all that others leave to him meanwhile: no goroutine has to
-// be woken for an answer that is ready. Who cannot wait pushes: then a goroutine sends until the
-// queue is empty.
+// put sends an answer in the caller's goroutine, or leaves the answer to a goroutine that is
+// already sending; so a ready answer wakes no goroutine. push never blocks: if no goroutine is
+// sending, push starts one, which sends until the queue is empty.
 type outbox struct {
 	send func(*wire.Down) error
 	fail func()       // ends the stream
 	run  func(func()) // starts a goroutine
-	// Room in the queue. A mount that does not read makes answers wait, and loses its stream when
-	// there are too many of the others. Those about locks have room of their own, which a mount
-	// that reads never fills: locks.MaxWaits may wait.
+	// Room in the queue. If a mount does not read, its answers wait, and too many pushed messages
+	// end its stream. Answers about locks have their own room, which a mount that reads never
+	// fills: at most locks.MaxWaits requests wait.
 	answers, pushes, locks budget
 
 	mu      sync.Mutex
 	queue   []unsent
-	sending bool // somebody sends, or will
+	sending bool // a goroutine is sending, or is about to
 	broken  bool
 }
 
 type unsent struct {
 	*wire.Down
-	size int     // what it takes
-	of   *budget // of this
-	last bool    // the stream ends after it
+	size int     // bytes reserved for the message
+	of   *budget // the budget that they are reserved from
+	last bool    // the stream ends after this message
 }
 
 func newOutbox(send func(*wire.Down) error, fail func(), run func(func())) *outbox {
@@ -43,7 +43,7 @@ func newOutbox(send func(*wire.Down) error, fail func(), run func(func())) *outb
 		locks: budget{most: MaxKept}, sending: true}
 }
 
-// open sends the welcome and then what has come before it.
+// open sends the welcome, and then the messages that were queued before it.
 func (o *outbox) open(welcome *wire.Down) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -51,13 +51,13 @@ func (o *outbox) open(welcome *wire.Down) {
 	o.flush()
 }
 
-// put sends m, or leaves it to the one who is sending. It may block while the other end does not
+// put sends m, or leaves it to the goroutine that is sending. It may block while the mount does not
 // read.
 func (o *outbox) put(m *wire.Down) {
 	u := unsent{Down: m, of: &o.answers}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.sending { // it has to wait
+	if o.sending { // m has to wait in the queue
 		o.mu.Unlock()
 		u.size = kept(m)
 		o.answers.reserve(u.size)
@@ -68,13 +68,13 @@ func (o *outbox) put(m *wire.Down) {
 	}
 }
 
-// push has m sent. It never blocks.
+// push queues m for sending. It never blocks.
 func (o *outbox) push(m *wire.Down) { o.pushOne(unsent{Down: m, of: &o.pushes}) }
 
-// pushLock does the same with an answer about a lock.
+// pushLock is push for an answer about a lock.
 func (o *outbox) pushLock(m *wire.Down) { o.pushOne(unsent{Down: m, of: &o.locks}) }
 
-// end has m sent, and then ends the stream, also if the other end does not read.
+// end queues m as the last message. The stream then ends, even if the mount does not read.
 func (o *outbox) end(m *wire.Down) {
 	time.AfterFunc(endLimit, o.fail)
 	o.pushOne(unsent{Down: m, of: &o.pushes, last: true})
@@ -97,8 +97,8 @@ func (o *outbox) pushOne(u unsent) {
 	}
 }
 
-// add puts u into the queue, and reports whether the caller has to see to it that the queue is
-// flushed. mu is held.
+// add appends u to the queue, and reports whether the caller must start a flush. The caller holds
+// mu.
 func (o *outbox) add(u unsent) bool {
 	o.queue = append(o.queue, u)
 	if o.broken {
@@ -109,7 +109,7 @@ func (o *outbox) add(u unsent) bool {
 	return idle
 }
 
-// flush sends until the queue is empty. mu is held, but not while it sends.
+// flush sends until the queue is empty. The caller holds mu; flush releases it while sending.
 func (o *outbox) flush() {
 	for len(o.queue) > 0 {
 		batch := o.queue
@@ -126,7 +126,8 @@ func (o *outbox) flush() {
 	o.sending = false
 }
 
-// all gives back the room also for what it does not send after an error.
+// all sends a batch. It releases the room of every message, also of those left unsent after an
+// error.
 func (o *outbox) all(batch []unsent) (err error) {
 	for _, u := range batch {
 		if err == nil {
@@ -140,7 +141,7 @@ func (o *outbox) all(batch []unsent) (err error) {
 	return err
 }
 
-// drop forgets what waits. mu is held.
+// drop discards the queued messages. The caller holds mu.
 func (o *outbox) drop() {
 	for _, u := range o.queue {
 		u.of.release(u.size)

@@ -7,10 +7,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// answerPast answers a Get of rows as a snapshot has them. Nobody changes those, so there are no
-// leases on them, and they are not open. For the same reason it may read them bit by bit: to find
-// what has changed since takes longer than to read what is there, and no command is applied
-// meanwhile.
+// answerPast answers a Get for the rows of a snapshot. These rows never change, so they need no
+// leases and are never held open. For the same reason answerPast can read them in several Views.
+// That matters because finding old rows is slower than reading current ones, and a View blocks the
+// applying of commands.
 func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 	a := newAnswer(true)
 	there := true
@@ -53,7 +53,7 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 	t.reply(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &a.rows}})
 }
 
-// answerChanges tells which inodes have changed between two snapshots, a page of rows at a time.
+// answerChanges lists the inodes that changed between two snapshots, a page of rows at a time.
 func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 	r := &wire.ChangesReply{}
 	ok := false

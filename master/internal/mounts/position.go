@@ -5,8 +5,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// withPosition returns send with the newest position of the log in each message for which there is
-// a new one. It is for one goroutine at a time.
+// withPosition wraps send so that a message carries the log's newest position whenever that has
+// changed. Only one goroutine at a time may call the result.
 func withPosition(t *term.Term, send func(*wire.Down) error) func(*wire.Down) error {
 	var sent *wire.LogPosition
 	return func(d *wire.Down) error {

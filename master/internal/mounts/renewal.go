@@ -7,22 +7,23 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// renewal is how far a mount has come with sealing again what is sealed with old keys: the masters
-// see it asking for that. The zero value is none.
+// renewal tracks how far a mount has come with resealing the inodes that are sealed with old keys.
+// The leader infers that from the mount's requests. The zero value means that none has come.
 type renewal struct {
 	mu     sync.Mutex
-	looked uint64    // inodes in this pass
-	at     time.Time // of the last question
+	looked uint64    // inodes examined in this pass
+	at     time.Time // time of the last request
 }
 
-// asked notes that a mount looks whether all others have the new key, which comes last.
+// asked records that a mount is checking whether all other mounts have the new key, which is the
+// last step of a renewal.
 func (r *renewal) asked() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.at = time.Now()
 }
 
-const renewalPause = time.Minute // without a question: nobody is at it
+const renewalPause = time.Minute // without a request for this long, no mount is renewing
 
 func (r *renewal) note(asked *wire.Older, answer *wire.OlderReply) {
 	r.mu.Lock()
@@ -34,18 +35,18 @@ func (r *renewal) note(asked *wire.Older, answer *wire.OlderReply) {
 	r.at = time.Now()
 }
 
-// Renewal is there as long as records and names from before the present key of the volume are
-// accepted.
+// KeyRenewal describes an unfinished key renewal. A renewal is unfinished as long as records and
+// names sealed with earlier keys of the volume are accepted.
 type KeyRenewal struct {
-	Epoch  uint32 `json:"epoch"`  // of the present key
-	Looked uint64 `json:"looked"` // inodes that were sealed again or did not need it, in this pass
+	Epoch  uint32 `json:"epoch"`  // of the current key
+	Looked uint64 `json:"looked"` // inodes that this pass has resealed or found up to date
 	Inodes uint64 `json:"inodes"`
-	// mounts that may still send what is sealed with an old key, as they are away
+	// Behind counts the mounts that may still send data sealed with an old key, as they are away.
 	Behind uint32 `json:"behind"`
-	Waits  bool   `json:"waits"` // for a mount on the machine that made the volume
+	Waits  bool   `json:"waits"` // the renewal waits for a mount on the machine that made the volume
 }
 
-// Renewal returns how far that is, nil if all is done.
+// KeyRenewal returns the progress of the key renewal, or nil if none is unfinished.
 func (all *Mounts) KeyRenewal(inodes uint64) *KeyRenewal {
 	k := all.ring.Load()
 	if k == nil {

@@ -7,19 +7,19 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// replacedEvery is the time between two looks at all sessions for those that others have replaced,
-// while mounts come.
+// replacedEvery is the least time between two searches for replaced sessions.
 const replacedEvery = 2 * time.Second
 
-// began has endReplaced look once it is known who is silent. The zero Session stands for those that
-// have begun under an earlier leader, who may not have come to it.
+// began schedules endReplaced for the time when it is clear which sessions are silent. The zero
+// Session stands for the sessions that began under an earlier leader, which may not have run the
+// search.
 func (all *Mounts) began(s state.Session) {
 	time.AfterFunc(sessions.SilentLimit+time.Second, func() { all.begun.add(s) })
 }
 
-// endReplaced ends the sessions that mounts which died have left behind, if others came to the same
-// place after them: one who is only cut off would have made itself heard. begun are sessions that
-// have begun, and may have ended meanwhile.
+// endReplaced ends each silent session whose machine, host and mount point a later session uses.
+// Such a session belongs to a dead mount: a mount that was only cut off would have been heard by
+// now. begun lists new sessions, which may have ended meanwhile.
 func (all *Mounts) endReplaced(begun []state.Session) {
 	var known []state.Session
 	all.term.View(func(v *state.View) { known = v.Sessions() })

@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// noteAsleep has the log note a session that is silent, with what it has, as a hello of its mount
-// would say it: so the next leader need not wait for one.
+// noteAsleep writes a silent session's leases, locks and open inodes to the log, in the form of a
+// hello. The next leader then need not wait for the mount's own hello.
 func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 	if !all.cfg.Understood(&state.PutSleepNote{}) {
 		return
@@ -34,8 +34,8 @@ func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 	all.update(func(t *sessions.Table) { t.Noted(now, sid, err == nil) })
 }
 
-// putToSleep ends the stream of a session, and gives what it has; nil if it has been heard again.
-// Locks that it waited for may now be others'.
+// putToSleep ends the stream of a session and returns its encoded sleep note, or nil if the mount
+// has been heard again. The session stops waiting for locks, which may now go to other sessions.
 func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -57,14 +57,15 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	}
 	has, err := proto.Marshal(h)
 	if err != nil {
-		panic(err) // it has no text
+		panic(err) // only invalid text fails, and the message has no text
 	}
 	return has
 }
 
-// noteAwake has the log hear that a session is back. After that the next leader waits for it.
+// noteAwake removes a session's sleep note from the log. From then on the next leader waits for the
+// session's hello.
 func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
-	all.noting.Lock() // a note may be on its way
+	all.noting.Lock() // a sleep note may be on its way into the log
 	wait := all.term.Submit(&state.PutSleepNote{SID: sid})
 	all.noting.Unlock()
 	err := wait()
@@ -74,7 +75,8 @@ func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 	return err
 }
 
-// readNotes takes over the notes in the log at the beginning of a term. Who has none is waited for.
+// readNotes loads the sleep notes at the start of a term. The leader waits for the hello of each
+// session without a note.
 func (all *Mounts) readNotes(now time.Time) {
 	var list []state.PutSleepNote
 	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.SupportsCommand(&state.PutSleepNote{}) })

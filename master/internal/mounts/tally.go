@@ -7,31 +7,31 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// tallies is what programs have done in all mounts since the term began, as these tell every ten
-// seconds or so. Guarded by the mu of Mounts.
+// tallies sums the activity of programs in all mounts since the term began. Mounts report it about
+// every ten seconds. Mounts.mu guards it.
 type tallies struct {
-	all tally.Sum // also in mounts that have gone
+	all tally.Sum // includes mounts that have gone
 	of  map[lcfs.SessionID]*Tally
 }
 
-// Tally is what programs have done in one mount since the term began.
+// Tally sums the activity of programs in one mount since the term began.
 type Tally struct {
 	Read, Written uint64                     // bytes
 	Failed        uint64                     // operations that ended with an input/output error
 	Count         [tally.Kinds]uint64        // operations
-	Time          [tally.Kinds]time.Duration // that they took together
+	Time          [tally.Kinds]time.Duration // total duration of those operations
 }
 
-// tell notes what programs have done in a mount.
+// tell adds the activity that the mount reports.
 func (t *mountStream) tell(s *tally.Sum) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	if t.all.byID[t.sid] == t { // else the session may have ended
+	if t.all.byID[t.sid] == t { // otherwise the session may have ended
 		t.all.tallies.add(t.sid, s)
 	}
 }
 
-// Add adds what was done in another mount.
+// Add adds the activity in o to t.
 func (t *Tally) Add(o *Tally) {
 	t.Read, t.Written, t.Failed = t.Read+o.Read, t.Written+o.Written, t.Failed+o.Failed
 	for k := range t.Count {
@@ -40,7 +40,7 @@ func (t *Tally) Add(o *Tally) {
 	}
 }
 
-// add notes what a mount has told.
+// add adds a mount's report to its own tally and to the total.
 func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum) {
 	t.all.Add(s)
 	m := t.of[sid]
@@ -55,9 +55,9 @@ func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum) {
 	m.Add(&more)
 }
 
-// Tally returns what programs have done in all mounts together since the term began. Mounts tell it
-// every ten seconds. What was done in a minute is the difference between two (tally.Sum.Since),
-// which has the bytes, Count and Quantile.
+// Tally returns the activity of programs in all mounts since the term began. Mounts report it every
+// ten seconds. The activity of one minute is the difference between two results (tally.Sum.Since),
+// which gives the bytes, Count and Quantile.
 func (all *Mounts) Tally() *tally.Sum {
 	all.mu.Lock()
 	defer all.mu.Unlock()

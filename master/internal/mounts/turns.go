@@ -10,28 +10,27 @@ import (
 )
 
 const (
-	turnLimit = 10 * time.Millisecond // for a change by who had the turn before
-	lineLimit = 5 * time.Second       // for one's own turn: some may wait for many and change nothing
+	turnLimit = 10 * time.Millisecond // time that a mount has for its change before the next one's turn
+	lineLimit = 5 * time.Second       // longest wait for a turn: some mounts wait for many inodes and change nothing
 )
 
-// turns are for mounts that want to change the same inodes at the same time. Of all who make a
-// change from the same record only one gets through; so who was refused waits for a turn before the
-// next try. Turns keep nobody from changing anything, and so cost next to nothing if they are not
-// used.
+// changeQueues orders mounts that want to change the same inodes at the same time. Of all changes
+// based on the same record only one succeeds, so a refused mount waits for its turn before it tries
+// again. Turns are advisory: they block no change, and cost almost nothing when unused.
 type changeQueues struct {
 	mu sync.Mutex
-	of map[lcfs.Ino]*inodeQueue // that somebody waits for, or has just waited for
+	of map[lcfs.Ino]*inodeQueue // the inodes that a mount waits for, or has just waited for
 }
 
 type inodeQueue struct {
-	next    chan struct{} // taken by the one whose turn is next; the others wait in their order
+	next    chan struct{} // held by the mount whose turn is next; the rest wait in order
 	changed chan struct{} // has one element if the inode was changed since the last turn
-	last    time.Time     // when that was; guarded by next
-	users   int           // guarded by turns.mu
+	last    time.Time     // when the last turn began; guarded by next
+	users   int           // guarded by changeQueues.mu
 }
 
-// await returns when it is somebody's turn to change inodes, or that takes too long, or ctx has
-// ended.
+// await returns when it is the caller's turn to change the inodes, after lineLimit, or when ctx
+// ends.
 func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
 	ctx, cancel := context.WithTimeout(ctx, lineLimit)
 	defer cancel()
@@ -45,7 +44,7 @@ func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
 		t.users++
 		all.mu.Unlock()
 		t.await(ctx)
-		time.AfterFunc(turnLimit, func() { // who comes until then waits for this one's change
+		time.AfterFunc(turnLimit, func() { // a mount that arrives until then waits for this change
 			all.mu.Lock()
 			defer all.mu.Unlock()
 			if t.users--; t.users == 0 {
@@ -72,7 +71,7 @@ func (t *inodeQueue) await(ctx context.Context) {
 	<-t.next
 }
 
-// changed lets the next ones have their turn.
+// changed gives the turn to the next mount for each inode that a commit has changed.
 func (all *changeQueues) changed(c *meta.Commit) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -5,8 +5,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// noteVisit has the log know where a member has mounted the volume: for whoever wonders whose a
-// slot is, and to find the sessions of somebody who is taken out while he is away.
+// noteVisit records in the log where a member has mounted the volume. The record shows people whose
+// a keyring slot is, and lets the leader find the sessions of a member that is removed while it is
+// away.
 func (t *mountStream) noteVisit() {
 	if t.memberKey == nil || t.all.ring.Load() == nil {
 		return
@@ -15,7 +16,7 @@ func (t *mountStream) noteVisit() {
 	var last state.LastMount
 	t.term.View(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.Visit(*t.memberKey) })
 	if last.At >= own.Began {
-		// else the session is new, or began when the masters could not note it
+		// already recorded: the session is not new, and the masters could record it when it began
 		return
 	}
 	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
@@ -30,7 +31,7 @@ func (t *mountStream) noteVisit() {
 	})
 }
 
-// sharedMachines are those that members use who are in the keyring.
+// sharedMachines returns the machines that current members of the keyring use.
 func sharedMachines(all *Mounts) map[string]bool {
 	k := all.ring.Load()
 	var visits []state.LastMount
@@ -51,8 +52,8 @@ func sharedMachines(all *Mounts) map[string]bool {
 	return machines
 }
 
-// endAway ends what is left of members who are no longer in the keyring and are not connected.
-// shared are machines that others use too, whose sessions these may be.
+// endAway ends the sessions, and shuts out the machines, of removed members that are not connected.
+// It spares the machines in shared: current members use them too, and the sessions may be theirs.
 func (all *Mounts) endAway(shared map[string]bool) {
 	k := all.ring.Load()
 	var visits []state.LastMount
@@ -74,7 +75,7 @@ func (all *Mounts) endAway(shared map[string]bool) {
 			}
 		}
 		if !shared[v.Client] && !all.cfg.ShutOut(v.Client) {
-			continue // the next leader tries it again
+			continue // the next leader tries again
 		}
 		if _, err := all.term.Propose(&state.LastMount{MemberKey: v.MemberKey}); err != nil {
 			all.log.Warn("a visit is not forgotten", "member", v.Client, "err", err)
@@ -82,9 +83,9 @@ func (all *Mounts) endAway(shared map[string]bool) {
 	}
 }
 
-// members lists where the volume is mounted, and where those had it who do not have it
-// now. Who is silent and has never said who he is may be a mount of the first release, as
-// long as those are served.
+// members lists where the volume is mounted now, and where each absent member mounted it last. It
+// also lists a disconnected session that has never named a member, as long as mounts of the first
+// release are served: the session may belong to one.
 func (all *Mounts) members() *wire.MembersReply {
 	r := &wire.MembersReply{}
 	var visits []state.LastMount

@@ -9,16 +9,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// crowd is what the sessions are together: what decisions need to know of all others without
-// looking at them.
+// sessionTotals holds counts over all sessions, so that a decision need not visit every session.
 type sessionTotals struct {
-	are      [traits]int // sessions with each trait
-	awake    []*session  // said hello and heard within SilentLimit, at the last Decide
+	are      [traits]int // number of sessions with each trait
+	awake    []*session  // have said hello and were heard within SilentLimit, as of the last Decide
 	due      deadlines   // all sessions
-	crowded  time.Time   // when two sessions were awake for the last time
-	deserted time.Time   // when none was
-	locked   time.Time   // when somebody last wanted a lock that who has not said hello may have
-	// when one that an earlier leader knew last said hello, shortly after another or the beginning
+	crowded  time.Time   // when two or more sessions were last awake
+	deserted time.Time   // when no session was last awake
+	locked   time.Time   // when a lock was last wanted that a session without a hello may hold
+	// when an earlier leader's session last said hello, soon after another one or the term's start
 	found   time.Time
 	waiting waiting
 }
@@ -28,28 +27,28 @@ const (
 	unheard = iota // has not said hello
 	working        // has requests under way, or leases
 	owing          // has leases to return
-	ending         // was to be ended
+	ending         // an End action was issued
 	traits
 )
 
-// waiting is who may wait for sessions that are silent.
+// waiting says which kinds of waiters a silent session may be blocking.
 type waiting struct {
-	anybody, others bool // that are awake · but for the one with the lease on the whole volume
-	locks           bool // for locks that sessions may have which did not say hello
-	notes           bool // all masters understand notes
+	anybody, others bool // a session is awake · a session other than the volume lease's holder is awake
+	locks           bool // a request waits for locks that sessions without a hello may hold
+	notes           bool // all masters support sleep notes
 }
 
-// place is what a session is among the others.
+// place is a session's entry in sessionTotals.
 type place struct {
 	sid   lcfs.SessionID
 	is    [traits]bool
-	awake int       // its place among those that are, or -1
-	only  time.Time // when it was last the only one
-	due   time.Time // when time alone may make a difference for it, or before
-	at    int       // its place among the deadlines, or -1 while it is looked at
+	awake int       // index in sessionTotals.awake, or -1
+	only  time.Time // when the session was last the only one awake
+	due   time.Time // no timeout of the session expires before this time
+	at    int       // index in the heap of deadlines, or -1 while Decide examines the session
 }
 
-// deadlines is a heap of sessions by when they are due.
+// deadlines is a heap of sessions, ordered by due time.
 type deadlines []*session
 
 func (d deadlines) Len() int           { return len(d) }
@@ -59,13 +58,13 @@ func (d deadlines) Swap(i, j int) {
 	d[i].at, d[j].at = i, j
 }
 
-// Push is for package heap.
+// Push implements heap.Interface.
 func (d *deadlines) Push(s any) {
 	s.(*session).at = len(*d)
 	*d = append(*d, s.(*session))
 }
 
-// Pop is for package heap.
+// Pop implements heap.Interface.
 func (d *deadlines) Pop() any {
 	last := len(*d) - 1
 	s := (*d)[last]
@@ -86,8 +85,8 @@ func (c *sessionTotals) strike(s *session) {
 	c.count(s, [traits]bool{})
 }
 
-// changed is called after each event that concerns one session. If it is silent, the next Decide
-// looks at it: nothing is decided about one that is awake.
+// changed updates the totals after an event of one session. If the session is silent, the next
+// Decide examines it; an awake session needs no decision.
 func (c *sessionTotals) changed(s *session) {
 	c.count(s, [traits]bool{unheard: !s.hello, working: s.busy+len(s.leases) > 0, owing: len(s.recalled) > 0,
 		ending: !s.ending.IsZero()})
@@ -112,7 +111,7 @@ func (c *sessionTotals) count(s *session, is [traits]bool) {
 	s.is = is
 }
 
-// rouse notes whether a session is awake.
+// rouse records whether a session is awake.
 func (c *sessionTotals) rouse(s *session, awake bool) {
 	switch {
 	case awake && s.awake < 0:
@@ -126,8 +125,8 @@ func (c *sessionTotals) rouse(s *session, awake bool) {
 	}
 }
 
-// Decide says what is to be done. It looks at sessions whose time has come, or for which something
-// has changed. Call it after each event and a few times a second.
+// Decide returns the actions that the leader must take. It examines the sessions that are due or
+// have changed. Call it after each event, and a few times a second.
 func (t *Table) Decide(now time.Time) []Action {
 	due := t.come(now, nil)
 	switch len(t.awake) {
@@ -155,7 +154,7 @@ func (t *Table) Decide(now time.Time) []Action {
 	return append(actions, t.unite(now)...)
 }
 
-// come adds those whose time has come.
+// come takes the sessions that are due from the heap and appends them to due.
 func (c *sessionTotals) come(now time.Time, due []*session) []*session {
 	for len(c.due) > 0 && !c.due[0].due.After(now) {
 		s := heap.Pop(&c.due).(*session)
@@ -180,8 +179,9 @@ func latest(a, b time.Time) time.Time {
 	return a
 }
 
-// missed returns how long a session has been silent. Thousands that look for a new leader at once
-// take their time: as long as others find it, however slowly, one that has not may be among them.
+// missed returns how long a session counts as silent. Thousands of mounts take a while to find a
+// new leader. As long as hellos keep arriving, however slowly, a session without one may still be
+// on its way.
 func (c *sessionTotals) missed(now time.Time, s *session) time.Duration {
 	silent := now.Sub(s.heard)
 	if !s.hello && silent < absentLimit {
@@ -190,7 +190,7 @@ func (c *sessionTotals) missed(now time.Time, s *session) time.Duration {
 	return silent
 }
 
-// next returns when time alone may make a difference for a session that was just looked at.
+// next returns the time of the next timeout of a session that was just examined.
 func (c *sessionTotals) next(now time.Time, s *session) time.Time {
 	next := now.Add(absentLimit)
 	for _, at := range [...]time.Time{s.heard.Add(SilentLimit), s.heard.Add(noteAfter), s.heard.Add(absentLimit),
@@ -203,8 +203,7 @@ func (c *sessionTotals) next(now time.Time, s *session) time.Time {
 	return next
 }
 
-// end finds among those that are due the sessions that are over, and those of which a note is to be
-// made.
+// end returns End and Sleep actions for the due sessions that need them.
 func (t *Table) end(now time.Time, due []*session) (actions []Action) {
 	for _, s := range due {
 		silent := t.missed(now, s)
@@ -233,8 +232,8 @@ func (t *Table) end(now time.Time, due []*session) (actions []Action) {
 	return actions
 }
 
-// unite grants the lease on the whole volume to a mount that is awake alone, in place of those that
-// it has, once nothing of others is under way, nor any lease theirs.
+// unite grants the volume lease to the only awake session, in place of its directory leases. It
+// waits until no other session has a lease or a request under way.
 func (t *Table) unite(now time.Time) []Action {
 	if t.alone != (lcfs.SessionID{}) || len(t.awake) != 1 || !t.crowded.IsZero() && now.Sub(t.crowded) < aloneAfter ||
 		!t.Settled() {

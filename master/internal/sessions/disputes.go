@@ -8,36 +8,38 @@ import (
 )
 
 const (
-	disputeMin = 250 * time.Millisecond // without leases on a directory that several want
-	// the same, after mounts have taken it from one another in quick succession
+	disputeMin = 250 * time.Millisecond // time without leases on a directory that several sessions want
+	// the longest such time, reached when mounts take the lease from one another in quick
+	// succession
 	disputeMax = 30 * time.Second
-	// a dispute is forgotten when it has been over for so many times its length
+	// a dispute is forgotten once it has been over for this many times its length
 	disputeMemory = 8
 )
 
-// dispute is how long nobody gets a lease on a directory that several want, but for the session
-// that wanted it first, until another one wants it back, if there was no dispute shortly before.
+// dispute is a period without new leases on a directory that several sessions want. If there was no
+// recent dispute, the session that caused this one (but) is exempt, until another session wants the
+// directory back.
 type dispute struct {
 	until  time.Time
 	length time.Duration
 	but    lcfs.SessionID
 }
 
-// over reports whether the next dispute about the same directory begins anew.
+// over reports whether d is forgotten, so that the directory's next dispute starts at disputeMin.
 func (d dispute) over(now time.Time) bool { return now.Sub(d.until) > disputeMemory*d.length }
 
 type disputes struct {
-	of   map[lcfs.Ino]dispute // the last about each directory
-	many int                  // so many that some should be forgotten
+	of   map[lcfs.Ino]dispute // the last dispute of each directory
+	many int                  // the size of the map at which forget cleans it
 }
 
-// begin notes that a session wants a directory that others have leases on.
+// begin records that a session wants a directory on which other sessions have leases.
 func (all *disputes) begin(now time.Time, ino lcfs.Ino, sid lcfs.SessionID) {
 	all.forget(now)
 	d, ok := all.last(now, ino)
 	switch {
 	case ok && now.Before(d.until) && (d.but == sid || d.but == lcfs.SessionID{}):
-		return // the leases of several are recalled at once
+		return // the leases of several holders are recalled at once
 	case ok:
 		d.length, d.but = min(2*d.length, disputeMax), lcfs.SessionID{}
 	default:
@@ -47,14 +49,13 @@ func (all *disputes) begin(now time.Time, ino lcfs.Ino, sid lcfs.SessionID) {
 	all.of[ino] = d
 }
 
-// last returns the last dispute about a directory, unless that is long over.
+// last returns the last dispute about a directory, unless it is forgotten.
 func (all *disputes) last(now time.Time, ino lcfs.Ino) (d dispute, ok bool) {
 	d, ok = all.of[ino]
 	return d, ok && !d.over(now)
 }
 
-// forget forgets those that are long over, when there are twice as many as the last time: so each
-// costs the same, however many there are.
+// forget deletes old disputes whenever the map has doubled, so the cost per dispute is constant.
 func (all *disputes) forget(now time.Time) {
 	if len(all.of) >= all.many {
 		maps.DeleteFunc(all.of, func(_ lcfs.Ino, d dispute) bool { return d.over(now) })

@@ -1,120 +1,125 @@
-// Package sessions decides who may work on what: which mount has which lease, who waits for it,
-// and which session is over. It is pure: time is an argument, events go in, actions come out; it
-// starts no goroutine, knows no stream and no log. Table and Opens are not safe for concurrent use:
-// their owner, the leader, has one lock around both.
+// Package sessions decides which mount has which lease, which requests wait, and which sessions
+// end. The package is pure: time is an argument, events go in, actions come out. It starts no
+// goroutine and knows no stream and no log. Table and Opens are not safe for concurrent use; the
+// leader guards both with one lock.
 //
 // # Leases
 //
-// A lease is on a directory and covers what has that as its Home (package meta): the directory, and
-// all that was made in it but directories. Any number of sessions may have one to read, which lets
-// them believe what they have read since; or one session one to write, which lets it also change
-// what it covers, tell programs so, and flush the changes later.
+// A lease is on a directory and covers the inodes whose Home it is (package meta): the directory
+// itself, and everything created in it except subdirectories. Any number of sessions may hold a
+// read lease, which lets a mount trust the rows that it has read since the grant. Or one session
+// holds a write lease, which also lets the mount change the covered inodes, answer programs at
+// once, and flush the changes later.
 //
-// A mount never asks for one. Requests are served without (Enter), and if a mount used a
-// directory as the only one, a lease comes as a gift when the request is done (Leave).
-// Directories that a mount makes under a lease to write are its own from the start (Made). What
-// stands against a request of another is recalled first. Then the directory is in dispute: for a
-// moment nobody but that other gets a lease on it, so that its request gets its turn. If it happens
-// again soon, nobody does at all, for longer each time, and all are served by the masters: what
-// mounts really share costs no recalls.
+// A mount never asks for a lease. The leader serves requests without one (BeginAccess). If the
+// mount was the only user of a directory, it gets the lease as a gift when the request is done
+// (EndAccess). A mount holds the lease on each directory that it creates under a write lease from
+// the start (GrantNewDirs).
 //
-// A mount that is awake alone for a second gets a lease to write on lcfs.WholeVolume, in place
-// of all that it has. It follows the same rules, but covers everything: so one who works
-// alone, as most do, need not visit each directory before it can answer from memory, and the
-// masters keep one row for it instead of one for each directory. Untarring a source tree takes
-// half as long again without.
+// A lease that conflicts with another session's request is recalled first. The directory is then in
+// dispute: for a moment only the requesting session can get a lease on it, so that its request gets
+// through. If that happens again soon, no session gets a lease, for longer each time, and the
+// masters serve all requests. So directories that mounts really share cost no recalls.
 //
-// # What holds
+// A mount that is the only one awake for a second gets a write lease on lcfs.WholeVolume in place
+// of all its leases. This volume lease follows the same rules, but covers everything. A mount that
+// works alone, as most do, then need not access each directory before it can answer from its cache,
+// and the masters keep one row instead of one per directory. Untarring a source tree takes half as
+// long again without the volume lease.
 //
-//  1. While a session has a lease to write, no request of another that touches what it covers is
-//     worked on; while one has a lease to read, none that changes it.
-//  2. Nobody gets a lease while a request of another that stands against it is worked on.
-//  3. Nobody gets a lease to write where another session holds something open, since that
-//     one may have data to commit. (WholeVolume is no exception: others are silent then, and what
-//     they commit when they come back has it recalled.)
-//  4. A session ends against its will only if it is silent for SilentLimit and in somebody's way,
-//     or was silent for an hour. One that does not return a lease in time gets no answers any more,
-//     and counts as silent from then on: until it has ended it has stopped believing in its leases.
-//  5. A session has ended in the log before anything that it had is another's. The state machine
-//     refuses what it still sends, and bytes that it still appends to its chunks are named by no
-//     commit. So the end needs no word from the mount.
-//  6. After a leader change nobody knows who has what. Until each session in the log has said
-//     hello, with the leases that it has, or has ended, a request is worked on only if its own
-//     session has leases on all that it touches: nobody can have any that stands against them.
-//     Other requests wait, for SilentLimit after the last hello at most. Nobody is waited for that
-//     the log says is asleep (below). This is also why a deposed leader gives no stale answers
-//     that matter: whoever could hear one has not yet said hello to the new leader, and until then
-//     the new one lets nobody change anything but under leases that the old one knows of, too.
+// # Invariants
 //
-// From these follows what programs see: an answer from memory is what the last change that returned
-// has made; and what is lost when a session ends are its latest changes, never some from between.
+//  1. While a session has a write lease, the leader handles no request of another session that
+//     touches the covered inodes. While a session has a read lease, the leader handles none that
+//     changes them.
+//  2. No session gets a lease while a conflicting request of another session is under way.
+//  3. No session gets a write lease on a directory in which another session holds a file open,
+//     since that session may have data to commit. (The volume lease is no exception: the other
+//     sessions are silent then, and their commits recall the lease when they come back.)
+//  4. The leader ends a session only if it has been silent for SilentLimit and blocks another
+//     session, or has been silent for an hour. A session that does not return a lease in time gets
+//     no more answers and counts as silent from then on, so its mount has stopped trusting its
+//     leases by the time it ends.
+//  5. A session has ended in the log before another session gets anything that it held. The state
+//     machine refuses its later commands, and no commit names the bytes that it still appends to
+//     its chunks. So ending a session needs no word from the mount.
+//  6. A new leader does not know the leases. Until each session in the log has reported its leases
+//     in a hello or has ended, the leader handles a request only if the request's own session has
+//     leases on everything that it touches: then no conflicting lease can exist. Other requests
+//     wait, at most for SilentLimit after the last hello. The leader does not wait for sessions
+//     with a sleep note (below). This is also why stale answers of a deposed leader do no harm. A
+//     mount that can get one has not said hello to the new leader yet, and until it does, the new
+//     leader allows changes only under leases that the old leader knows too.
 //
-// # Asleep: the note in the log
+// For programs this means: an answer from the cache reflects the last change that has returned, and
+// a session that ends loses only its latest changes, never some in between.
 //
-// A session that is silent but in nobody's way only sleeps. After a while, or at once if others
-// want to change what it has leases to read on, the log gets a note of what it has: leases to
-// write, locks, inodes held open. Its leases to read are over with the note. So the next leader
-// knows of it what it would say, and waits for it no more than this one does.
+// # Sleep notes
 //
-//  7. A note is made after SilentLimit, when the mount believes nothing (it counts the time by a
-//     clock that goes on while its machine sleeps), and when nothing that comes on the
-//     session's old stream counts any more.
-//  8. A mount that comes back is welcomed only after the log has heard of it (Wake, Woken).
-//     So what a note says holds for as long as it is there, whoever leads: nobody has given
-//     the session anything since.
-//  9. The welcome says that leases to read are over, and the mount heeds it before it believes
-//     anything. Those to write it still has: nobody has looked at what it changed under them and
-//     did not flush. Whoever wants to ends the session, at once.
+// A silent session that blocks no other session only sleeps. The leader writes a sleep note to the
+// log after a while, or at once if another session wants to change inodes under the sleeper's read
+// leases. The note lists the session's write leases, locks and open inodes, and ends its read
+// leases. The next leader reads the note in place of a hello, and so need not wait for the session.
 //
-// What can happen on the way:
+//  7. A note is made only after SilentLimit, when the mount trusts nothing (its clock keeps running
+//     while its machine sleeps), and when the leader ignores all further messages on the session's
+//     old stream.
+//  8. A mount that comes back is welcomed only after its note is removed from the log (Wake,
+//     Woken). So a note is true as long as it exists, under any leader: the session has been
+//     granted nothing since.
+//  9. The welcome says that the read leases have ended, and the mount heeds that before it trusts
+//     anything. The mount keeps its write leases: no other session has accessed the inodes that it
+//     changed under them and did not flush. Such an access ends the session at once.
 //
-//   - The mount comes back while the note is on its way into the log. Then its leases to read
-//     stand, and the end of the note comes behind it. If this leader dies in between, the next one
-//     finds the note; the mount was not welcomed, and asks again.
-//   - The mount misses the welcome, and no other says again that it slept. So one that has missed
-//     any after it had stopped believing gives up its leases to read by itself.
-//   - The leader dies before it acts on the note: the next one begins with it. Or before
-//     the log has it: as without.
-//   - The session ends: its note goes in the same command.
-//   - A mount that is slow, or has a bad link, is heard now and then, and gets no note. If it
-//     does, it loses leases to read.
-//   - Files that the mount has opened under leases, without a word, are not in the note. If others
-//     remove them they are gone.
-//   - A mount that knows nothing of this (Hello.forgets) keeps its leases to read in the note, and
-//     ends when others want them.
-//   - A master that knows no notes would stop at one. So there are none until all have
-//     said that they do (state.Understood); until then sessions are waited for, or
-//     end, as if there were none.
+// Special cases:
 //
-// # Why nobody waits for ever
+//   - The mount comes back while the note is on its way into the log. Its read leases then remain,
+//     and the removal follows the note in the log. If the leader dies between the two, the next
+//     leader finds the note; the mount was not welcomed, and says hello again.
+//   - The mount misses the welcome, and no later welcome repeats that it slept. So a mount that has
+//     missed a welcome after it stopped trusting its leases drops its read leases by itself.
+//   - The leader dies before it acts on the note: the next leader starts with the note. If the
+//     leader dies before the log has the note, there is no note.
+//   - The session ends: the same command removes its note.
+//   - A mount that is slow, or has a bad link, is heard now and then and gets no note. If it does
+//     get one, it loses its read leases.
+//   - Files that the mount opened under leases, without telling the leader, are not in the note. If
+//     another mount removes them, they are gone.
+//   - An older mount that knows no sleep notes (Hello.forgets) keeps its read leases in the note.
+//     Its session ends when another session wants them.
+//   - An older master would stop at a sleep note. So the leader writes none until all masters
+//     support them (state.RaiseCommandLevel); until then it waits for silent sessions or ends them.
 //
-// Only reading waits for leases, beside everything else that the mount asks for. A Commit does not:
-// it is refused at once, nothing of it having taken effect, and its mount first waits with a Get
-// (alone) and then makes it again. What a mount must do to return a lease is to flush changes made
-// under it, to which nobody's lease can stand in the way, and data; and data of files without a
-// lease to write is committed while they are open, so that at most leases to read stand against it
-// (3). Those go back at once, whatever else their holders wait for.
+// # Why there is no deadlock
 //
-// # What it costs
+// Only reads wait for leases, and they do not hold up the mount's other requests. A Commit does not
+// wait: the leader refuses it at once, without any effect. The mount then waits with a Get (alone)
+// and repeats the commit. To return a lease, a mount must flush two things. One is the changes made
+// under the lease, which no other lease can block. The other is file data. Data of a file without a
+// write lease is committed while the file is open, so only read leases can block it (invariant 3).
+// Their holders return those at once, whatever else they wait for.
 //
-// Thousands of mounts that do nothing send a keep-alive every two seconds each. So no event may
-// look at all sessions. Decide (decide.go) looks at those for which something has changed while
-// they were silent, and at those whose time has come: each has a moment before which time alone
-// makes no difference for it. What a decision needs to know of all others is counted. Only when
-// the first mount wakes among others that sleep, and the like (waiting), are all looked at once.
+// # Cost
+//
+// Thousands of idle mounts each send a keep-alive every two seconds, so no event may visit all
+// sessions. Decide (decide.go) examines only the sessions that changed while they were silent, and
+// the sessions that are due: each session has a time before which none of its timeouts expires.
+// Decisions use counts in place of visiting the other sessions. Decide visits all sessions only
+// when the kinds of waiters change (waiting), as when the first mount wakes among sleeping ones.
 //
 // # Order of messages
 //
-// A grant, a recall and a return about one directory come in the order in which they were decided,
-// since each stream keeps the order of its messages. With a new stream, what hello claims is the
-// truth (Claim): what was under way on the old one is void on both sides. On the wire the lease on
-// WholeVolume goes by a number, by which a return that crosses with the next grant is told from one
-// of that.
+// The grants, recalls and returns of one directory arrive in the order in which they were decided,
+// since each stream keeps its messages in order. On a new stream, the hello's claim is the truth
+// (Claim): both sides discard the messages that were under way on the old stream. On the wire the
+// volume lease has a number, which tells a return that crosses the next grant from a return of that
+// grant.
 //
 // # Models
 //
-// model_test.go has mounts that follow these rules at random, with the real Table. lease.pml has
-// the protocol for spin, which looks at every state of two mounts and one directory, with streams
-// that break, leaders that die and sessions that sleep or end. Each rule left out is found there
-// (TestGuards). What is not in it: several directories, opens, locks, and the kernel.
+// model_test.go runs simulated mounts that follow these rules at random against the real Table.
+// lease.pml describes the protocol for spin, which explores every state of two mounts and one
+// directory, with streams that break, leaders that die and sessions that sleep or end. Spin finds a
+// violation for each rule that is left out (TestGuards). The spin model omits multiple directories,
+// open files, locks and the kernel.
 package sessions

@@ -8,15 +8,15 @@ import (
 )
 
 const (
-	// on directories, of one session; beyond it half are recalled
+	// most directory leases of one session; above it, half of them are recalled
 	maxLeases = 1 << 16
-	// leases that are recalled from a session in quick succession before all are
+	// after this many recalls in quick succession, all leases of the session are recalled
 	several = 8
 )
 
-// directory is one that somebody has a lease on, or that a request under way names.
+// directory holds the leases on a directory, and the requests under way that use it.
 type directory struct {
-	holders []holder // one with write, or any number without
+	holders []holder // one writer, or any number of readers
 	uses    []use
 }
 
@@ -31,8 +31,8 @@ type use struct {
 	write bool
 }
 
-// Visit is a request that reads, or changes, what leases on some directories cover, while it is
-// worked on.
+// Access is a request under way that reads or changes inodes which the leases on some directories
+// cover.
 type Access struct {
 	sid   lcfs.SessionID
 	write bool
@@ -40,24 +40,25 @@ type Access struct {
 	dirs  []lcfs.Ino
 }
 
-// Alone reports whether nobody else has any lease meanwhile.
+// Alone reports whether the session held the volume lease when the access began, so that no other
+// session has a lease during it.
 func (v *Access) Alone() bool { return v.alone }
 
-// Lease is one that a mount says it holds.
+// Lease is a directory lease that a mount claims to hold.
 type Lease struct {
 	Dir   lcfs.Ino
 	Write bool
-	// it was recalled before, and is on its way back
+	// Returning says that the lease was recalled and the mount is returning it.
 	Returning bool
 }
 
-// Enter asks whether a request of an admitted session may be worked on, one that reads what
-// leases on dirs cover, or with write changes it. If so, Leave has to follow. If not, the
-// visit is nil: others were asked for their leases, or have yet to say which they have. It may be
-// tried again after each change. dirs has none twice.
+// BeginAccess begins a request of an admitted session. The request reads, or with write changes,
+// inodes that the leases on dirs cover; dirs must have no duplicates. The caller must end the
+// Access with EndAccess. The Access is nil if other sessions must first return leases or report
+// them; the caller may then try again after each change of the table.
 func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
 	if t.alone != (lcfs.SessionID{}) {
-		dirs = []lcfs.Ino{lcfs.WholeVolume} // its lease covers them all
+		dirs = []lcfs.Ino{lcfs.WholeVolume} // the volume lease covers all directories
 	}
 	if !t.Settled() && !t.covers(sid, write, dirs) {
 		return nil, nil
@@ -87,7 +88,8 @@ func (t *Table) covers(sid lcfs.SessionID, write bool, dirs []lcfs.Ino) bool {
 	})
 }
 
-// clear recalls the leases of others that stand against a request. free: there are none.
+// clear recalls the leases of other sessions that conflict with a request. free says that there are
+// none.
 func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (recalls []Action, free bool) {
 	free = true
 	for _, ino := range dirs {
@@ -105,7 +107,7 @@ func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs
 				t.disputes.begin(now, ino, sid)
 				recalls = t.recall(recalls, now, ino, h)
 				if t.sessions[h.sid].often(now) {
-					// somebody goes through a tree that another has made
+					// this session is walking a tree that the holder has made
 					recalls = t.trim(recalls, now, h.sid, 0)
 				}
 			}
@@ -121,7 +123,7 @@ func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder)
 		t.sessions[h.sid].recalled[ino] = now
 		t.changed(t.sessions[h.sid])
 	}
-	if ino == lcfs.WholeVolume { // the only one that its session has
+	if ino == lcfs.WholeVolume { // the session has no other lease
 		return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}, Number: t.number})
 	}
 	for i := range actions {
@@ -133,9 +135,9 @@ func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder)
 	return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}})
 }
 
-// Made notes that a request which was let in makes directories on which its session keeps a
-// lease to write: nobody else can know of them yet. If it fails they never exist, and the
-// leases stand in nobody's way.
+// GrantNewDirs grants write leases on the directories that an admitted request creates: no other
+// session can know them yet. If the request fails, the directories never exist and the leases block
+// nothing.
 func (t *Table) GrantNewDirs(sid lcfs.SessionID, dirs []lcfs.Ino) {
 	if t.alone == (lcfs.SessionID{}) && t.sessions[sid] != nil {
 		for _, ino := range dirs {
@@ -144,10 +146,10 @@ func (t *Table) GrantNewDirs(sid lcfs.SessionID, dirs []lcfs.Ino) {
 	}
 }
 
-// Leave ends a visit; done tells whether its request took effect. As a gift, the session
-// gets leases on the directories, if it alone uses them. open tells whether another session
-// holds anything open there: it may have data that it has not sent, and must not have to
-// wait for a lease when it does.
+// EndAccess ends an access; done says whether its request took effect. As a gift, the session gets
+// leases on the directories that no other session uses. open reports whether another session holds
+// a file open in a directory. Such a session may have unsent data, and must not have to wait for a
+// lease to commit it.
 func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	open func(lcfs.Ino, lcfs.SessionID) bool) (actions []Action) {
 	for _, ino := range v.dirs {
@@ -156,7 +158,7 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 		d.uses = slices.Delete(d.uses, i, i+1)
 	}
 	s := t.sessions[v.sid]
-	// else a note in the log says what it has, and that is all
+	// a silent session gets nothing: its sleep note must list all that it has
 	awake := s != nil && now.Sub(s.heard) < SilentLimit
 	gift := Action{Kind: Grant, SID: v.sid, Write: v.write}
 	for _, ino := range v.dirs {
@@ -176,8 +178,8 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	return actions
 }
 
-// free reports whether the session of a visit may have a lease like it on a directory, and has
-// none.
+// free reports whether the session of an access may get a lease of the same mode on a directory,
+// and does not have it yet.
 func (t *Table) free(now time.Time, ino lcfs.Ino, v *Access) bool {
 	if d := t.disputes.of[ino]; now.Before(d.until) && d.but != v.sid {
 		return false
@@ -189,13 +191,13 @@ func (t *Table) free(now time.Time, ino lcfs.Ino, v *Access) bool {
 		}
 	}
 	uses := d.uses
-	if whole := t.dirs[lcfs.WholeVolume]; whole != nil { // requests of one who had that lease
+	if whole := t.dirs[lcfs.WholeVolume]; whole != nil { // requests that began under the volume lease
 		uses = slices.Concat(uses, whole.uses)
 	}
 	return !slices.ContainsFunc(uses, func(u use) bool { return u.sid != v.sid && (u.write || v.write) })
 }
 
-// grant notes a lease, maybe in place of a lesser one.
+// grant records a lease, which replaces the session's earlier lease on the directory.
 func (t *Table) grant(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
 	d := t.dirs[ino]
 	if d == nil {
@@ -209,10 +211,10 @@ func (t *Table) grant(ino lcfs.Ino, sid lcfs.SessionID, write bool) {
 	d.holders = append(d.holders, holder{sid: sid, write: write})
 	s.leases[ino] = struct{}{}
 	t.changed(s)
-	t.retry = true // who waits for several has this one recalled, too
+	t.retry = true // a waiting request must recall this lease, too
 }
 
-// drop notes that a session has no lease on a directory any more.
+// drop removes a session's lease on a directory.
 func (t *Table) drop(ino lcfs.Ino, sid lcfs.SessionID) {
 	t.retry = true
 	s := t.sessions[sid]
@@ -231,20 +233,20 @@ func (t *Table) drop(ino lcfs.Ino, sid lcfs.SessionID) {
 	t.changed(s)
 }
 
-// remove forgets a holder. There may be thousands, so ask the session first whether it is one.
+// remove deletes a holder. There may be thousands, so check session.leases before calling it.
 func (d *directory) remove(sid lcfs.SessionID) {
 	d.holders = slices.DeleteFunc(d.holders, func(h holder) bool { return h.sid == sid })
 }
 
-// tidy forgets a directory that nobody has a lease on or uses.
+// tidy forgets a directory that has no leases and no requests.
 func (t *Table) tidy(ino lcfs.Ino) {
 	if d := t.dirs[ino]; d != nil && len(d.holders)+len(d.uses) == 0 {
 		delete(t.dirs, ino)
 	}
 }
 
-// often counts leases that were recalled because others wanted them, and reports when there were
-// several.
+// often counts a recall that another session caused, and reports whether it completes a run of
+// several in quick succession.
 func (s *session) often(now time.Time) bool {
 	if now.Sub(s.wanted) > time.Second {
 		s.times = 0
@@ -254,7 +256,7 @@ func (s *session) often(now time.Time) bool {
 	return s.times == 0
 }
 
-// trim recalls all leases of a session but some.
+// trim recalls a session's leases; but is the number of leases to spare.
 func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but int) []Action {
 	for ino := range t.sessions[sid].leases {
 		d := t.dirs[ino]
@@ -270,8 +272,8 @@ func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but in
 	return actions
 }
 
-// Returned notes that a session has returned leases on directories, or that on the whole volume if
-// number is that one's.
+// Returned records that a session has returned the leases on dirs or, if number is not 0, the
+// volume lease with that number.
 func (t *Table) Returned(now time.Time, sid lcfs.SessionID, number uint64, dirs []lcfs.Ino) {
 	if number != 0 {
 		if dirs = nil; t.alone == sid && t.number == number {
@@ -280,21 +282,21 @@ func (t *Table) Returned(now time.Time, sid lcfs.SessionID, number uint64, dirs 
 	}
 	for _, ino := range dirs {
 		t.drop(ino, sid)
-		if d, ok := t.disputes.last(now, ino); ok { // who waits gets its turn, however long this took
+		if d, ok := t.disputes.last(now, ino); ok { // the waiting request gets its turn, however late the return
 			d.until = now.Add(d.length)
 			t.disputes.of[ino] = d
 		}
 	}
 }
 
-// Claim notes that these are all leases on directories that a session has, beside that on the whole
-// volume: what it was sent and did not get, or returned without our hearing of it, is over. It is
-// called after Hello. false: another has one of them, so that the session must not go on.
+// Claim replaces a session's directory leases with the ones that its hello claims. That voids
+// grants that the mount never got, and completes returns that the leader never got. Call it after
+// Hello. Claim returns false if another session has a conflicting lease; the session must then end.
 func (t *Table) Claim(now time.Time, sid lcfs.SessionID, leases []Lease) bool {
 	s := t.sessions[sid]
 	s.gifts = true
 	for ino := range s.leases {
-		if ino != lcfs.WholeVolume { // Hello has seen to that
+		if ino != lcfs.WholeVolume { // Hello has handled the volume lease
 			t.drop(ino, sid)
 		}
 	}
@@ -304,7 +306,7 @@ func (t *Table) Claim(now time.Time, sid lcfs.SessionID, leases []Lease) bool {
 			return false
 		}
 		t.grant(l.Dir, sid, l.Write)
-		if l.Returning { // else a greater one might be granted, which the return would end
+		if l.Returning { // otherwise a write lease might be granted, which the return would end
 			t.dirs[l.Dir].holders[len(t.dirs[l.Dir].holders)-1].recalled = true
 			s.recalled[l.Dir] = now
 			t.changed(s)

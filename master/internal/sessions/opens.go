@@ -7,28 +7,28 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Opens knows which inodes are held open by which session, so that a file without a name lives as
-// long as somebody reads it. A mount does not tell of files that it opens under a lease, only of
-// those whose last name it removes, and of all that are open when it returns the lease.
+// Opens records which session holds which inodes open, so that a file without a name lives as long
+// as a program uses it. A mount does not report each file that it opens under a lease. It reports
+// an open file when it removes the file's last name, and all open files when it returns the lease.
 type Opens struct {
-	// to the directory whose lease covers the inode, 0 = unknown
+	// per session, each open inode with the directory whose lease covers it (0 if unknown)
 	by    map[lcfs.SessionID]map[lcfs.Ino]lcfs.Ino
-	count map[lcfs.Ino]int                    // sessions
-	dirs  map[lcfs.Ino]map[lcfs.SessionID]int // inodes that each session holds open there
+	count map[lcfs.Ino]int                    // number of sessions that hold the inode open
+	dirs  map[lcfs.Ino]map[lcfs.SessionID]int // per directory, each session's number of open inodes
 	freed map[lcfs.Ino]struct{}
 }
 
 // Opened is an inode that is held open, and the directory whose lease covers it.
 type Opened struct{ Ino, Dir lcfs.Ino }
 
-// NewOpens begins a term.
+// NewOpens returns an empty Opens for a new term.
 func NewOpens() *Opens {
 	return &Opens{by: map[lcfs.SessionID]map[lcfs.Ino]lcfs.Ino{}, count: map[lcfs.Ino]int{},
 		dirs: map[lcfs.Ino]map[lcfs.SessionID]int{}, freed: map[lcfs.Ino]struct{}{}}
 }
 
-// Add notes that the session holds these inodes open, however often. Ones that are
-// being freed are passed over.
+// Add records that the session holds these inodes open; repeats do not count. It skips inodes that
+// are being freed.
 func (o *Opens) Add(sid lcfs.SessionID, list ...Opened) {
 	held := o.by[sid]
 	if held == nil {
@@ -50,7 +50,7 @@ func (o *Opens) Add(sid lcfs.SessionID, list ...Opened) {
 	}
 }
 
-// Remove notes that it no longer does.
+// Remove records that the session no longer holds these inodes open.
 func (o *Opens) Remove(sid lcfs.SessionID, inos ...uint64) {
 	for _, n := range inos {
 		if dir, ok := o.by[sid][lcfs.Ino(n)]; ok {
@@ -72,7 +72,7 @@ func (o *Opens) drop(sid lcfs.SessionID, ino, dir lcfs.Ino) {
 	}
 }
 
-// Replace notes that these are all that the session holds open.
+// Replace sets the complete list of inodes that the session holds open.
 func (o *Opens) Replace(sid lcfs.SessionID, list []Opened) {
 	for ino, dir := range o.by[sid] {
 		o.drop(sid, ino, dir)
@@ -92,11 +92,11 @@ func (o *Opens) Elsewhere(dir lcfs.Ino, sid lcfs.SessionID) bool {
 	return others > 0
 }
 
-// Held reports whether anybody holds the inode open.
+// Held reports whether any session holds the inode open.
 func (o *Opens) Held(ino lcfs.Ino) bool { return o.count[ino] > 0 }
 
-// Free asks whether an inode without names may be freed. If so, nobody can open it any more until
-// Freed.
+// Free reports whether an inode without names may be freed. If so, no session can open it until
+// Freed is called.
 func (o *Opens) Free(ino lcfs.Ino) bool {
 	if o.Held(ino) {
 		return false
@@ -105,7 +105,7 @@ func (o *Opens) Free(ino lcfs.Ino) bool {
 	return true
 }
 
-// Freed ends what Free began, whatever has come of it.
+// Freed ends the block that Free set, whether or not the inode was freed.
 func (o *Opens) Freed(ino lcfs.Ino) { delete(o.freed, ino) }
 
 // Freeing reports whether the inode is being freed.
@@ -114,7 +114,7 @@ func (o *Opens) Freeing(ino lcfs.Ino) bool {
 	return ok
 }
 
-// HeldBy reports whether the session does.
+// HeldBy reports whether the session holds the inode open.
 func (o *Opens) HeldBy(sid lcfs.SessionID, ino lcfs.Ino) bool {
 	_, ok := o.by[sid][ino]
 	return ok
@@ -123,5 +123,5 @@ func (o *Opens) HeldBy(sid lcfs.SessionID, ino lcfs.Ino) bool {
 // All lists the inodes that the session holds open.
 func (o *Opens) All(sid lcfs.SessionID) []lcfs.Ino { return slices.Collect(maps.Keys(o.by[sid])) }
 
-// Len is the number of inodes that the session holds open.
+// Len returns the number of inodes that the session holds open.
 func (o *Opens) Len(sid lcfs.SessionID) int { return len(o.by[sid]) }

@@ -6,29 +6,28 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// noteAfter is silence after which a note is made of a session that is in nobody's
-// way. A mount gives up a stream after half of SilentLimit, so that one whose link is
-// bad has been heard by then.
+// noteAfter is the silence after which a session that blocks no other gets a sleep note. A mount
+// gives up a stream after half of SilentLimit, so a mount with a bad link has been heard by then.
 const noteAfter = 3 * SilentLimit / 2
 
-// sleep is what the log knows of a session that is silent.
+// sleep is the state of a session's sleep note.
 type sleep struct {
-	forgets bool // its mount heeds that leases to read are over
-	// when a note was last asked for since the session was heard, zero if it was not
+	forgets bool // the mount drops its read leases when a welcome says so
+	// when a note was last requested; zero if none was since the session's hello
 	noted  time.Time
-	logged bool // there may be a note in the log
-	asleep bool // there is one, and the session has not said hello since
+	logged bool // the log may have a note
+	asleep bool // the log has a note, and the session has not said hello since
 }
 
-// Had is what a session that sleeps still has.
+// SleepNote lists the leases that a sleeping session keeps.
 type SleepNote struct {
-	Lease   uint64  // on the volume, 0 = none
+	Lease   uint64  // the number of the volume lease; 0 if none
 	Leases  []Lease // on directories
-	Forgets bool    // the others, to read, are over
+	Forgets bool    // the read leases have ended and are not listed
 }
 
-// Note returns what to note of a session, for which Sleep has asked. ok = false: it has been heard
-// since. Nothing that it says on its present stream may count from now on.
+// Note returns the sleep note of a session, after a Sleep action. ok is false if the session has
+// been heard since. Otherwise the caller must ignore the session's current stream from now on.
 func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool) {
 	s := t.sessions[sid]
 	if s == nil || !s.hello || s.asleep || now.Sub(s.heard) < SilentLimit {
@@ -47,14 +46,14 @@ func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool)
 	return had, true
 }
 
-// Noted says what has become of the note of a session that was made at a time. If the log has it
-// the leases to read are over, unless the session has come back meanwhile.
+// Noted records whether the log took the note that was made at the given time. If it did, the
+// session's read leases end, unless the session has come back meanwhile.
 func (t *Table) Noted(made time.Time, sid lcfs.SessionID, logged bool) {
 	s := t.sessions[sid]
 	switch {
 	case s == nil || s.noted != made:
 	case !logged:
-		s.forgets = false // it ends if it is in somebody's way
+		s.forgets = false // the session ends if it blocks another
 		t.changed(s)
 	default:
 		s.asleep = true
@@ -67,8 +66,8 @@ func (t *Table) Noted(made time.Time, sid lcfs.SessionID, logged bool) {
 	}
 }
 
-// Asleep begins a term for a session of which the log has a note: it is known what it has, and
-// that it believes nothing.
+// Asleep adds, at the start of a term, a session that has a sleep note in the log. The note
+// replaces the session's hello; the mount is known to trust none of its leases.
 func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	s := t.add(sid, now.Add(-SilentLimit))
 	s.hello, s.sleep = true, sleep{forgets: had.Forgets, noted: now, logged: true, asleep: true}
@@ -81,8 +80,9 @@ func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	}
 }
 
-// Wake is called after Hello. slept: the session's leases to read are over. logged: the log has to
-// hear that it is back, and then Woken be called, before its mount is welcomed.
+// Wake ends a session's sleep; call it after Hello. slept says that the session's read leases have
+// ended. logged says that the caller must remove the note from the log and call Woken before it
+// welcomes the mount.
 func (t *Table) Wake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
 	s := t.sessions[sid]
 	slept, logged = s.asleep && s.forgets, s.logged
@@ -90,14 +90,14 @@ func (t *Table) Wake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
 	return slept, logged
 }
 
-// Woken notes that the log has no note of a session any more.
+// Woken records that the log no longer has a sleep note of the session.
 func (t *Table) Woken(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.logged = false
 	}
 }
 
-// reads reports whether what a session has yet to return are leases to read alone.
+// reads reports whether all leases that a session has yet to return are read leases.
 func (t *Table) reads(sid lcfs.SessionID) bool {
 	for ino := range t.sessions[sid].recalled {
 		if t.writes(ino, sid) {
@@ -107,7 +107,7 @@ func (t *Table) reads(sid lcfs.SessionID) bool {
 	return true
 }
 
-// writes reports whether a session has a lease to write on a directory.
+// writes reports whether a session has a write lease on a directory.
 func (t *Table) writes(ino lcfs.Ino, sid lcfs.SessionID) bool {
 	for _, h := range t.dirs[ino].holders {
 		if h.sid == sid {

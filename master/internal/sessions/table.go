@@ -6,29 +6,29 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// How long things last. A mount believes its leases for 8 s from sending the last keep-alive that
-// was answered.
+// Timeouts. A mount trusts its leases for 8 s from sending the last keep-alive that was answered.
 const (
-	// SilentLimit is silence after which a mount has stopped believing in its leases.
+	// SilentLimit is the silence after which a mount has stopped trusting its leases.
 	SilentLimit = 10 * time.Second
-	// to return a lease, from the recall on; five times as long for one who is busy flushing
+	// time to return a recalled lease; five times as long for a mount that is busy flushing
 	recallLimit = 60 * time.Second
-	absentLimit = time.Hour   // silence after which a session ends though it is in nobody's way
-	aloneAfter  = time.Second // without others a mount gets the lease on the whole volume
+	absentLimit = time.Hour   // silence after which a session ends even if it blocks no other
+	aloneAfter  = time.Second // a mount that is alone for this long gets the volume lease
 )
 
 // ActionKind says what the leader has to do.
 type ActionKind uint8
 
-// The kinds.
+// The kinds of actions.
 const (
 	Grant  ActionKind = iota + 1 // tell the session that it has leases
-	Recall                       // ask it to return them
-	End                          // end it in the log, then call Ended
-	Sleep                        // note in the log what it has, as Note says, then call Noted
+	Recall                       // ask the session to return leases
+	End                          // end the session in the log, then call Ended
+	Sleep                        // write the result of Note to the log, then call Noted
 )
 
-// Action is one decision. It has been noted: it comes once, End and Sleep again only after a while.
+// Action is one decision of the table. The table issues each action once; it repeats only End and
+// Sleep, after a while.
 type Action struct {
 	Kind   ActionKind
 	SID    lcfs.SessionID
@@ -39,23 +39,23 @@ type Action struct {
 }
 
 type session struct {
-	hello  bool      // in this term
-	heard  time.Time // hello or keep-alive, at first the start of the term
-	asked  time.Time // last request admitted, or sign of flushing
+	hello  bool      // has said hello in this term
+	heard  time.Time // last hello or keep-alive; at first the start of the term
+	asked  time.Time // last admitted request, or last sign of flushing
 	busy   int       // requests admitted and not done
-	locked time.Time // when somebody last wanted a lock that it has, or may have
-	ending time.Time // of the last End, zero if there was none
+	locked time.Time // when a lock was last wanted that the session has, or may have
+	ending time.Time // time of the last End action; zero if there was none
 	sleep
-	place // among others
+	place
 
-	gifts    bool // it takes leases on directories
+	gifts    bool // the mount accepts directory leases
 	leases   map[lcfs.Ino]struct{}
-	recalled map[lcfs.Ino]time.Time // those of them that it has yet to return, and since when
-	wanted   time.Time              // when another last wanted one
-	times    int                    // that this happened in quick succession
+	recalled map[lcfs.Ino]time.Time // the leases that it has yet to return, with the time of the recall
+	wanted   time.Time              // when another session last wanted one of its leases
+	times    int                    // how often that happened in quick succession
 }
 
-// add begins with a session of which nothing is known, in place of what was known.
+// add adds a blank session, replacing any earlier record of it.
 func (t *Table) add(sid lcfs.SessionID, heard time.Time) *session {
 	t.forget(sid)
 	s := &session{heard: heard, leases: map[lcfs.Ino]struct{}{}, recalled: map[lcfs.Ino]time.Time{}}
@@ -64,24 +64,24 @@ func (t *Table) add(sid lcfs.SessionID, heard time.Time) *session {
 	return s
 }
 
-// Table is what one leader knows of the sessions, from the beginning of its term to its end.
+// Table holds one leader's knowledge of the sessions during its term.
 type Table struct {
 	sessions map[lcfs.SessionID]*session
 	sessionTotals
-	Notes bool // all masters understand notes of sessions that sleep
+	Notes bool // all masters support sleep notes
 	retry bool // see Retry
-	woken bool // so is one that slept
+	woken bool // a silent session has been heard again; see Retry
 
 	dirs     map[lcfs.Ino]*directory
 	disputes disputes
 
-	alone   lcfs.SessionID // has the lease on the whole volume; zero: nobody
+	alone   lcfs.SessionID // the holder of the volume lease; zero if none
 	number  uint64         // of that lease
-	granted uint64         // the last such number in this term
+	granted uint64         // the last such number issued in this term
 }
 
-// New begins a term. known are the sessions in the log. Numbers of leases are unique because term
-// is.
+// New returns the table for a new term. known lists the sessions in the log. Lease numbers are
+// unique because they include term.
 func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 	t := &Table{sessions: map[lcfs.SessionID]*session{}, granted: term << 32, dirs: map[lcfs.Ino]*directory{},
 		disputes: disputes{of: map[lcfs.Ino]dispute{}}}
@@ -92,8 +92,8 @@ func New(now time.Time, term uint64, known []lcfs.SessionID) *Table {
 	return t
 }
 
-// Hello notes a session's new stream; the session is in the log. claim is the number of the lease
-// on the whole volume that it says it has, 0 if none. kept tells whether that is true.
+// Hello records a new stream of a session that is in the log. claim is the number of the volume
+// lease that the mount claims, or 0. kept says whether the session keeps that lease.
 func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept bool) {
 	s := t.sessions[sid]
 	if s == nil {
@@ -102,30 +102,30 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 		t.found = now
 	}
 	kept = claim != 0 && (t.alone == sid && t.number == claim ||
-		// granted by an earlier leader, and nobody has been given anything since
+		// granted by an earlier leader, and this leader has granted nothing yet
 		!s.hello && len(t.dirs) == 0 && t.granted&0xffffffff == 0)
 	s.hello, s.heard, t.retry = true, now, true
 	since, recalled := s.recalled[lcfs.WholeVolume]
-	t.drop(lcfs.WholeVolume, sid) // the grant did not arrive, or the return did not
+	t.drop(lcfs.WholeVolume, sid) // the grant or the return may have been lost
 	if kept {
 		t.hold(sid, claim)
 	}
-	if kept && recalled { // that may not have arrived, and is repeated, but the time runs on
+	if kept && recalled { // the recall may have been lost and is repeated, but its deadline stays
 		s.recalled[lcfs.WholeVolume] = since
 	}
 	t.changed(s)
 	return kept
 }
 
-// hold notes who has the lease on the whole volume.
+// hold gives the volume lease to a session.
 func (t *Table) hold(sid lcfs.SessionID, number uint64) {
 	t.alone, t.number = sid, number
 	t.grant(lcfs.WholeVolume, sid, true)
 }
 
-// Heard notes a keep-alive, and reports whether to answer it. One who keeps leases from others for
-// too long gets no answers any more, so that it has stopped believing in them when its session
-// ends. flushing says that it is writing what has to be written before it can return them.
+// Heard records a keep-alive, and reports whether to answer it. A mount that keeps recalled leases
+// for too long gets no more answers, so it has stopped trusting them when its session ends.
+// flushing says that the mount is flushing in order to return them.
 func (t *Table) Heard(now time.Time, sid lcfs.SessionID, flushing bool) bool {
 	s := t.sessions[sid]
 	if s == nil {
@@ -137,7 +137,7 @@ func (t *Table) Heard(now time.Time, sid lcfs.SessionID, flushing bool) bool {
 	if t.Overdue(now, sid) {
 		return false
 	}
-	if now.Sub(s.heard) >= SilentLimit { // it is admitted again
+	if now.Sub(s.heard) >= SilentLimit { // the session is admitted again
 		t.woken = true
 		defer t.changed(s)
 	}
@@ -145,9 +145,9 @@ func (t *Table) Heard(now time.Time, sid lcfs.SessionID, flushing bool) bool {
 	return true
 }
 
-// Overdue reports whether a session has had its time to return what was recalled, or is being
-// ended. It must not be welcomed then. It may have much to flush: as long as requests come, it gets
-// more time.
+// Overdue reports whether a session has missed the deadline for returning a recalled lease, or is
+// being ended. The leader must not welcome such a session. A mount may have much to flush, so it
+// gets more time as long as its requests keep coming.
 func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
 	if s == nil {
@@ -156,7 +156,7 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 	if !s.ending.IsZero() && now.Sub(s.ending) < SilentLimit {
 		return true
 	}
-	unwanted := latest(t.deserted, s.only) // who has to return something may take its time while nobody waits
+	unwanted := latest(t.deserted, s.only) // the deadline does not run while no other session is awake
 	for _, since := range s.recalled {
 		late := now.Sub(latest(since, unwanted))
 		if late >= 5*recallLimit || late >= recallLimit && now.Sub(s.asked) >= SilentLimit {
@@ -166,7 +166,7 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 	return false
 }
 
-// Locked notes that somebody wants a lock that the session has.
+// Locked records that a request waits for a lock that the session has.
 func (t *Table) Locked(now time.Time, sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.locked = now
@@ -174,11 +174,11 @@ func (t *Table) Locked(now time.Time, sid lcfs.SessionID) {
 	}
 }
 
-// Unheard notes that somebody wants a lock while sessions have not said in this term which they
-// have.
+// Unheard records that a request waits for a lock while some sessions have not reported their locks
+// in this term.
 func (t *Table) Unheard(now time.Time) { t.locked = now }
 
-// Ended notes that the session has ended in the log.
+// Ended removes a session that has ended in the log, with its leases.
 func (t *Table) Ended(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		for ino := range s.leases {
@@ -196,15 +196,17 @@ func (t *Table) forget(sid lcfs.SessionID) {
 	}
 }
 
-// Admit asks whether a request of the session may be worked on now. If so, Done has to follow. If
-// not, ask again when Retry says so. dirs are those whose leases cover what it changes.
+// Admit reports whether a request of the session may be handled now. If so, the caller must call
+// Done afterwards. If not, it asks again when Retry returns true. dirs are the directories whose
+// leases cover the request's changes.
 func (t *Table) Admit(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 	s := t.sessions[sid]
 	if s == nil || !s.hello || !t.Settled() && !t.covers(sid, true, dirs) {
 		return false
 	}
 	if now.Sub(s.heard) >= SilentLimit {
-		// it slept, and others may have been given leases at any moment: a keep-alive wakes it
+		// the session slept, and its leases may go to other sessions at any moment; a keep-alive
+		// wakes it
 		return false
 	}
 	s.busy++
@@ -213,7 +215,7 @@ func (t *Table) Admit(now time.Time, sid lcfs.SessionID, dirs []lcfs.Ino) bool {
 	return true
 }
 
-// Done ends what Admit began.
+// Done ends a request that Admit admitted.
 func (t *Table) Done(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.busy--
@@ -221,13 +223,13 @@ func (t *Table) Done(sid lcfs.SessionID) {
 	}
 }
 
-// Settled reports whether each session has said hello in this term: what they claimed and hold open
-// is known.
+// Settled reports whether every session has said hello in this term, so that all leases and open
+// inodes are known.
 func (t *Table) Settled() bool { return t.are[unheard] == 0 }
 
-// Retry reports whether anything has happened since it was last asked for which Admit or Enter may
-// now let in what they did not. Thousands may wait for the last to say hello: before that it is in
-// vain, but for one that slept.
+// Retry reports whether, since its last call, something has happened after which Admit or
+// BeginAccess may accept a request that they refused. Thousands of requests may wait for the last
+// hello. Before that hello a retry is pointless, unless a silent session has woken.
 func (t *Table) Retry() bool {
 	retry := t.woken || t.retry && t.Settled()
 	if retry {
@@ -236,8 +238,8 @@ func (t *Table) Retry() bool {
 	return retry
 }
 
-// State is "live", "late" or "lost" (has not said hello to this leader) for people; "" if
-// there is no such session.
+// State describes a session for people: "live", "late", or "lost" if it has not said hello to this
+// leader. It returns "" for an unknown session.
 func (t *Table) State(now time.Time, sid lcfs.SessionID) string {
 	s := t.sessions[sid]
 	switch {
@@ -251,8 +253,8 @@ func (t *Table) State(now time.Time, sid lcfs.SessionID) string {
 	return "live"
 }
 
-// Leases counts the leases on directories that a session has, and those of them that it has yet to
-// return. That on the whole volume is not among them.
+// Leases counts a session's directory leases, and those among them that it has yet to return. The
+// volume lease does not count.
 func (t *Table) Leases(sid lcfs.SessionID) (has, recalled int) {
 	if s := t.sessions[sid]; s != nil && sid != t.alone {
 		return len(s.leases), len(s.recalled)
@@ -260,8 +262,8 @@ func (t *Table) Leases(sid lcfs.SessionID) (has, recalled int) {
 	return 0, 0
 }
 
-// Writer returns the session that has a lease to write on a directory or the whole volume, zero if
-// none has.
+// Writer returns the session that has the write lease on a directory or on the whole volume, or
+// zero.
 func (t *Table) Writer(dir lcfs.Ino) lcfs.SessionID {
 	if d := t.dirs[dir]; d != nil && len(d.holders) > 0 && d.holders[0].write {
 		return d.holders[0].sid

@@ -8,11 +8,11 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Position returns the newest command that is applied, with proof of it; nil if the log does not
-// have it any more. A caller that answers from the state first, and then sends this with the
-// answer, lets the receiver know how far the masters had come.
+// Position returns the position of the newest applied command, with a proof, or nil if the log no
+// longer has that command. A caller that first reads the state and then sends the position with its
+// answer lets the receiver know how far the log had come.
 func (t *Term) Position() *wire.LogPosition {
-	if t.Node == nil { // the term is played by a test
+	if t.Node == nil { // in tests
 		return nil
 	}
 	index, incarnation := consensus.Newest(t.Node), uint32(t.Cluster().Incarnation)
@@ -30,8 +30,8 @@ func (t *Term) Position() *wire.LogPosition {
 	return p
 }
 
-// Lacks reports whether a command that somebody says was applied is missing in this log. Trimmed
-// commands count as there. Somebody may be wrong or lie: see Proven.
+// Lacks reports whether this log lacks the command that a mount or chunkserver says was applied.
+// Trimmed commands count as present. The sender may be wrong or lie: see Proven.
 func (t *Term) Lacks(p *wire.LogPosition) bool {
 	have := uint32(t.Cluster().Incarnation)
 	if p.GetIndex() == 0 || p.Incarnation != have {
@@ -41,7 +41,7 @@ func (t *Term) Lacks(p *wire.LogPosition) bool {
 	return known && state.EntryTime(command) != p.Time
 }
 
-// Proven reports whether masters have made p.
+// Proven reports whether p carries a valid proof from the masters.
 func (t *Term) Proven(p *wire.LogPosition) bool {
 	want := t.Secrets().PositionProof(p.Incarnation, p.Index, p.Time)
 	return hmac.Equal(p.Proof, want[:])

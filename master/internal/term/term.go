@@ -15,13 +15,13 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// PageSize is how many rows are looked at in one View, during which no command is applied.
+// PageSize is the number of rows to read in one View, which blocks the applying of commands.
 const PageSize = 512
 
-// CapabilityLife is how long somebody may read or write a replica before he asks again.
+// CapabilityLife is how long a capability to read or write a replica is valid.
 const CapabilityLife = time.Hour
 
-// Config is what a term has from its master.
+// Config holds the parts of the master that a term needs.
 type Config struct {
 	Number uint64
 	ID     lcfs.ServerID // of the master that leads
@@ -30,10 +30,10 @@ type Config struct {
 	Node   *consensus.Node
 	Log    *slog.Logger
 
-	Clock   func() time.Time // by which credentials expire
+	Clock   func() time.Time // the clock by which credentials expire
 	Secrets func() *secrets.Secrets
-	Masters func() []string // where all masters are, this one first
-	Streams *sync.WaitGroup // for what serves streams, which may end after the term
+	Masters func() []string // the addresses of all masters, this one first
+	Streams *sync.WaitGroup // counts the goroutines of streams, which may outlive the term
 }
 
 // Term is the time for which this master leads.
@@ -44,7 +44,7 @@ type Term struct {
 	ctx     context.Context // ends with the term
 	cancel  context.CancelFunc
 	cluster atomic.Pointer[state.Cluster]
-	// the newest that Position has made; nil: none
+	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
 
@@ -53,7 +53,7 @@ type Term struct {
 	over    bool // nothing may be added to running; guarded by mu
 }
 
-// New begins a term. All entries of earlier terms are applied.
+// New begins a term. All entries of earlier terms must be applied.
 func New(ctx context.Context, c Config) *Term {
 	t := &Term{Config: c, work: make(chan struct{}, 1)}
 	t.ctx, t.cancel = context.WithCancel(ctx)
@@ -92,16 +92,16 @@ func (t *Term) Over() bool { return t.ctx.Err() != nil }
 // View calls f with the state of one moment.
 func (t *Term) View(f func(v *state.View)) { t.State.View(f) }
 
-// Propose puts a command into the log and waits until it is applied. It is taken even if the log's
-// disk is nearly full, so it has to be one that frees something or is rare. A refusal is an error
-// of its kind.
+// Propose puts a command into the log and waits until it is applied. The log accepts the command
+// even if its disk is nearly full, so the command must free space or be rare. If the state refuses
+// the command, Propose returns an error of the refusal's kind.
 func (t *Term) Propose(cmd state.Command) (*state.Result, error) {
 	entry, err := state.Encode(time.Now().UnixNano(), cmd)
 	if err != nil {
 		return nil, err
 	}
 	answer, err := t.Node.ProposeFreeing(t.ctx, entry)
-	if lcfs.KindOf(err) == lcfs.Interrupted { // not the caller was, but the term
+	if lcfs.KindOf(err) == lcfs.Interrupted { // the term has ended; the caller was not interrupted
 		err = lcfs.Errorf("propose", lcfs.Unavailable, "another master leads now")
 	}
 	if err != nil {
@@ -111,8 +111,8 @@ func (t *Term) Propose(cmd state.Command) (*state.Result, error) {
 	return r, r.Err()
 }
 
-// Submit gives a command its place in the log, as Propose does, but does not wait. wait has to be
-// called once.
+// Submit is like Propose, but returns as soon as the command has its place in the log's order. The
+// caller must call wait exactly once.
 func (t *Term) Submit(cmd state.Command) (wait func() error) {
 	entry, err := state.Encode(time.Now().UnixNano(), cmd)
 	if err != nil {
@@ -128,7 +128,8 @@ func (t *Term) Submit(cmd state.Command) (wait func() error) {
 	}
 }
 
-// Now returns the time by which credentials expire. Others learn it from here.
+// Now returns the time by which credentials expire. Mounts and chunkservers take their time from
+// it.
 func (t *Term) Now() time.Time {
 	if t.Clock != nil {
 		return t.Clock()
@@ -136,7 +137,7 @@ func (t *Term) Now() time.Time {
 	return time.Now()
 }
 
-// Wake has the loops look at the state now.
+// Wake makes the leader's background loops run a round now.
 func (t *Term) Wake() {
 	select {
 	case t.work <- struct{}{}:
@@ -144,13 +145,14 @@ func (t *Term) Wake() {
 	}
 }
 
-// Work returns the channel on which Wake is heard.
+// Work returns the channel that Wake signals.
 func (t *Term) Work() <-chan struct{} { return t.work }
 
-// Cluster returns the cluster's settings and incarnation, as ReadCluster found them.
+// Cluster returns the cluster's settings and incarnation as of the last ReadCluster.
 func (t *Term) Cluster() *state.Cluster { return t.cluster.Load() }
 
-// ReadCluster takes them over from the state, and reports whether there is a cluster.
+// ReadCluster loads the settings and the incarnation from the state, and reports whether the
+// cluster exists.
 func (t *Term) ReadCluster() (ok bool) {
 	var c state.Cluster
 	t.View(func(v *state.View) { c, ok = v.Cluster() })
