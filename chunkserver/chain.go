@@ -18,7 +18,7 @@ import (
 
 const (
 	heartbeat  = 250 * time.Millisecond
-	maxSyncs   = 64 // of one chain under way
+	maxSyncs   = 64 // syncs in progress on one chain
 	maxOpening = 8 << 10
 )
 
@@ -26,7 +26,7 @@ const (
 type chain struct {
 	s       *Server
 	conn    *wire.DataConn
-	frame   wire.Frame // of OpOpen: names the chunk
+	frame   wire.Frame // the OpOpen frame, which names the chunk
 	allowed pki.Capability
 	key     pki.ReceiptKey
 	replica *store.Replica
@@ -36,11 +36,11 @@ type chain struct {
 	syncs  chan struct{}
 	wg     sync.WaitGroup // heartbeat and syncs
 	mu     sync.Mutex
-	failed bool // the peer has been told; guarded by mu
+	failed bool // the failure was reported to the peer; guarded by mu
 }
 
-// serveChain takes the frames of a chunk that is being written, until the peer closes it. An
-// error ends the connection.
+// serveChain receives the frames of a chunk that is being written, until the peer closes the chain.
+// An error ends the connection.
 func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 	if f.Length > maxOpening {
 		return lcfs.Errorf("serve", lcfs.Invalid, "a chain of %d bytes", f.Length)
@@ -58,7 +58,7 @@ func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 	var last wire.Frame
 	if err != nil {
 		c.fail(f.ID, err)
-		err = io.EOF // the peer has nothing to say any more
+		err = io.EOF // the peer will send nothing more
 	} else if err = s.reply(conn, f, nil, nil); err == nil {
 		last, err = c.receive()
 	}
@@ -73,7 +73,7 @@ func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 	return err
 }
 
-// open creates the replica here and, at the same time, those of the next servers.
+// open creates the replica on this server and, in parallel, on the next servers.
 func (c *chain) open(payload []byte) error {
 	const op = "open"
 	h, err := wire.ParseHops(payload)
@@ -112,8 +112,8 @@ func (c *chain) open(payload []byte) error {
 	return nextErr
 }
 
-// heartbeat tells the peer that this server lives, and if the next one has failed or the disk
-// hangs. The work on the disk goes on then: it cannot be stopped.
+// heartbeat tells the peer that this server is alive, and reports a failed next server or a hanging
+// disk. The disk operation itself cannot be stopped, and continues.
 func (c *chain) heartbeat(opened <-chan struct{}) {
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
@@ -142,8 +142,8 @@ func (c *chain) heartbeat(opened <-chan struct{}) {
 	}
 }
 
-// fail reports to the peer, once, why the chain has failed. What the peer still sends is thrown
-// away.
+// fail reports the first failure of the chain to the peer. Later frames from the peer are
+// discarded.
 func (c *chain) fail(id uint64, err error) {
 	c.mu.Lock()
 	first := !c.failed
@@ -153,7 +153,7 @@ func (c *chain) fail(id uint64, err error) {
 		c.s.log.Warn("chain failed", "chunk", c.frame.Chunk, "err", err)
 		f := c.frame
 		f.ID = id
-		_ = c.s.reply(c.conn, f, err, nil) // if the peer has gone, reading says so
+		_ = c.s.reply(c.conn, f, err, nil) // if the peer has gone, the next read fails
 	}
 }
 
@@ -189,7 +189,7 @@ func (c *chain) receive() (wire.Frame, error) {
 		case f.Chunk != c.frame.Chunk || f.Salt != c.frame.Salt:
 			return f, lcfs.Errorf("serve", lcfs.Invalid, "chunk %s in a chain of %s", f.Chunk, c.frame.Chunk)
 		case c.hasFailed():
-			c.conn.Drain() // so that the peer hears why, and ends the connection
+			c.conn.Drain() // so that the peer reads the error and closes the connection
 			return f, io.EOF
 		case f.Op == wire.OpAppend || f.Op == wire.OpAppendRoot:
 			err = c.append(f, b)
@@ -204,7 +204,7 @@ func (c *chain) receive() (wire.Frame, error) {
 	}
 }
 
-// permits checks that the capability that opened the chain allows one operation.
+// permits checks that the chain's capability allows an operation.
 func (c *chain) permits(op pki.Ops, end int64) error {
 	if c.s.now().UnixMilli() >= c.allowed.Expiry {
 		return lcfs.Errorf("use capability", lcfs.Unauthenticated, "expired")
@@ -212,8 +212,9 @@ func (c *chain) permits(op pki.Ops, end int64) error {
 	return c.allowed.Permits(&c.conn.Ticket, op, &c.replica.Header, c.replica.Epoch, end)
 }
 
-// append passes the bytes on and writes them. Space is reserved first, so that what does
-// not fit here goes nowhere; and so does what turns out not to come from the peer.
+// append forwards the bytes to the next server and writes them. It first reserves space and
+// authenticates the bytes, so that it forwards nothing that does not fit here or does not come from
+// the peer.
 func (c *chain) append(f wire.Frame, p []byte) error {
 	if err := c.permits(pki.OpAppend, int64(f.Offset)+int64(len(p))); err != nil {
 		return err
@@ -241,8 +242,8 @@ func (c *chain) append(f wire.Frame, p []byte) error {
 	return c.replica.Append(f.Offset, p)
 }
 
-// sync answers with receipts once the disks have synced, ours and those of the next servers at the
-// same time.
+// sync syncs this replica and those of the next servers in parallel, and answers with their
+// receipts.
 func (c *chain) sync(f wire.Frame, payload []byte) error {
 	if len(payload) != 40 {
 		return lcfs.Errorf("sync", lcfs.Invalid, "%d bytes are no root", len(payload))
@@ -280,7 +281,7 @@ func (c *chain) sync(f wire.Frame, payload []byte) error {
 		}
 		c.s.counts.syncs.Add(1)
 		r := c.key.Receipt(&c.allowed, nonce, f.Chunk, int64(f.Offset), root)
-		// if the peer has gone, reading says so
+		// if the peer has gone, the next read fails
 		_ = c.s.reply(c.conn, f, nil, append(r.Append(nil), rest...))
 	})
 	return nil

@@ -21,30 +21,31 @@ import (
 
 // Config configures a chunkserver.
 type Config struct {
-	ID     lcfs.ServerID // only for joining; "" = the masters draw one
+	ID     lcfs.ServerID // only for joining; "" = the masters choose one
 	Disks  []string      // directories; the first one also holds the identity
 	Listen string        // HOST:PORT of the data plane; port 0 takes a free one
-	// HOST:PORT for the others, if it differs from Listen; without a port, that of Listen is used
+	// Advertise is the HOST:PORT that peers use, if it differs from Listen. Without a port, the
+	// port of Listen is used.
 	Advertise   string
 	Gossip      string   // HOST:PORT, UDP and TCP; "" = no gossip
 	HTTP        string   // HOST:PORT of /metrics; "" = none
 	Version     string   // of lcfs, for /metrics
 	Zone        string   // failure domain: rack, room, site
-	Masters     []string // HOST:PORT; if empty, those that were known last
-	MemoryLimit int64    // bytes of unused buffers that are kept
-	Connections int      // data connections at once
-	// a closed chunk is read back from the disk within this time; 0 = only by ScrubPeriod
+	Masters     []string // HOST:PORT; if empty, the last known masters
+	MemoryLimit int64    // bytes of idle buffers to keep
+	Connections int      // limit on simultaneous data connections
+	// ReadBack is the time within which a closed chunk is first scrubbed; 0 = only by ScrubPeriod.
 	ReadBack    time.Duration
-	ScrubPeriod time.Duration  // every chunk is read again after this time; 0 = never
-	ScrubRate   int64          // bytes per second of that
-	Patience    time.Duration  // with a disk, before it counts as hanging; 0 = 30 seconds
+	ScrubPeriod time.Duration  // time between two scrubs of a chunk; 0 = never
+	ScrubRate   int64          // bytes per second that the scrub reads
+	Patience    time.Duration  // wait after which a disk counts as hanging; 0 = 30 seconds
 	Network     client.Network // zero = TCP
-	Log         *slog.Logger   // nil = silence
-	// points: chunkserver.append, .forwarded, .receipt, .read, and those of the store
+	Log         *slog.Logger   // nil = no log
+	// Fault has the points chunkserver.append, .forwarded, .receipt, .read, and those of the store.
 	Fault *fault.Set
 }
 
-// Default returns the configuration of a chunkserver on the usual ports, without a disk yet.
+// Default returns the configuration of a chunkserver on the usual ports, with no disks.
 func Default() Config {
 	return Config{
 		Listen: ":9410", Gossip: ":9411", HTTP: "127.0.0.1:9412",
@@ -53,7 +54,7 @@ func Default() Config {
 	}
 }
 
-// Validate refuses what can never work. Kind Invalid.
+// Validate refuses a configuration that can never work. Kind Invalid.
 func (c *Config) Validate() error {
 	const op = "configure chunkserver"
 	if len(c.Disks) == 0 {
@@ -79,30 +80,30 @@ func (c *Config) Validate() error {
 	return nil
 }
 
-// Exists reports whether disk belongs to a chunkserver. What a cut-off Join has left does not
-// count: it can be repeated.
+// Exists reports whether disk belongs to a chunkserver. The leftovers of an interrupted Join do not
+// count, so Join can be repeated.
 func Exists(disk string) bool {
 	_, err := os.Stat(filepath.Join(disk, store.VersionFile))
 	return err == nil
 }
 
-// RanAs reports whether the last chunkserver on these disks was this user's, and has found nothing
-// there that is not. Then all files are.
+// RanAs reports whether the last chunkserver on these disks ran as this user and could read every
+// file that it tried. If so, all files belong to the user.
 func RanAs(disks []string, uid int) bool {
 	return len(disks) > 0 && store.RanAs(disks, uid)
 }
 
-// Ended reports whether disk has the identity of a chunkserver whose certificate has ended: it has
-// to Join again, and keeps what it has.
+// Ended reports whether disk holds a chunkserver's identity with an expired certificate. That
+// server must Join again, and keeps its replicas.
 func Ended(disk string) bool {
 	identity, err := pki.Load(disk)
 	return err == nil && identity.Usable(time.Now()) != nil
 }
 
-// Join makes this machine a chunkserver of the cluster that made the token: it enrols and writes
-// the identity to the first disk. Nothing on the disks is changed if they belong to another
-// cluster, hold other files or have a newer format (kinds Exist, VersionMismatch), or if the
-// masters refuse the token.
+// Join makes this machine a chunkserver of the cluster that issued the token: it enrols, and writes
+// the identity to the first disk. Join changes nothing if the masters refuse the token, or if a
+// disk belongs to another cluster, holds other files or has a newer format (kinds Exist,
+// VersionMismatch).
 func Join(ctx context.Context, c Config, token string) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -139,7 +140,7 @@ func Join(ctx context.Context, c Config, token string) error {
 	return Setup(c, identity, reply.Masters)
 }
 
-// rejoin gets another certificate for a chunkserver whose own has ended.
+// rejoin gets a new certificate for a chunkserver whose certificate has expired.
 func rejoin(ctx context.Context, c Config, t pki.Token) error {
 	old, err := pki.Load(c.Disks[0])
 	if err != nil {
@@ -155,8 +156,8 @@ func rejoin(ctx context.Context, c Config, t pki.Token) error {
 	return Setup(c, identity, reply.Masters)
 }
 
-// Setup writes what Run needs to the disks: for a chunkserver that has got its identity otherwise
-// than by Join. Disks that are set up already stay as they are.
+// Setup prepares the disks for Run, for a chunkserver that got its identity without Join. Disks
+// that are already set up stay as they are.
 func Setup(c Config, identity *pki.Identity, masters []string) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -184,7 +185,7 @@ func Setup(c Config, identity *pki.Identity, masters []string) error {
 	return nil
 }
 
-const mastersFile = "masters" // addresses, one a line
+const mastersFile = "masters" // one address on each line
 
 func saveMasters(dir string, masters []string) error {
 	path := filepath.Join(dir, mastersFile)

@@ -19,20 +19,20 @@ import (
 )
 
 const (
-	// of a leader that says something every 2 s: another one may lead by now
+	// The leader sends a message every 2 s. After this much silence, another master may lead.
 	silence      = 7 * time.Second
 	usageEvery   = time.Second
-	leastPause   = 100 * time.Millisecond // between rounds of trying all masters; doubled up to
+	leastPause   = 100 * time.Millisecond // between rounds over all masters; doubles up to longestPause
 	longestPause = 2 * time.Second
 	roundsToWarn = 5
 	orderWorkers = 4
 	copyWorkers  = 2
-	maxOrders    = 256 // received and not begun; then the leader has to wait
+	maxOrders    = 256 // queued orders; with more, the leader must wait
 	version      = "lcfs 1"
 )
 
-// control keeps a control stream to the leader open until ctx ends, or this server has left the
-// cluster, which is the error then.
+// control keeps a control stream to the leader open until ctx ends. It returns an error only if
+// this server has left the cluster.
 func (s *Server) control(ctx context.Context) (err error) {
 	g := gossip{s: s}
 	defer g.close()
@@ -80,7 +80,7 @@ func (s *Server) control(ctx context.Context) (err error) {
 	return err
 }
 
-// noteMasters keeps the masters' addresses for the next start.
+// noteMasters saves the masters' addresses for the next start.
 func (s *Server) noteMasters(addrs []string) {
 	if len(addrs) == 0 {
 		return
@@ -94,13 +94,13 @@ func (s *Server) noteMasters(addrs []string) {
 type controlStream struct {
 	s        *Server
 	stream   grpc.BidiStreamingClient[wire.Report, wire.Order]
-	attached func(*wire.Attached) // called from run's goroutine, again when masters have come
-	term     uint64               // 0 until it has taken this server
-	since    time.Time            // when it did
-	refused  bool                 // it has another server with this identity
-	left     bool                 // it says that this server has left the cluster
+	attached func(*wire.Attached) // called from run's goroutine, and again when the masters change
+	term     uint64               // 0 until the leader has accepted this server
+	since    time.Time            // when the leader accepted this server
+	refused  bool                 // the leader has another server with this identity
+	left     bool                 // the leader says that this server has left the cluster
 	reports  chan *wire.Report
-	orders   chan *wire.Order // but for copies
+	orders   chan *wire.Order // all orders except copies
 	copies   chan *wire.Order
 }
 
@@ -124,7 +124,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 		c.s.log.Warn("what the disk has of the masters' position makes no sense", "err", err)
 		hello.Position = nil
 	}
-	// Recv has the reason if this fails
+	// if Send fails, Recv returns the reason
 	_ = c.stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: hello}})
 	first, err := c.stream.Recv()
 	if err != nil {
@@ -146,11 +146,11 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	c.term, c.since = first.Term, time.Now()
 	c.s.log.Info("attached to the leader", "master", master.Addr, "term", first.Term)
 
-	// Run waits for these, not this stream: an order may hang with its disk. The next leader hears
-	// nothing of it and gives it again.
+	// Run waits for these goroutines, but this stream does not: an order may hang on its disk. The
+	// next leader gets no report of that order, and repeats it.
 	running := &c.s.running
 	running.Go(func() {
-		defer cancel() // nobody takes reports any more, for which run may be waiting
+		defer cancel() // run may be blocked on a report that will never be sent
 		c.send(ctx)
 	})
 	for range orderWorkers {
@@ -159,7 +159,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	for range copyWorkers {
 		running.Go(func() { c.work(ctx, c.copies) })
 	}
-	running.Go(func() { c.tellHeld(ctx, a) }) // once all is loaded: orders wait for it
+	running.Go(func() { c.tellHeld(ctx, a) }) // waits until all disks are loaded; orders wait, too
 	c.attached(a)
 	late := time.AfterFunc(silence, cancel)
 	defer late.Stop()
@@ -182,7 +182,7 @@ func (s *Server) setClock(now int64) {
 	}
 }
 
-// send is the one goroutine that writes to the stream.
+// send is the only goroutine that writes to the stream.
 func (c *controlStream) send(ctx context.Context) {
 	tick := time.NewTicker(usageEvery)
 	defer tick.Stop()
@@ -194,7 +194,7 @@ func (c *controlStream) send(ctx context.Context) {
 		case <-tick.C:
 			for _, d := range c.s.damages(told) {
 				damaged := &wire.Damaged{Chunk: uint64(d.ID), Epoch: uint64(d.Epoch), Why: d.Why}
-				// the next Send fails too
+				// if this Send fails, the next one fails, too
 				_ = c.stream.Send(&wire.Report{Body: &wire.Report_Damaged{Damaged: damaged}})
 			}
 			r = c.usageReport()
@@ -202,7 +202,7 @@ func (c *controlStream) send(ctx context.Context) {
 			return
 		}
 		if c.stream.Send(r) != nil {
-			return // Recv has the reason
+			return // Recv returns the reason
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (c *controlStream) report(ctx context.Context, r *wire.Report) {
 
 // accept refuses the order of a past leader. Kind Fenced.
 func (c *controlStream) accept(o *wire.Order) error {
-	if o.Group != 0 { // a leader of each group has terms of its own
+	if o.Group != 0 { // each group of masters counts its own terms
 		return lcfs.Errorf("obey", lcfs.VersionMismatch, "an order of the masters' group %d, this lcfs knows one group",
 			o.Group)
 	}
@@ -260,7 +260,7 @@ func (c *controlStream) accept(o *wire.Order) error {
 	return err
 }
 
-// dispatch carries out at once what is quick and queues the rest. An order of a past leader ends
+// dispatch carries out quick orders at once, and queues the rest. An order of a past leader ends
 // the stream.
 func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
 	if err := c.accept(o); err != nil {
@@ -268,7 +268,7 @@ func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
 	}
 	queue := c.orders
 	switch b := o.Body.(type) {
-	case *wire.Order_Attached: // there are other masters now
+	case *wire.Order_Attached: // the set of masters has changed
 		c.attached(b.Attached)
 		return nil
 	case *wire.Order_Keys:
@@ -322,12 +322,12 @@ func (c *controlStream) work(ctx context.Context, orders <-chan *wire.Order) {
 					kind = lcfs.Unavailable // the leader asks again
 				}
 				if _, ok := o.Body.(*wire.Order_Finalize); ok && kind == lcfs.IO {
-					kind = lcfs.Corrupt // on a failed disk it will never be good
+					kind = lcfs.Corrupt // a replica on a failed disk can never be finalized
 				}
 				r.Kind, r.Error = uint32(kind), err.Error()
 			}
 			r.Id = o.Id
-			if o.GetErase() != nil || o.GetCopy() != nil { // the leader counts on what room there is now
+			if o.GetErase() != nil || o.GetCopy() != nil { // the leader needs the new free space
 				c.report(ctx, c.usageReport())
 			}
 			c.report(ctx, r)
@@ -335,8 +335,7 @@ func (c *controlStream) work(ctx context.Context, orders <-chan *wire.Order) {
 	}
 }
 
-// carryOut carries out one order. The report has a body even after an error, so that it says what
-// it is about.
+// carryOut carries out one order. The report has a body even after an error, to identify the chunk.
 func (s *Server) carryOut(ctx context.Context, o *wire.Order) (*wire.Report, error) {
 	finalized := func(chunk, epoch uint64, length uint32, root []byte) *wire.Report {
 		return &wire.Report{Body: &wire.Report_Finalized{Finalized: &wire.Finalized{Chunk: chunk, Epoch: epoch,
@@ -370,8 +369,8 @@ func (s *Server) carryOut(ctx context.Context, o *wire.Order) (*wire.Report, err
 	return &wire.Report{}, lcfs.Errorf("obey", lcfs.VersionMismatch, "an order that this lcfs does not know")
 }
 
-// gossipHost returns the address of this server's gossip for others, as far as it is known before
-// the gossip begins.
+// gossipHost returns the address at which peers reach this server's gossip, or "" if that is
+// unknown before the gossip starts.
 func (s *Server) gossipHost() string {
 	host, port, err := net.SplitHostPort(s.cfg.Gossip)
 	if err != nil || port == "0" {

@@ -15,13 +15,14 @@ import (
 )
 
 const (
-	copyLeaves     = 16 // read at once
+	copyLeaves     = 16 // leaves in one read
 	accusePatience = 10 * time.Second
 )
 
-// copyChunk makes a replica of a closed chunk: every leaf from what is here already, or else from
-// any replica that has it right. Kinds: Busy while another copy of the chunk is being made,
-// Unavailable if no source answers for some leaf, Corrupt if none is right, NoSpace, IO.
+// copyChunk creates a replica of a closed chunk. It takes each leaf from the old local replica if
+// that leaf is intact, and otherwise from any source that has it intact. Kinds: Busy while another
+// copy of the chunk runs; Unavailable if no source answers for some leaf; Corrupt if no source has
+// some leaf intact; NoSpace; IO.
 func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	const op = "copy"
 	if len(o.Header) != lcfs.ChunkHeaderSize || len(o.Root) != 32 {
@@ -32,7 +33,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 		return err
 	}
 	if _, busy := s.copying.LoadOrStore(o.Chunk, true); busy {
-		// the leader orders it again if it takes long
+		// the leader repeats the order if the copy takes long
 		return &lcfs.Error{Op: op, Kind: lcfs.Busy, Chunk: lcfs.ChunkID(o.Chunk)}
 	}
 	defer s.copying.Delete(o.Chunk)
@@ -71,7 +72,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	} else {
 		err = c.Finish()
 	}
-	for _, from := range bad { // it looks for itself, and tells the leader
+	for _, from := range bad { // make each bad source check its replica and report to the leader
 		ctx, cancel := context.WithTimeout(ctx, accusePatience)
 		_, _, _, _ = s.peers.ReplicaLeaves(ctx, from, wire.LeavesAnew)
 		cancel()
@@ -80,8 +81,8 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	return err
 }
 
-// findLeaves finds leaves that make the root: noted ones, here or elsewhere, or those over what
-// some disk has now, or else the right ones of several disks.
+// findLeaves finds leaf hashes that match the root. It tries the stored hashes here and at the
+// sources, then hashes computed from each disk, and last a combination of several disks' hashes.
 func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []client.Replica, length uint32,
 	root lcfs.Hash) (merkle.Algo, []lcfs.Hash, error) {
 	var tree merkle.Algo
@@ -125,8 +126,8 @@ func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []c
 
 const maxCombined = 1 << 12 // combinations tried
 
-// combine finds leaves that make the root when each list has some that are wrong. All have the same
-// length. nil: there are none.
+// combine picks leaves that match the root from lists that each have some wrong leaves. All lists
+// have the same length. combine returns nil if it finds no match.
 func combine(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []lcfs.Hash {
 	if len(lists) < 2 {
 		return nil
@@ -163,8 +164,8 @@ func combine(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []lcfs.Hash 
 	return nil
 }
 
-// fetch gets the leaves that are missing, and from no source more than those that the ones before
-// it did not have right. bad are the sources that had others. Kinds as copyChunk's.
+// fetch reads the missing leaves. It asks each source only for the leaves that earlier sources did
+// not supply intact. bad lists the sources that sent wrong leaves. Kinds as for copyChunk.
 func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Replica, length int) (bad []client.Replica,
 	err error) {
 	if _, n := c.Missing(0, 1); n == 0 {
@@ -173,7 +174,7 @@ func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Repl
 	b := s.buffers.Get(copyLeaves * lcfs.LeafSize)
 	defer s.buffers.Put(b)
 	var failures []error
-	for _, limit := range []int{copyLeaves, 1} { // one by one, should a disk have lost one of many
+	for _, limit := range []int{copyLeaves, 1} { // then one by one: a single bad leaf may fail a large read
 		for _, from := range sources {
 			wrong := false
 			for i, n := c.Missing(0, limit); n > 0; i, n = c.Missing(i+n, limit) {
@@ -184,7 +185,7 @@ func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Repl
 					if kind := lcfs.KindOf(err); kind == lcfs.IO || kind == lcfs.RangeInvalid || kind == lcfs.NotFound {
 						continue
 					}
-					break // it does not answer
+					break // the source does not answer
 				}
 				for k := i; len(part) > 0; k, part = k+1, part[min(len(part), lcfs.LeafSize):] {
 					err := c.Write(k, part[:min(len(part), lcfs.LeafSize)])
@@ -210,7 +211,7 @@ func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Repl
 	kind := lcfs.Corrupt
 	for _, err := range failures {
 		if k := lcfs.KindOf(err); k == lcfs.Unavailable || k == lcfs.Unauthenticated {
-			kind = lcfs.Unavailable // who does not answer may have it right
+			kind = lcfs.Unavailable // a source that does not answer may have the leaf intact
 		}
 	}
 	return bad, lcfs.E("copy", kind, errors.Join(failures[max(0, len(failures)-4):]...))

@@ -1,15 +1,15 @@
-// Package chunkserver keeps replicas of chunks and gives them to whoever shows a capability that a
-// master signed. It holds no volume key and decides nothing about the cluster: the leader's orders
-// come over a stream that this side opens.
+// Package chunkserver stores replicas of chunks, and serves them to peers that present a capability
+// signed by a master. A chunkserver holds no volume key and decides nothing about the cluster. It
+// opens a control stream to the leader, and carries out the leader's orders.
 //
-// A data connection has one user at a time and one goroutine here. While a chain is open on it, a
-// second one says every quarter of a second that the server is alive, and tells at once if the next
-// server of the chain has failed. Bytes are passed on before they are written, so that all servers
-// of a chain work at the same time. What a chain has to answer is syncs; each has a goroutine, so
-// that appends go on meanwhile. When the leader says that a session has ended, its connections are
-// closed, and it gets no others.
+// A data connection serves one request or chain at a time, with one goroutine. While a chain is
+// open, a second goroutine sends a heartbeat four times a second, and reports at once if the next
+// server of the chain has failed. A server forwards bytes before it writes them, so all servers of
+// a chain work in parallel. Appends get no answer; syncs do. Each sync has its own goroutine, so
+// appends continue meanwhile. When the leader reports that a session has ended, the server closes
+// the session's connections and refuses new ones.
 //
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that
-// carry out orders. Another one reads replicas back from the disks (scrub.go). Run ends all of
-// them, and closes the store last.
+// carry out orders. Another goroutine scrubs the replicas (scrub.go). Run ends all goroutines, and
+// closes the store last.
 package chunkserver

@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// gossip is this server's membership in the gossip. It is used by the control loop alone, but for
-// the joining of others, which takes long when they are silent.
+// gossip is this server's membership in the gossip pool. Only the control loop uses it. Joining
+// runs in a goroutine of its own, because it takes long if members are silent.
 type gossip struct {
 	s       *Server
 	pool    *member.Pool
@@ -23,13 +23,13 @@ func (g *gossip) addr() string {
 	return g.s.gossipHost()
 }
 
-// join joins the gossip with the key and the members that the leader names. A failure only means
-// that dead servers are found later, so it is logged; the next attachment tries again.
+// join joins the pool with the key and the members that the leader names. A failure only delays the
+// detection of dead servers, so join logs it; the next attachment tries again.
 func (g *gossip) join(a *wire.Attached) {
 	if g.s.cfg.Gossip == "" || len(a.GossipKey) == 0 {
 		return
 	}
-	if g.pool != nil { // with a new key if a server has left
+	if g.pool != nil { // the key changes when a server leaves
 		if err := g.pool.SetKey(a.GossipKey); err != nil {
 			g.s.log.Warn("gossip key not changed", "err", err)
 		}
@@ -44,7 +44,7 @@ func (g *gossip) join(a *wire.Attached) {
 			return
 		}
 		g.pool = pool
-		g.joining.Go(func() { // nobody here acts on events
+		g.joining.Go(func() { // discard the events: a chunkserver does not act on them
 			for range pool.Events() {
 			}
 		})

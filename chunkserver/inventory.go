@@ -13,8 +13,8 @@ const (
 	rangesPage    = 10000 // ranges in a report
 )
 
-// tellHeld tells a new leader what this server has: by ranges of chunk ids if it takes them, or
-// else every replica.
+// tellHeld reports this server's replicas to a new leader: as sums over ranges of chunk ids if the
+// leader supports that, and otherwise one by one.
 func (c *controlStream) tellHeld(ctx context.Context, a *wire.Attached) {
 	if a.Ranges {
 		c.heldRanges(ctx)
@@ -23,8 +23,8 @@ func (c *controlStream) tellHeld(ctx context.Context, a *wire.Attached) {
 	}
 }
 
-// heldRanges reports for each range how many replicas are here, and the sum over those that are
-// finalized. The leader asks for the inventory of ranges that are not as it expects.
+// heldRanges reports, for each range, the number of replicas and a checksum over the finalized
+// ones. The leader then requests the inventory of the ranges that differ from its state.
 func (c *controlStream) heldRanges(ctx context.Context) {
 	type held struct {
 		replicas uint32
@@ -56,7 +56,7 @@ func (c *controlStream) heldRanges(ctx context.Context) {
 	c.report(ctx, &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: page}})
 }
 
-// inventory reports every replica in some ranges, or with none of them in all.
+// inventory reports every replica in the ranges, or all replicas if ranges is empty.
 func (c *controlStream) inventory(ctx context.Context, ranges []uint64) {
 	wanted := map[uint64]bool{}
 	for _, id := range ranges {

@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// ErrLeft is in the error of Run.
+// ErrLeft is wrapped by the error of Run when this server has left the cluster.
 var ErrLeft = errors.New("has left the cluster for good")
 
 const (
-	leftTimes = 3 // that a leader has to say it
+	leftTimes = 3 // notices that are needed, over at least leftFor
 	leftFor   = 15 * time.Second
 )
 
-// farewell is what leaders say of a server that has left the cluster. One may be wrong for a
-// moment, as where masters were restored while an old one still ran.
+// removalNotices counts the leaders' notices that this server has left the cluster. One notice is
+// not enough: a leader may be wrong for a moment, as when the masters were restored while an old
+// one still ran.
 type removalNotices struct {
 	times int
 	first time.Time
 }
 
-// certain takes the end of a stream into account, and reports whether this server has left.
+// certain records the end of a stream, and reports whether this server has certainly left.
 func (f *removalNotices) certain(c *controlStream, now time.Time) bool {
-	if c.term != 0 { // a leader has taken it
+	if c.term != 0 { // a leader has accepted this server
 		*f = removalNotices{}
 	}
 	if !c.left {

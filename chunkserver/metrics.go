@@ -17,15 +17,15 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// counts is what the data plane has done since the start.
+// counts holds the counters of the data plane since the start.
 type counts struct {
 	appended, read, syncs atomic.Int64 // bytes, bytes, number
-	// leaves that copies took from other servers, and those that were wrong there
+	// leaves that copies fetched from other servers: intact ones, and wrong ones
 	fetched, bad atomic.Int64
 	checked      atomic.Int64 // bytes read back
 }
 
-// took is how long the disks took, by disk and operation.
+// took is a histogram of the latency of disk operations, by disk and operation.
 type took struct{ *prometheus.HistogramVec }
 
 func newTook() took {
@@ -40,7 +40,7 @@ func (t took) since(began time.Time, operation string, r *store.Replica) {
 	t.WithLabelValues(label(store.DiskOf(r)), operation).Observe(time.Since(began).Seconds())
 }
 
-// label returns a path as Prometheus takes it.
+// label turns a path into a valid Prometheus label.
 func label(dir string) string { return strings.ToValidUTF8(dir, "?") }
 
 func (s *Server) registry() *prometheus.Registry {
@@ -61,7 +61,7 @@ func (s *Server) registry() *prometheus.Registry {
 	return r
 }
 
-// usageMetrics show how the disks are, which are asked once for each scrape.
+// usageMetrics exports the state of the disks, which it reads once for each scrape.
 type usageMetrics struct{ s *Server }
 
 func gauge(name, help string, labels ...string) *prometheus.Desc {
@@ -88,7 +88,7 @@ func (m *usageMetrics) Describe(ch chan<- *prometheus.Desc) {
 	}
 }
 
-// Collect asks the disks.
+// Collect reads the state of the disks.
 func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 	show := func(d *prometheus.Desc, value float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)

@@ -10,10 +10,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// sendFileFrom is the size, in bytes, from which on it pays to let the kernel send the file.
+// sendFileFrom is the smallest read, in bytes, for which sendfile pays off.
 const sendFileFrom = 32 << 10
 
-// proofLife is how long it counts that a replica was read back and right.
+// proofLife is how long a successful scrub counts as proof that a replica is intact.
 const proofLife = 24 * time.Hour
 
 // serveRead answers OpRead, OpLeaves and OpFile. An error ends the connection.
@@ -79,12 +79,13 @@ func (s *Server) readable(c *wire.DataConn, f wire.Frame, capability []byte) (*s
 	if f.Op == wire.OpFile {
 		end = lcfs.MaxChunkSize // a descriptor has no bounds
 	}
-	// Any epoch will do: what is read is checked by the reader, and what is left of a replica after
-	// an attempt to make it anew may be all that there is of some leaf.
+	// Any epoch will do. The reader verifies the bytes, and a replica left over from a failed
+	// repair may hold the only intact copy of some leaf.
 	return r, allowed.Permits(&c.Ticket, op, &r.Header, allowed.Epoch, end)
 }
 
-// serveFile gives a mount on this machine the replica's file, so that it can read without us.
+// serveFile passes a descriptor of the replica's file to a mount on this machine, which then reads
+// without this server.
 func (s *Server) serveFile(c *wire.DataConn, f wire.Frame, r *store.Replica) error {
 	file, err := r.Share()
 	if err != nil {

@@ -7,22 +7,22 @@ import (
 )
 
 const (
-	manyLosses        = 3                // of a server's place, before another one is to blame
-	longestRivalPause = 30 * time.Second // doubled up to, from a second on
+	manyLosses        = 3                // lost streams in a row that indicate a duplicate
+	longestRivalPause = 30 * time.Second // the pause doubles from one second up to this
 )
 
-// rivalry detects that a server's disk has been copied and that both servers run: the leader then
-// refuses one of them, or ends the stream of one for that of the other, again and again.
+// duplicateDetector detects that a server's disk has been copied and that both servers run. The
+// leader then refuses one server, or keeps ending one server's stream in favour of the other's.
 type duplicateDetector struct {
-	term uint64 // of the leader that took this server last
-	lost int    // how often in a row it gave the place to another one
+	term uint64 // of the leader that last accepted this server
+	lost int    // how often in a row that leader preferred the other server
 }
 
-// pause takes the end of a stream into account, and returns how long to leave the place to the
-// other server; 0: there is none.
+// pause records the end of a stream, and returns how long to yield to the duplicate server. It
+// returns 0 if there is no duplicate.
 func (r *duplicateDetector) pause(c *controlStream, err error) time.Duration {
 	switch {
-	case c.term == 0 && !c.refused: // no leader: it says nothing about another server
+	case c.term == 0 && !c.refused: // no leader was reached, so no evidence
 		return 0
 	case c.refused, errors.Is(err, io.EOF) && c.term == r.term && time.Since(c.since) < 2*longestRivalPause:
 		r.lost++

@@ -9,11 +9,11 @@ import (
 	"lcfs/chunkserver/internal/store"
 )
 
-// scrub reads replicas back from the disks until ctx ends: new ones within Config.ReadBack, all
-// within Config.ScrubPeriod, and at once those that could not be read well. controlStream.send
-// reports what is damaged.
+// scrub reads replicas back from the disks until ctx ends: new replicas within Config.ReadBack, all
+// replicas within Config.ScrubPeriod, and at once those on which a read has failed.
+// controlStream.send reports the damage.
 func (s *Server) scrub(ctx context.Context) {
-	every := s.cfg.ReadBack / 2 // so that who has just missed a round is in time with the next
+	every := s.cfg.ReadBack / 2 // a replica that just misses a round is still in time
 	if every <= 0 || s.cfg.ScrubPeriod > 0 && s.cfg.ScrubPeriod < every {
 		every = s.cfg.ScrubPeriod
 	}
@@ -53,7 +53,7 @@ func (s *Server) scrubRound(ctx context.Context) {
 	}
 	slices.SortFunc(due, func(a, b *store.Replica) int { return cmp.Compare(a.Checked().Unix(), b.Checked().Unix()) })
 	rate := float64(max(s.cfg.ScrubRate, 1))
-	if s.cfg.ReadBack > 0 { // what was written in a hurry has to be read in one
+	if s.cfg.ReadBack > 0 { // a burst of writes needs a faster scrub
 		rate = max(rate, float64(fresh)/(s.cfg.ReadBack/4).Seconds())
 	}
 	pause := func(n int) {
@@ -85,18 +85,18 @@ func (s *Server) check(r *store.Replica, pause func(n int)) {
 			pause(n)
 		}
 	})
-	if err != nil { // also in store.Damaged
+	if err != nil { // store.Damaged has the error, too
 		s.log.Warn("replica checked", "chunk", r.ID, "err", err)
 	}
 }
 
 const (
-	maxDamages  = 256         // told at once
-	damageAgain = time.Minute // a damage that is still there is told again
+	maxDamages  = 256         // reported at once
+	damageAgain = time.Minute // damage that remains is reported again after this time
 )
 
-// damages returns damaged replicas that have not been reported to the leader lately. told has the
-// time of each report.
+// damages returns the damaged replicas that have not been reported to the leader recently. told
+// holds the time of each report.
 func (s *Server) damages(told map[*store.Replica]time.Time) (list []store.Damage) {
 	now := time.Now()
 	for r, at := range told {

@@ -19,13 +19,13 @@ import (
 )
 
 const (
-	writePatience = 30 * time.Second // with a peer that does not read what it has asked for
-	keysPatience  = 2 * time.Second  // of peers that come before the leader has sent the keys
+	writePatience = 30 * time.Second // wait for a peer that does not read its answer
+	keysPatience  = 2 * time.Second  // how long a new connection waits for the leader's first keys
 	maxCapability = 512
-	// after a failure that passes, such as too many open files
+	// pause after a transient failure, such as too many open files
 	acceptPause = 50 * time.Millisecond
 
-	maxStrangers = 256 // connections whose peers have proven nothing yet, beside Config.Connections
+	maxStrangers = 256 // unauthenticated connections, in addition to Config.Connections
 )
 
 // Server is a running chunkserver. Safe for concurrent use.
@@ -37,31 +37,31 @@ type Server struct {
 	store    *store.Store
 	keys     *pki.ServerKeys
 	peers    *client.Data
-	told     *wire.KnownServers // of the peers; only control uses it
+	told     *wire.KnownServers // the last list of peers; only control uses it
 	buffers  *buf.Pool
 	listener net.Listener
-	local    net.Listener // for clients on this machine; nil: they use the other one
+	local    net.Listener // for mounts on this machine; if nil, they use listener
 	masters  *client.Masters
-	clock    atomic.Int64 // master time less our time, nanoseconds
+	clock    atomic.Int64 // master time minus local time, in nanoseconds
 	running  sync.WaitGroup
 	strange  *pki.Strangers
-	slots    chan struct{} // one for each data connection whose peer is known
+	slots    chan struct{} // one for each authenticated data connection
 	keyed    chan struct{} // closed when the leader has sent the first keys
 	keysOnce sync.Once
-	copying  sync.Map // chunks of which a copy is being made
+	copying  sync.Map // chunks that are being copied
 	counts   counts
 	took     took
 
 	mu sync.Mutex
-	// with what the peer has proven to have; guarded by mu; nil when the server ends
+	// conns maps each connection to its peer's ticket. Guarded by mu; nil when the server ends.
 	conns map[net.Conn]pki.Ticket
 }
 
-// Run serves until ctx ends, then returns nil. ready is called once, from another goroutine, when
-// the leader knows this server; nil is allowed. Kinds: NotFound if the first disk has no identity:
-// Join first; Busy if another process runs on these disks; Exist, VersionMismatch, Corrupt;
-// Unauthenticated with pki.ErrEnded if the certificate has ended: Join again; and with ErrLeft once
-// this server is out of the cluster.
+// Run serves until ctx ends, then returns nil. ready, if not nil, is called once, from another
+// goroutine, when the leader knows this server. Kinds: NotFound if the first disk has no identity
+// (Join first); Busy if another process runs on these disks; Exist, VersionMismatch, Corrupt;
+// Unauthenticated with pki.ErrEnded if the certificate has expired (Join again), or with ErrLeft
+// once this server has left the cluster.
 func Run(ctx context.Context, c Config, ready func(*Server)) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -167,7 +167,7 @@ func (s *Server) close() {
 // ID returns the server's name in the cluster.
 func (s *Server) ID() lcfs.ServerID { return s.id }
 
-// Addr returns HOST:PORT at which others reach the data plane.
+// Addr returns the HOST:PORT at which peers reach the data plane.
 func (s *Server) Addr() string {
 	host, port, _ := net.SplitHostPort(s.listener.Addr().String())
 	if s.cfg.Advertise == "" {
@@ -231,11 +231,11 @@ func (s *Server) accept(l net.Listener) {
 func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	select {
 	case <-s.keyed:
-	case <-time.After(keysPatience): // then the peer is told that there are none
+	case <-time.After(keysPatience): // the peer is then refused for lack of keys
 	}
 	c, err := wire.AcceptData(conn, s.identity.CID, s.keys, s.now())
 	if lcfs.KindOf(err) == lcfs.Unavailable {
-		return // somebody who only wanted to see whether this server is there
+		return // the peer only checked that this server is up
 	}
 	if err != nil {
 		s.log.Warn("data connection refused", "peer", conn.RemoteAddr().String(), "err", err)
@@ -274,7 +274,7 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	}
 }
 
-// admit takes one of the places for data connections for a peer that has been authenticated.
+// admit takes a connection slot for an authenticated peer.
 func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) error {
 	const op = "accept connection"
 	s.mu.Lock()
@@ -283,7 +283,8 @@ func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) erro
 	}
 	s.mu.Unlock()
 	if s.keys.Ended(&t) {
-		// since the ticket was opened: whoever told of it may have looked at conns before
+		// The session ended after the ticket was checked, and endSessions may have missed this
+		// connection.
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the session has ended")
 	}
 	select {
@@ -311,7 +312,7 @@ func (s *Server) endSessions(sessions [][]byte) {
 	defer s.mu.Unlock()
 	for conn, t := range s.conns {
 		if s.keys.Ended(&t) {
-			// which waits for a disk from which a file is being sent
+			// Close may block on a disk from which a file is being sent
 			s.running.Go(func() { conn.Close() })
 		}
 	}

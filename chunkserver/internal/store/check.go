@@ -15,21 +15,20 @@ import (
 const (
 	maxToCheck = 1024 // replicas that wait to be checked
 	pageSize   = 4096
-	// for which a read of scanBuffer gives way: 1.3 s for the largest chunk
+	// how long each read of scanBuffer bytes yields to programs; 1.3 s in all for the largest chunk
 	longestWay = 20 * time.Millisecond
 )
 
-var never = time.Unix(0, 0) // modification time of leaves: the disk's bytes have not been read
+var never = time.Unix(0, 0) // modification time of the .leaves file of a replica that was never scrubbed
 
-// Damage is a finalized replica that does not have, or will not keep, the bytes that were
-// committed.
+// Damage is a finalized replica that has lost committed bytes, or lies on a failed disk.
 type Damage struct {
 	*Replica
 	Why string
 }
 
-// Damaged returns replicas that Check has found damaged and those on failed disks, as long as they
-// are here: at most limit, and none of those for which skip is true.
+// Damaged returns up to limit replicas that Check has found damaged or that lie on failed disks. It
+// leaves out the replicas for which skip returns true.
 func (s *Store) Damaged(limit int, skip func(*Replica) bool) (list []Damage) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -44,7 +43,7 @@ func (s *Store) Damaged(limit int, skip func(*Replica) bool) (list []Damage) {
 	return list
 }
 
-// ToCheck delivers replicas on which a read has failed. Whoever receives them calls Check.
+// ToCheck delivers replicas on which a read has failed. The receiver must call Check on them.
 func (s *Store) ToCheck() <-chan *Replica { return s.toCheck }
 
 func (r *Replica) isDamaged() bool {
@@ -61,7 +60,7 @@ func (r *Replica) CheckSoon() {
 	}
 }
 
-// Checked returns when Check last found the replica in order: zero if never.
+// Checked returns when Check last found the replica intact, or the zero time.
 func (r *Replica) Checked() time.Time {
 	if at := r.checked.Load(); at != 0 {
 		return time.Unix(at, 0)
@@ -69,8 +68,9 @@ func (r *Replica) Checked() time.Time {
 	return time.Time{}
 }
 
-// Distrust has every replica read back again soon, as if it were new: a disk has lost bytes that it
-// had reported as synced, so it may have lost others. Until then no replica is Proven.
+// Distrust schedules every replica for an early scrub, as if it were new. It is called when a disk
+// has lost bytes that it had reported as synced, as the disk may have lost more. No replica is
+// Proven until it is scrubbed again.
 func (s *Store) Distrust() {
 	s.cfg.Log.Warn("the disks have lost what was synced: all replicas are read again")
 	for _, r := range s.All() {
@@ -82,25 +82,25 @@ func (s *Store) Distrust() {
 	}
 }
 
-// resetChecked notes that the disk's bytes have not been read. mu is held.
+// resetChecked marks the replica as never scrubbed. mu is held.
 func (r *Replica) resetChecked() {
 	r.checked.Store(0)
-	// failed: it is checked later than it should be, after a restart
+	// if this fails, a restart delays the scrub
 	_ = os.Chtimes(r.disk.leavesFile(r.ID), never, never)
 }
 
-// Proven reports whether the replica was read back and right within life, and its file still looks
-// like that.
+// Proven reports whether the replica was found intact within the time life, and its file still has
+// the right size.
 func (r *Replica) Proven(life time.Duration) bool {
 	st, err := os.Stat(r.disk.chunkFile(r.ID))
 	return err == nil && st.Size() == int64(r.length.Load()) && time.Since(r.Checked()) < life && !r.isDamaged()
 }
 
-// Check reads a finalized replica from its disk and compares it with its root. A replica that
-// differs is Damaged from then on; noted leaves that differ are written anew. pause is called
-// with the number of bytes after each read. Kinds: Corrupt, IO, NotFound, Unavailable if this
-// machine could not even try; nil also for a replica that is not finalized, is known to be
-// damaged or was erased meanwhile.
+// Check reads a finalized replica from its disk and compares it with its root. If they differ, the
+// replica is Damaged from then on. If only the stored leaves differ, Check rewrites them. Check
+// calls pause with the number of bytes after each read. Kinds: Corrupt, IO, NotFound; Unavailable
+// if this machine lacked the resources to try. Check also returns nil for a replica that is not
+// finalized, is known to be damaged, or was erased meanwhile.
 func (r *Replica) Check(pause func(n int)) error {
 	state, length, root := r.Status()
 	if state != Good || r.isDamaged() {
@@ -126,11 +126,10 @@ func (r *Replica) Check(pause func(n int)) error {
 	return r.noteChecked(length, root, leaves)
 }
 
-// noteChecked notes that the replica is right on its disk, and writes its leaves anew if they are
-// not.
+// noteChecked records that the replica is intact, and rewrites its .leaves file if that is damaged.
 func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
 	if _, _, _, err := r.NotedLeaves(); err != nil {
-		r.mu.Lock() // so that the file is not that of a newer replica
+		r.mu.Lock() // keeps a newer replica from taking over the file
 		defer r.mu.Unlock()
 		if r.state != Good {
 			return nil
@@ -142,7 +141,7 @@ func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 	}
 	now := time.Now()
 	r.checked.Store(now.Unix())
-	// forgotten: it is checked again after a restart
+	// if this fails, the replica is checked again after a restart
 	_ = os.Chtimes(r.disk.leavesFile(r.ID), time.Time{}, now)
 	return nil
 }
@@ -156,23 +155,23 @@ func (s *Store) damage(r *Replica, why string) {
 	}
 }
 
-// Reading has whatever reads replicas back from the same disk give way, until the caller has read
-// and calls done.
+// Reading makes scrubs of the replica's disk yield to the caller, until the caller calls done.
 func Reading(r *Replica) (done func()) {
 	r.disk.readers.Add(1)
 	return func() { r.disk.readers.Add(-1) }
 }
 
-// giveWay returns when no program reads from the disk, or has read for long enough: whoever waits
-// for a whole chunk to be read back does not wait for ever.
+// giveWay waits until no program reads from the disk, but at most longestWay, because a caller may
+// be waiting for the whole chunk to be read back.
 func (d *disk) giveWay() {
 	for end := time.Now().Add(longestWay); d.readers.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 }
 
-// ReadBack returns the leaves over what the disk has now; each disk reads one replica at a time. If
-// they are not those of a finalized replica, that is checked. Kinds Corrupt, IO, NotFound.
+// ReadBack computes the leaves from the bytes on the disk; each disk reads one replica at a time.
+// If the leaves of a finalized replica do not match its root, ReadBack queues a check. Kinds
+// Corrupt, IO, NotFound.
 func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	state, length, root := r.Status()
 	if state != Good {
@@ -189,12 +188,12 @@ func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	return r.tree, length, leaves, err
 }
 
-// leavesOnDisk hashes what the disk has, not what memory has of it.
+// leavesOnDisk hashes the bytes on the disk, bypassing the page cache.
 func (r *Replica) leavesOnDisk(length uint32, pause func(int)) ([]lcfs.Hash, error) {
 	const op = "check"
 	path := r.disk.chunkFile(r.ID)
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT, 0)
-	if errors.Is(err, unix.EINVAL) { // the filesystem knows no direct reads
+	if errors.Is(err, unix.EINVAL) { // the filesystem does not support direct reads
 		if f, err = os.Open(path); err == nil {
 			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
 		}

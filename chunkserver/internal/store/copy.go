@@ -13,8 +13,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Copy is a replica that is being made leaf by leaf, from others and from what is here. It is
-// invisible until Finish. For one goroutine.
+// Copy is a replica that is being built leaf by leaf, from other servers and from an earlier local
+// replica. It is invisible until Finish. Not safe for concurrent use.
 type Copy struct {
 	replica *Replica
 	file    *os.File
@@ -24,9 +24,9 @@ type Copy struct {
 	root    lcfs.Hash
 }
 
-// BeginCopy starts a copy of a closed chunk, of which there must be no other. Finish or Abort must
-// follow. Kinds: Corrupt if the leaves do not make the root over length, NoSpace, IO, Exist if
-// this very replica is here.
+// BeginCopy starts a copy of a closed chunk. No other copy of that chunk may be in progress, and
+// Finish or Abort must follow. Kinds: Corrupt if the leaves do not match root and length; NoSpace;
+// IO; Exist if a replica with this salt and epoch is already here.
 func (s *Store) BeginCopy(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree merkle.Algo, length uint32,
 	root lcfs.Hash, leaves []lcfs.Hash) (*Copy, error) {
 	const op = "copy"
@@ -60,8 +60,8 @@ func (s *Store) BeginCopy(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, t
 
 func (r *Replica) temporary() string { return r.disk.path("tmp", r.ID.String()+chunkExt) }
 
-// Write writes leaf i. Kind Corrupt: the bytes are not those of the leaf, try another
-// source. IO, NoSpace: give up.
+// Write writes leaf i. Kind Corrupt means that the bytes are wrong: try another source. After IO or
+// NoSpace, give up.
 func (c *Copy) Write(i int, p []byte) error {
 	const op = "copy"
 	if i < 0 || i >= len(c.leaves) || merkle.LeafHash(c.replica.tree, p) != c.leaves[i] {
@@ -74,8 +74,8 @@ func (c *Copy) Write(i int, p []byte) error {
 	return nil
 }
 
-// Reuse copies the leaves that are right in an earlier replica of the chunk on this server, and
-// returns their number.
+// Reuse copies the intact leaves of an earlier local replica of the chunk, and returns their
+// number.
 func (c *Copy) Reuse(old *Replica) (n int) {
 	b := make([]byte, lcfs.LeafSize)
 	for i := range c.leaves {
@@ -87,8 +87,8 @@ func (c *Copy) Reuse(old *Replica) (n int) {
 	return n
 }
 
-// Missing returns the first leaf from i on that has not been written, and how many there are in a
-// row, at most limit. n is 0 if there is none.
+// Missing returns the first run of unwritten leaves from leaf i on, at most limit leaves long. n is
+// 0 if there is none.
 func (c *Copy) Missing(i, limit int) (first, n int) {
 	for i < len(c.written) && c.written[i] {
 		i++
@@ -99,8 +99,9 @@ func (c *Copy) Missing(i, limit int) (first, n int) {
 	return i, n
 }
 
-// Finish syncs the replica and puts it in the place of an earlier one of the same chunk, which
-// stays until then: it may be the only one to have some leaf. All leaves must have been written.
+// Finish syncs the copy and makes it replace an earlier replica of the chunk. The earlier replica
+// stays until then, because it may hold the only intact copy of some leaf. All leaves must have
+// been written.
 func (c *Copy) Finish() error {
 	const op = "copy"
 	r := c.replica
@@ -123,7 +124,7 @@ func (c *Copy) Finish() error {
 		return r.failedWrite(op, err)
 	}
 	if old != nil && old.disk != r.disk {
-		if err := r.store.discard(old); err != nil { // after a restart the newer one counts
+		if err := r.store.discard(old); err != nil { // after a restart, the newer replica wins
 			r.store.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk.dir, "err", err)
 			old.mu.Lock()
 			r.store.drop(old)
@@ -140,13 +141,13 @@ func (c *Copy) Finish() error {
 	return nil
 }
 
-// place moves the copy's files to their final names. An earlier replica that they
-// replace is dropped afterwards.
+// place moves the copy's files to their final names, and then drops an earlier replica that they
+// replace.
 func (c *Copy) place(old *Replica) error {
 	r := c.replica
 	replaces := old != nil && old.disk == r.disk
 	if replaces {
-		old.mu.Lock() // so that nobody else changes its files meanwhile
+		old.mu.Lock() // keeps other goroutines from changing its files
 		defer old.mu.Unlock()
 	}
 	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk.makeChunkDir(r.ID)); err != nil {
@@ -164,9 +165,9 @@ func (c *Copy) place(old *Replica) error {
 	return nil
 }
 
-// PrefixLeaves returns the leaves over the first bytes that the disk has of a replica. It may be
-// longer: if it was never finalized, or the masters were restored from a backup, when the chunk was
-// shorter. Kind RangeInvalid if it is shorter.
+// PrefixLeaves computes the leaves over the first length bytes of the replica on the disk. The
+// replica may be longer if it was never finalized, or if the masters were restored from a backup in
+// which the chunk was shorter. Kind RangeInvalid if the replica is shorter.
 func (r *Replica) PrefixLeaves(length uint32) (merkle.Algo, uint32, []lcfs.Hash, error) {
 	if r.Length() < length {
 		return 0, 0, nil, r.err("read leaves", lcfs.RangeInvalid, errGap)
@@ -175,8 +176,8 @@ func (r *Replica) PrefixLeaves(length uint32) (merkle.Algo, uint32, []lcfs.Hash,
 	return r.tree, length, leaves, err
 }
 
-// keepTail puts into quarantine what an earlier replica has behind length, if it was written before
-// the masters were restored.
+// keepTail links an earlier replica into quarantine if that replica is longer than length and was
+// written before the masters were restored.
 func (r *Replica) keepTail(old *Replica, length uint32) error {
 	if old == nil || old.Length() <= length || old.Epoch>>48 >= r.Epoch>>48 {
 		return nil

@@ -20,7 +20,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// VersionFile is written last when a disk is set up: without it there is none.
+// VersionFile marks a directory as a disk. Format writes it last.
 const VersionFile = "VERSION"
 
 const (
@@ -29,10 +29,10 @@ const (
 	fenceFile    = "fence"
 	positionFile = "position"
 	failedFile   = "failed"
-	foreignFile  = "foreign" // something here belongs to another user: see RanAs
+	foreignFile  = "foreign" // marks that some file here belongs to another user: see RanAs
 )
 
-// Owner is whose disk it is: what the id file says.
+// Owner is the chunkserver to which a disk belongs, as the id file records.
 type Owner struct {
 	CID    lcfs.ClusterID
 	Server lcfs.ServerID
@@ -42,16 +42,16 @@ func (o Owner) text() string {
 	return fmt.Sprintf("lcfs://%s/%s/%s\n", o.CID, lcfs.RoleChunkserver, o.Server)
 }
 
-// folders are those of a disk.
+// folders lists the subdirectories of a disk.
 var folders = []string{"chunks", "tmp", "trash", "quarantine"}
 
-// halfMade is what an interrupted Format leaves, and what mkfs makes.
+// halfMade lists the names that an interrupted Format or mkfs leaves behind.
 var halfMade = []string{"lost+found", "chunks", "tmp", "trash", "quarantine", "masters", idFile, idFile + ".new",
 	VersionFile + ".new"}
 
-// Check reports whether dir is a disk of the owner or can become one. It changes nothing. fresh:
-// the directory is empty or missing. Kinds: Exist if it belongs to somebody else or holds other
-// files, VersionMismatch, Corrupt.
+// Check verifies that dir is a disk of the owner or can become one, and changes nothing. fresh
+// means that the directory is empty or missing. Kinds: Exist if the directory has another owner or
+// holds other files; VersionMismatch; Corrupt.
 func Check(dir string, o Owner) (fresh bool, err error) {
 	const op = "open disk"
 	fail := func(k lcfs.Kind, why string) (bool, error) { return false, lcfs.Errorf(op, k, "%s %s", dir, why) }
@@ -89,8 +89,8 @@ func Check(dir string, o Owner) (fresh bool, err error) {
 	return false, nil
 }
 
-// Format makes dir a disk of the owner, if it is not one already. VERSION comes last:
-// without it there is no disk.
+// Format makes dir a disk of the owner, unless it is one already. It writes VERSION last, so an
+// interrupted Format leaves no disk.
 func Format(dir string, o Owner) error {
 	const op = "format disk"
 	fresh, err := Check(dir, o)
@@ -110,8 +110,8 @@ func Format(dir string, o Owner) error {
 	return nil
 }
 
-// replaceFile writes dir/name in one durable step, by way of a file in tmp. at is its
-// modification time; zero: now.
+// replaceFile writes dir/name atomically and durably, through a file in tmp. at is the modification
+// time; zero means now.
 func replaceFile(tmp, dir, name string, content []byte, at time.Time) error {
 	return osdisk.ReplaceBy(tmp, filepath.Join(dir, name), func(f *os.File) error {
 		_, err := f.Write(content)
@@ -124,27 +124,27 @@ type disk struct {
 	dir    string
 	lock   *os.File
 	failed atomic.Bool
-	why    atomic.Pointer[string] // it has failed; set before failed
+	why    atomic.Pointer[string] // the cause of the failure; set before failed
 	room   osdisk.Room
 	trash  atomic.Int64 // bytes in the trash, which count as free: see Replica.reserve
-	// writers that have waited for too long, and still do: see Store.begin
+	// the number of operations that have waited too long and still wait: see Store.begin
 	late atomic.Int32
-	look chan struct{} // has watch look now
+	look chan struct{} // makes watch check the disk now
 
 	writing, reading failureStreak
 
 	folders [256]folder  // by the last byte of their chunks' ids
-	read    atomic.Int64 // .leaves files that loading had to read, as the index did not have them
+	read    atomic.Int64 // .leaves files that loading had to read because the index lacked them
 
 	readers     atomic.Int32 // programs that wait for bytes: see giveWay
-	readingBack sync.Mutex   // held by the one who reads a replica back because somebody asks
+	readingBack sync.Mutex   // held while a replica is read back on request
 
-	emptying sync.Mutex // held by the one who empties the trash
+	emptying sync.Mutex // held while the trash is emptied
 	making   sync.Mutex // held until a new directory below chunks is durable
 }
 
-// openDisk locks a formatted directory, or one on which an empty disk is mounted: it takes the
-// place of one that has failed.
+// openDisk locks a formatted directory. If an empty disk is mounted at dir, openDisk formats it
+// first: such a disk replaces a failed one.
 func openDisk(dir string, o Owner) (*disk, error) {
 	const op = "open disk"
 	fresh, err := Check(dir, o)
@@ -168,25 +168,25 @@ func openDisk(dir string, o Owner) (*disk, error) {
 		return nil, lcfs.Errorf(op, lcfs.Busy, "another process uses %s", dir)
 	}
 	d := &disk{dir: dir, lock: lock, look: make(chan struct{}, 1)}
-	for _, name := range folders { // a repair of the filesystem may have taken some
+	for _, name := range folders { // fsck may have removed some
 		if err := os.Mkdir(d.path(name), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			_ = osdisk.Unlock(lock)
 			return nil, lcfs.E(op, lcfs.KindOf(err), err)
 		}
 	}
 	if err := osdisk.SyncDir(d.path("chunks")); err != nil {
-		// a process may have died before it could: see makeChunkDir
+		// the last process may have died before this sync: see makeChunkDir
 		_ = osdisk.Unlock(lock)
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	if _, err := os.Stat(d.path(failedFile)); err == nil {
-		why, _ := os.ReadFile(d.path(failedFile)) // it counts, whatever can be read of it
+		why, _ := os.ReadFile(d.path(failedFile)) // the file counts even if it cannot be read
 		d.setFailed(cmp.Or(strings.TrimSpace(string(why)), "it failed before"))
 	}
 	return d, nil
 }
 
-// setFailed marks the disk as failed and reports whether it was not before.
+// setFailed marks the disk as failed, and reports whether that is new.
 func (d *disk) setFailed(why string) bool {
 	d.why.CompareAndSwap(nil, &why)
 	return !d.failed.Swap(true)
@@ -204,7 +204,7 @@ func (d *disk) path(parts ...string) string {
 }
 
 // chunkDir returns the directory of a chunk's files. Chunks are spread by the last byte of their
-// ids: the first ones are the same for years.
+// ids, because the first bytes stay the same for years.
 func (d *disk) chunkDir(id lcfs.ChunkID) string { return d.folder(uint8(id)) }
 
 func (d *disk) folder(n uint8) string { return d.path("chunks", fmt.Sprintf("%02x", n)) }
@@ -219,7 +219,7 @@ func (d *disk) makeChunkDir(id lcfs.ChunkID) error {
 	}
 	if err == nil {
 		if err = osdisk.SyncDir(d.path("chunks")); err != nil {
-			os.Remove(d.chunkDir(id)) // or the next would take it for durable
+			os.Remove(d.chunkDir(id)) // otherwise the next call would take it for durable
 		}
 	}
 	return err
@@ -241,8 +241,8 @@ func (d *disk) checkPresent() error {
 	for _, name := range folders {
 		st, err := os.Stat(d.path(name))
 		if name == "quarantine" && errors.Is(err, fs.ErrNotExist) {
-			// a person has looked at what was there, and removed it
-			// what comes below says whether the disk takes no writes
+			// An operator has inspected and removed the folder. If Mkdir fails, the checks below
+			// find out whether the disk takes writes.
 			_ = os.Mkdir(d.path(name), 0o700)
 			continue
 		}
@@ -259,7 +259,7 @@ func (d *disk) checkPresent() error {
 	if st.Flags&unix.ST_RDONLY != 0 {
 		return unix.EROFS
 	}
-	// ext4 and xfs that have given up say so here, and not in their flags
+	// after a shutdown, ext4 and xfs fail this sync, but their flags do not change
 	return osdisk.SyncDir(d.dir)
 }
 
@@ -279,8 +279,8 @@ func (d *disk) checkIdentity() error {
 	return nil
 }
 
-// space returns the bytes of the disk, without those that are kept for root, and how many are free:
-// none if it can have no more files, or has failed.
+// space returns the disk's capacity, without the blocks reserved for root, and its free bytes. free
+// is 0 if the disk is out of inodes or has failed.
 func (d *disk) space() (capacity, free int64) {
 	st := d.room.Of(d.dir)
 	capacity, free = int64(st.Blocks-st.Bfree+st.Bavail)*st.Bsize, int64(st.Bavail)*st.Bsize
@@ -302,7 +302,7 @@ func (d *disk) nearlyFull() bool {
 	return free < capacity/20
 }
 
-// fdatasync returns os.ErrClosed if f has been closed.
+// fdatasync syncs the data of f. It returns os.ErrClosed if f has been closed.
 func fdatasync(f *os.File) error {
 	c, err := f.SyscallConn()
 	if err != nil {
@@ -314,18 +314,17 @@ func fdatasync(f *os.File) error {
 			serr = unix.Fdatasync(int(fd))
 		}
 	})
-	if err != nil { // it was not even tried
+	if err != nil { // the sync was not even tried
 		return os.ErrClosed
 	}
 	return serr
 }
 
-// fetch begins to read a range into the page cache, all of it at once. Left to itself
-// the kernel guesses how far to read ahead, and guesses low where several parts of a
-// file are read at the same time.
+// fetch starts reading a whole range into the page cache. The kernel's own read-ahead is too small
+// when several parts of a file are read at the same time.
 func fetch(f *os.File, off, n int64) { advise(f, off, n, unix.FADV_WILLNEED) }
 
-// reserve makes sure that writes up to end will find space. The file's size stays.
+// reserve allocates space for writes up to end, without changing the file's size.
 func reserve(f *os.File, from, end int64) error {
 	c, err := f.SyscallConn()
 	if err != nil {
@@ -338,7 +337,7 @@ func reserve(f *os.File, from, end int64) error {
 		}
 	})
 	if errors.Is(serr, unix.EOPNOTSUPP) || errors.Is(serr, unix.ENOSYS) {
-		serr = nil // a missing block is then found when it is written
+		serr = nil // a lack of space then shows at the write
 	}
 	return errors.Join(err, serr)
 }

@@ -1,48 +1,51 @@
 // Package store keeps a chunkserver's replicas on its disks. It knows nothing of networks, masters
-// or keys; what a caller may do has been judged before.
+// or keys; the caller has checked all permissions.
 //
 // Each disk is a directory:
 //
-//	VERSION, id, lock            format; whose disk it is; flock of the one process that uses it
+//	VERSION, id, lock            format; the owner; flock of the one process that uses the disk
 //	fence                        highest (incarnation, term) obeyed, number of starts
-//	position                     how far the masters had come
+//	position                     last known position of the masters' log
 //	failed                       exists once the disk has failed, until a person deletes it;
-//	                             nothing new is written here, also after a restart
-//	foreign                      exists while something here cannot be read by this user
-//	chunks/ef/0123456789abcdef.chunk    what the tree is over, see docs/FORMATS.md
+//	                             nothing new is written here, even after a restart
+//	foreign                      exists while this user cannot read some file here
+//	chunks/ef/0123456789abcdef.chunk    the chunk's bytes, see docs/FORMATS.md
 //	chunks/ef/0123456789abcdef.leaves   state, epoch, length, root and, once finalized, the leaves
-//	index/ef                     what the .leaves files in chunks/ef say, without their leaves
-//	tmp/ trash/ quarantine/      copies under way; erased; what makes no sense, for a person
+//	index/ef                     the heads of the .leaves files in chunks/ef
+//	tmp/ trash/ quarantine/      copies in progress; erased replicas; files for a person to inspect
 //
-// Invariants: nothing below a replica's length ever changes, except that a replica that is
-// finalized takes redo first. A Writing replica has one *os.File from its creation on, so that no
-// failed write-back is missed by its sync. A sync that failed is never repeated: the disk is
-// Failed. A replica that was Writing when the process ended is Frozen.
+// Invariants: the bytes below a replica's length never change, except that Finalize writes redo
+// first. A Writing replica keeps one *os.File from its creation on, so that its sync sees every
+// failed write-back. A failed sync is never repeated: the disk has failed. A replica that was
+// Writing when the process ended is Frozen.
 //
-// Open returns before it is known what the disks have. They are loaded side by side, folder by
-// folder; whoever needs a replica before that waits for its folder alone, and All for everything:
-// who takes a replica for missing has it made anew. The index saves loading from reading each
-// .leaves file. It is a copy, never the truth: an entry counts only for a file that has the inode
-// number and the time of the last change with which it was read, and both come from the kernel
-// alone. So an index that is old, cut, damaged, of another disk or missing costs time and nothing
-// else, and so does a release that knows of none. Sizes and times of replicas are always those of
-// the files. What was changed in the last two seconds is not noted: the kernel's clock has ticks.
+// Open returns before the disks are loaded. They load in parallel, folder by folder. A call that
+// needs a replica waits only for that replica's folder, and All waits for all folders: a replica
+// wrongly reported as missing would be repaired needlessly.
 //
-// Damage is found by Check, which a scrubber calls, and remembered until the replica is
-// erased or made anew; a replica on a Failed disk is damaged, too. Whatever a caller had
-// trouble reading is in ToCheck.
+// The index spares loading a read of each .leaves file. The index is only a cache. An entry is
+// valid only while its file has the same inode number and ctime, and only the kernel sets those. So
+// an index that is old, truncated, damaged, missing or from another disk costs only time, and so
+// does running a release without an index. Sizes and times of replicas always come from the files.
+// Files that changed in the last two seconds are not indexed, because the kernel's clock is coarse.
 //
-// What was synced leaves the page cache once some more was written: see recent.
+// The scrubber calls Check to find damage. The store remembers the damage until the replica is
+// erased or repaired. A replica on a failed disk counts as damaged, too. ToCheck delivers the
+// replicas on which a read has failed.
 //
-// What an error says of a disk is in sick.go. While a writer has waited for a disk for longer than
-// Config.Patience, the disk hangs: it gets no new replicas, and those it has are not damaged. Nor
-// are those of a disk that rests, as too much has gone wrong there in a row.
+// Synced bytes are evicted from the page cache after further writes: see recent.
 //
-// Locks: Replica.mu, then Replica.syncing, Replica.status or Store.mu; Replica.mu is held over
-// writes to the page cache, which is what keeps appends in order, but not over a sync, except by
-// Finalize, by a copy that takes the replica's place and by who erases it, which nobody has to wait
-// for. Goroutines: one that empties the trash; one that writes the masters' position; for each disk
-// one that looks after it, and one that loads it, with some more for that, and then keeps its
-// index; and for a moment one for each that fails. They end with Close. Usage is part of each
-// heartbeat: what a disk may take long to tell is for the goroutine that looks after it.
+// sick.go classifies the errors of a disk. A disk hangs while a writer has waited for it longer
+// than Config.Patience. A disk rests for a while after several failures in a row. A hanging disk
+// gets no new replicas, and a resting disk gets them only if all disks rest. The replicas on either
+// do not count as damaged.
+//
+// Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu. Replica.mu is held
+// during writes to the page cache, which keeps appends in order. It is held during a sync only by
+// Finalize, by a copy that replaces the replica, and by Erase; no writer waits for those.
+//
+// Goroutines: one empties the trash, and one writes the masters' position. Each disk has one that
+// watches it, and one that loads it, with a few helpers, and then maintains its index. A disk that
+// fails briefly gets one more. All end with Close. Usage runs for each heartbeat, so the slow
+// checks of a disk belong in the goroutine that watches it.
 package store

@@ -16,12 +16,12 @@ import (
 
 const (
 	trashPace = 10 * time.Second
-	diskPace  = 5 * time.Second // between two looks whether a disk is there
-	lateness  = time.Hour       // of who opens a chain: what allows it to is good for so long
+	diskPace  = 5 * time.Second // between two checks that a disk is present
+	lateness  = time.Hour       // how late a request to open a chain can arrive: the life of its capability
 )
 
-// erased says up to which epoch a replica has been erased, whether or not there was one: the
-// network may still bring the order to make it.
+// erased records up to which epoch a chunk's replicas are erased. It is recorded even if there was
+// no replica, because a delayed request to create one may still arrive.
 type erased struct {
 	epoch lcfs.Epoch
 	at    time.Time
@@ -29,9 +29,9 @@ type erased struct {
 
 var errErased = errors.New("it has been erased")
 
-// Erase takes a replica away, for good once the trash is emptied, or an earlier one that it should
-// have replaced. If there is none (any more), that is success; a later replica of the same chunk
-// stays. Kinds: Unavailable while the disk hangs, IO and those of the operating system.
+// Erase moves the replica of this epoch, or of an earlier one, to the trash. A missing replica is
+// no error, and a later replica of the chunk stays. Kinds: Unavailable while the disk hangs, IO and
+// those of the operating system.
 func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	s.mu.Lock()
 	s.erased[id] = erased{max(epoch, s.erased[id].epoch), time.Now()}
@@ -44,7 +44,7 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 		return err
 	}
 	if r.Epoch>>48 < epoch>>48 {
-		// the masters were restored since, and may not know all that is in it
+		// the masters have been restored since, and may not know all bytes of the replica
 		s.Quarantine(id, r.Epoch)
 		return nil
 	}
@@ -54,8 +54,8 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	return nil
 }
 
-// Quarantine takes a replica out of use, if it is here, and leaves its files for a person to look
-// at.
+// Quarantine takes a replica out of use, if it is here, and keeps its files for a person to
+// inspect.
 func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	r, err := s.Get(id)
 	if err != nil || r.Epoch != epoch {
@@ -75,7 +75,7 @@ var errUnknown = errors.New("the masters do not know it")
 func (s *Store) discard(r *Replica) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.inUse() { // a copy has taken its place, and its files' names
+	if !r.inUse() { // a copy has replaced the replica, and now owns the file names
 		return nil
 	}
 	size := int64(r.length.Load())
@@ -90,13 +90,13 @@ func (s *Store) discard(r *Replica) error {
 		} else {
 			e = os.Rename(from, r.disk.path("trash", stamp+ext))
 		}
-		if !errors.Is(e, fs.ErrNotExist) { // half of it was done before
+		if !errors.Is(e, fs.ErrNotExist) { // an earlier attempt may have moved this file
 			err = errors.Join(err, e)
 		}
 	}
 	err = s.noteWrite(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
 	if err != nil && !r.disk.failed.Load() {
-		return err // on a failed disk it may stay: it does not count
+		return err // on a failed disk the files may stay: they do not count
 	}
 	if !now {
 		r.disk.trash.Add(size)
@@ -105,8 +105,8 @@ func (s *Store) discard(r *Replica) error {
 	return nil
 }
 
-// remove deletes a file and frees its space at once, although a mount on this machine may still
-// have it open. If it can only be deleted, the space is free when the mount gives it back.
+// remove deletes a file and truncates it, which frees the space even if a mount on this machine has
+// the file open. If the truncation fails, the space is freed when the mount closes the file.
 func remove(path string) error {
 	f, failed := os.OpenFile(path, os.O_WRONLY, 0)
 	err := os.Remove(path)
@@ -136,7 +136,7 @@ func (s *Store) drop(r *Replica) {
 	}
 }
 
-// emptyTrash deletes what has been in the trash for long enough, until Close.
+// emptyTrash periodically deletes old files from the trash, until Close.
 func (s *Store) emptyTrash() {
 	tick := time.NewTicker(min(trashPace, s.cfg.TrashLife))
 	defer tick.Stop()
@@ -162,7 +162,8 @@ func (s *Store) emptyTrash() {
 	}
 }
 
-// emptyTrashOf deletes what has been in a disk's trash for at least life, and counts what stays.
+// emptyTrashOf deletes the files that have been in a disk's trash for at least life, and counts the
+// remaining bytes.
 func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 	d.emptying.Lock()
 	defer d.emptying.Unlock()
@@ -175,7 +176,7 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 	for _, f := range files {
 		name := strings.TrimSuffix(strings.TrimSuffix(f.Name(), chunkExt), leavesExt)
 		_, at, _ := strings.Cut(name, "-")
-		since, _ := strconv.ParseInt(at, 10, 64) // 0 if it makes no sense: old enough
+		since, _ := strconv.ParseInt(at, 10, 64) // 0 if malformed, which counts as old enough
 		if time.Since(time.Unix(since, 0)) < life {
 			if st, err := f.Info(); err == nil {
 				left += st.Size()
@@ -186,5 +187,5 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 			s.cfg.Log.Warn("cannot empty trash", "disk", d.dir, "err", err)
 		}
 	}
-	d.trash.Store(left) // may miss what comes just now, until the next time
+	d.trash.Store(left) // may miss files that arrive just now, until the next round
 }

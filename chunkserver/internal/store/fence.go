@@ -19,12 +19,12 @@ import (
 type Leader struct {
 	Incarnation uint32
 	Term        uint64
-	Proof       [16]byte // for masters who have never heard of it
+	Proof       [16]byte // proves this term to masters that do not know of it
 }
 
 // fence keeps past leaders from giving orders.
 type fence struct {
-	// held while the file is written: an order must not be obeyed before it is noted
+	// mu is held while the file is written: a leader must be recorded before its order is obeyed.
 	mu     sync.Mutex
 	disk   *disk
 	newest Leader // guarded by mu
@@ -44,8 +44,8 @@ func (f *fence) open(d *disk) error {
 	return f.save(f.newest)
 }
 
-// RanAs reports whether the last store on these disks was a process of this user, which makes the
-// fence anew, and has read all that it looked at.
+// RanAs reports whether the last store on these disks ran as this user and could read every file
+// that it tried. Each start rewrites the fence file, so that file's owner is the last user.
 func RanAs(disks []string, uid int) bool {
 	for _, dir := range disks {
 		if _, err := os.Lstat(filepath.Join(dir, foreignFile)); !errors.Is(err, fs.ErrNotExist) {
@@ -78,13 +78,14 @@ func (f *fence) accept(l Leader) error {
 	}
 	err := f.save(l)
 	if err != nil && f.disk.sickness() != "" {
-		// what the disks have must still be read, if need be until the next start only
+		// The replicas must stay readable, so keep the fence in memory until the next start.
 		f.newest, err = l, nil
 	}
 	return err
 }
 
-// Boot returns the number of this start of the server, larger than all before.
+// Boot returns the number of this start of the server. It is larger than that of every earlier
+// start.
 func (s *Store) Boot() uint64 { return s.fence.boot }
 
 // AcceptLeader refuses the orders of past leaders (Kind Fenced) and remembers the newest leader.
@@ -96,7 +97,7 @@ func (s *Store) AcceptLeader(l Leader) error {
 	return s.noteWrite(s.fence.disk, err)
 }
 
-// NewestLeader returns the newest leader that AcceptLeader has taken.
+// NewestLeader returns the newest leader that AcceptLeader has accepted.
 func (s *Store) NewestLeader() Leader {
 	s.fence.mu.Lock()
 	defer s.fence.mu.Unlock()
@@ -115,7 +116,7 @@ func appendFence(b []byte, l Leader, boot uint64) []byte {
 	return append(b, l.Proof[:]...)
 }
 
-// parseFence reads the fence file, also those of releases that had no proofs.
+// parseFence parses the fence file, including the older form without a proof.
 func parseFence(b []byte) (l Leader, boot uint64, err error) {
 	if len(b) != 32 && len(b) != 48 || string(b[:8]) != fenceMagic {
 		return l, 0, lcfs.Errorf("read fence", lcfs.Corrupt, "%d bytes are no fence", len(b))

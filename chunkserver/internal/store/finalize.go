@@ -10,8 +10,8 @@ import (
 	"lcfs/pkg/merkle"
 )
 
-// Final says what a closed chunk is: its committed length and root, and bytes that the
-// masters have kept as redo.
+// Final describes a closed chunk: its committed length and root, and the redo that the masters have
+// kept.
 type Final struct {
 	Chunk   lcfs.ChunkID
 	Salt    lcfs.Salt
@@ -22,8 +22,7 @@ type Final struct {
 	Redo    []byte
 }
 
-// find returns the replica that an order is for; nil if it is not here, or only an earlier or later
-// one.
+// find returns the replica with this salt and epoch, or nil.
 func (s *Store) find(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) *Replica {
 	r, err := s.Get(id)
 	if err != nil || r.Epoch != epoch || r.Salt() != salt {
@@ -32,10 +31,10 @@ func (s *Store) find(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) *Replica
 	return r
 }
 
-// Finalize makes the replica exactly what was committed, syncs it and notes its leaves. It may
-// be repeated. Kinds: NotFound if there is no such replica; Corrupt if it is not what was
-// committed: shorter (redo included), of another root, or finalized otherwise before; IO,
-// NoSpace, Unavailable: try later.
+// Finalize makes the replica hold exactly the committed bytes, syncs it and stores its leaves. It
+// is idempotent. Kinds: NotFound if there is no such replica; Corrupt if the replica is too short
+// even with the redo, has another root, or was finalized differently; IO, NoSpace, Unavailable: try
+// later.
 func (s *Store) Finalize(f Final) error {
 	const op = "finalize"
 	r := s.find(f.Chunk, f.Salt, f.Epoch)
@@ -74,8 +73,8 @@ func (s *Store) Finalize(f Final) error {
 		if err := r.syncFile(op, file); err != nil {
 			return err
 		}
-		// If a sync failed before the restart, memory has what the disk does not: the
-		// root is that of the disk.
+		// If a sync failed before the restart, the page cache has bytes that the disk lacks. Evict
+		// them, so that the root is computed from the disk.
 		_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
 	}
 	if err := r.complete(file, &f, leaves); err != nil {
@@ -90,8 +89,8 @@ func (s *Store) Finalize(f Final) error {
 	return nil
 }
 
-// complete writes redo, cuts the file to its length, checks its root and syncs it. leaves are those
-// over what was committed if they are known: redo is in the file then. mu is held.
+// complete writes the redo, truncates the file, checks its root and syncs it. If leaves is not nil,
+// it holds the committed leaves, and the redo is already in the file. mu is held.
 func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
 	const op = "finalize"
 	if leaves == nil {
@@ -100,7 +99,7 @@ func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
 		}
 	}
 	r.length.Store(f.Length)
-	if err := file.Truncate(int64(f.Length)); err != nil { // also frees what was reserved
+	if err := file.Truncate(int64(f.Length)); err != nil { // also frees the reserved space
 		return r.failedWrite(op, err)
 	}
 	if leaves == nil {
@@ -122,14 +121,14 @@ func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
 	return nil
 }
 
-// leavesInMemory returns the leaves over what was committed, if the replica has been written since
-// its creation and has this root. Then its file need not be read: that it can be is for a scrub to
-// find out. nil otherwise. mu is held.
+// leavesInMemory returns the committed leaves if the replica is still Writing and matches the root,
+// and otherwise nil. With these leaves Finalize need not read the file; a scrub checks later that
+// it is readable. mu is held.
 func (r *Replica) leavesInMemory(f *Final) []lcfs.Hash {
 	if r.state != Writing {
 		return nil
 	}
-	// Of redo that overlaps what is there, the root says whether it is the same.
+	// Redo that overlaps the file is not written: the root shows whether the bytes are equal.
 	if tail, end := r.length.Load(), f.RedoOff+uint32(len(f.Redo)); len(f.Redo) > 0 && end > tail {
 		if f.RedoOff > tail || r.hashed.Len() != int64(tail) {
 			return nil
@@ -179,8 +178,8 @@ func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 	return nil
 }
 
-// NotedLeaves returns the leaves that were noted when the replica was finalized; they make its
-// root. Kinds: ChunkClosed if it is not finalized, Corrupt, IO.
+// NotedLeaves returns the leaves that Finalize stored, checked against the root. Kinds: ChunkClosed
+// if the replica is not finalized, Corrupt, IO.
 func (r *Replica) NotedLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	const op = "read leaves"
 	if state, _, _ := r.Status(); state != Good {

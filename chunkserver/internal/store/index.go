@@ -15,34 +15,34 @@ import (
 )
 
 const (
-	indexPace  = 15 * time.Second // between two folders whose index is brought up to date
+	indexPace  = 15 * time.Second // between the updates of two folders' indexes
 	indexEntry = 8 + 8 + leavesHeadSize
-	indexID    = 8 + 8 + 56 + 16 // where an entry has the chunk's id
+	indexID    = 8 + 8 + 56 + 16 // offset of the chunk's id in an entry
 	maxIndex   = 64 << 20
-	// after a change, until the next one is sure to give the file another time: clocks of
-	// filesystems have ticks
+	// how long after a change the next change is sure to give the file another ctime; the clocks of
+	// filesystems are coarse
 	quiet = 2 * time.Second
 )
 
-// index is a copy of the heads of the .leaves files in a folder, so that a start does not have to
-// read each. It only ever says what was read from a file that has the same inode number and the
-// same time of its last change, which nobody can set: whatever else may have become of the index or
-// of the disk, the file itself is read. What is being written is never in it.
+// index caches the heads of the .leaves files in a folder, so that a start need not read each file.
+// An entry is used only if its file still has the same inode number and ctime, which no program can
+// set. In every other case the file itself is read. Replicas that are being written are never
+// indexed.
 type index struct {
 	d       *disk
 	n       uint8
 	dir     *os.File             // the folder
-	before  time.Time            // what was changed later may change again and look the same
-	old     []byte               // entries as they were read
-	at      map[lcfs.ChunkID]int // where they are in old
-	entries []byte               // as they are now
+	before  time.Time            // a file changed later is not indexed: it could change again with the same ctime
+	old     []byte               // the entries of the index file
+	at      map[lcfs.ChunkID]int // offsets in old
+	entries []byte               // the current entries
 	changed bool
-	read    int // files
+	read    int // .leaves files that had to be read
 }
 
 func (d *disk) indexFile(n uint8) string { return d.path("index", fmt.Sprintf("%02x", n)) }
 
-// openIndex opens a folder and its index, which is empty if it cannot be read.
+// openIndex opens a folder and its index. An unreadable index counts as empty.
 func (d *disk) openIndex(n uint8, before time.Time) (*index, error) {
 	dir, err := os.Open(d.folder(n))
 	if err != nil {
@@ -60,7 +60,7 @@ func (d *disk) openIndex(n uint8, before time.Time) (*index, error) {
 	return x, nil
 }
 
-// stat is os.Stat for a file in the folder, without the way there.
+// stat returns the attributes of a file in the folder, without resolving the folder's path again.
 func (x *index) stat(id lcfs.ChunkID, ext string) (st unix.Stat_t, err error) {
 	for err = unix.EINTR; err == unix.EINTR; {
 		err = unix.Fstatat(int(x.dir.Fd()), id.String()+ext, &st, 0)
@@ -68,7 +68,7 @@ func (x *index) stat(id lcfs.ChunkID, ext string) (st unix.Stat_t, err error) {
 	return st, err
 }
 
-// stamp is what a file has that nobody can give to another one.
+// stamp returns a file's inode number and ctime, which no program can give to another file.
 func stamp(st *unix.Stat_t) (s [16]byte) {
 	binary.BigEndian.PutUint64(s[:], st.Ino)
 	binary.BigEndian.PutUint64(s[8:], uint64(st.Ctim.Nano()))
@@ -95,7 +95,7 @@ func (x *index) head(id lcfs.ChunkID) (h leavesHead, checked time.Time, err erro
 		return h, checked, err
 	}
 	defer f.Close()
-	if err := unix.Fstat(int(f.Fd()), &st); err != nil { // it may be another one by now
+	if err := unix.Fstat(int(f.Fd()), &st); err != nil { // the file may have been replaced by now
 		return h, checked, err
 	}
 	b := make([]byte, indexEntry)
@@ -114,7 +114,7 @@ func (x *index) head(id lcfs.ChunkID) (h leavesHead, checked time.Time, err erro
 	return h, time.Unix(st.Mtim.Unix()), nil
 }
 
-// save writes the index if it differs from what is there, and the disk has room for more than that.
+// save writes the index if it has changed, unless the disk is full or has failed.
 func (x *index) save(log *slog.Logger) {
 	if !x.changed && len(x.entries) == len(x.old) || x.d.failed.Load() || x.d.isFull() {
 		return
@@ -124,8 +124,7 @@ func (x *index) save(log *slog.Logger) {
 	}
 }
 
-// write writes the index. It is not synced: after a power cut an entry is as it was, or makes no
-// sense.
+// write writes the index without a sync: after a power cut, an entry is either intact or invalid.
 func (x *index) write() error {
 	if err := os.Mkdir(x.d.path("index"), 0o700); err != nil && !errors.Is(err, os.ErrExist) {
 		return err
@@ -154,7 +153,7 @@ func keepIndex(s *Store, d *disk) {
 		if d.failed.Load() || d.checkIdentity() != nil {
 			continue
 		}
-		// without a folder or if it cannot be read: there is nothing to note, or others find out
+		// Ignore errors: a missing folder needs no index, and other checks find an unreadable one.
 		if x, err := d.openIndex(n, time.Now().Add(-quiet)); err == nil {
 			_ = x.all()
 			x.save(s.cfg.Log)
@@ -163,12 +162,12 @@ func keepIndex(s *Store, d *disk) {
 	}
 }
 
-// all looks at all files in the folder.
+// all indexes all .leaves files in the folder.
 func (x *index) all() error {
 	files, err := x.dir.ReadDir(-1)
 	for _, f := range files {
 		if id, ext := parseName(f.Name()); ext == leavesExt && uint8(id) == x.n {
-			_, _, _ = x.head(id) // what cannot be read is not in the index
+			_, _, _ = x.head(id) // an unreadable file stays out of the index
 		}
 	}
 	return err

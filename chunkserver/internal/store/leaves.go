@@ -26,8 +26,8 @@ const (
 	leavesHeadSize = 8 + 4 + 4 + 8 + 32 + lcfs.ChunkHeaderSize + 16
 )
 
-// leavesHead is the fixed part of a .leaves file. Behind it come the leaves, 32 bytes
-// each, if the state is Good.
+// leavesHead is the fixed part of a .leaves file. If the state is Good, the leaves follow, 32 bytes
+// each.
 type leavesHead struct {
 	Tree   merkle.Algo
 	State  State
@@ -71,7 +71,8 @@ func parseLeavesHead(b []byte) (h leavesHead, err error) {
 	return h, nil
 }
 
-// parseLeaves reads a whole file of a Good replica and checks that the leaves make the root.
+// parseLeaves parses the whole .leaves file of a Good replica, and checks the leaves against the
+// root.
 func parseLeaves(b []byte) (h leavesHead, leaves []lcfs.Hash, err error) {
 	if h, err = parseLeavesHead(b); err != nil {
 		return h, nil, err

@@ -20,19 +20,19 @@ import (
 )
 
 const (
-	loadAgain  = 2 * time.Second // after a folder could not be read
-	loadAtOnce = 4               // folders of a disk
-	lockedFor  = 1024            // replicas that are listed without a break
+	loadAgain  = 2 * time.Second // pause before an unreadable folder is tried again
+	loadAtOnce = 4               // folders of one disk that load in parallel
+	lockedFor  = 1024            // replicas that present lists before it releases the lock
 )
 
-// folder is one of the 256 below chunks. Nothing in it is used or changed before it is known on all
-// disks: of two replicas of a chunk the newer one counts.
+// folder is one of the 256 directories below chunks. No replica in it is used or changed until the
+// folder is loaded on all disks, because the newer of two replicas of a chunk wins.
 type folder struct {
 	known atomic.Bool
-	mu    sync.Mutex // held by the one who loads it
+	mu    sync.Mutex // held while the folder is loaded
 }
 
-// prepare removes what was under way on a disk when its last process ended.
+// prepare removes the temporary files that the last process left on a disk.
 func (s *Store) prepare(d *disk) error {
 	files, err := os.ReadDir(d.path("tmp"))
 	if err != nil && !s.noteScanError(d, err) {
@@ -41,7 +41,7 @@ func (s *Store) prepare(d *disk) error {
 	for _, f := range files {
 		os.Remove(d.path("tmp", f.Name()))
 	}
-	os.Remove(d.path(foreignFile)) // it is made again if that is still so
+	os.Remove(d.path(foreignFile)) // loading recreates it if it still applies
 	dirs, err := os.ReadDir(d.path("chunks"))
 	if err != nil && !s.noteScanError(d, err) {
 		return err
@@ -55,8 +55,8 @@ func (s *Store) prepare(d *disk) error {
 	return nil
 }
 
-// noteScanError takes an error of loading a disk into account. It returns false if the disk may be
-// good.
+// noteScanError fails the disk if an error during loading shows it to be bad, and reports whether
+// it did.
 func (s *Store) noteScanError(d *disk, err error) (bad bool) {
 	if classify(err) < spot {
 		return false
@@ -67,7 +67,7 @@ func (s *Store) noteScanError(d *disk, err error) (bad bool) {
 	return true
 }
 
-// load finds the replicas of a disk, and then keeps its index, until Close.
+// load finds the replicas of a disk, and then maintains the disk's index until Close.
 func (s *Store) load(d *disk) {
 	began := time.Now()
 	var loaders sync.WaitGroup
@@ -98,7 +98,7 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// loadFor returns once it is known whether there is a replica of the chunk, or when the store ends.
+// loadFor waits until the chunk's folder is loaded on all disks, or the store stops.
 func (s *Store) loadFor(id lcfs.ChunkID) {
 	if isClosed(s.loaded) {
 		return
@@ -112,8 +112,8 @@ func (s *Store) loadFor(id lcfs.ChunkID) {
 	}
 }
 
-// All returns every replica, in no order, once all disks are loaded. When the store ends before,
-// some are missing.
+// All waits until all disks are loaded, and returns every replica, in no order. If the store stops
+// first, the list is incomplete.
 func (s *Store) All() []*Replica {
 	select {
 	case <-s.loaded:
@@ -122,13 +122,14 @@ func (s *Store) All() []*Replica {
 	return s.present()
 }
 
-// present returns the replicas that are known by now. What comes or goes meanwhile may be missing.
+// present returns the replicas that are loaded so far. It may miss replicas that are added or
+// removed meanwhile.
 func (s *Store) present() []*Replica {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	out := make([]*Replica, 0, len(s.replicas))
 	for _, r := range s.replicas {
-		if out = append(out, r); len(out)%lockedFor == 0 { // nobody has to wait for a million
+		if out = append(out, r); len(out)%lockedFor == 0 { // let writers in: there may be a million replicas
 			s.mu.RUnlock()
 			s.mu.RLock()
 		}
@@ -136,8 +137,8 @@ func (s *Store) present() []*Replica {
 	return out
 }
 
-// loadFolder finds the replicas in a folder, if nobody has before. While it cannot be read it tries
-// again: who takes a replica for missing has others erased.
+// loadFolder loads the replicas in a folder, unless they are loaded already. It retries while the
+// folder cannot be read, because a replica wrongly taken for missing leads to others being erased.
 func (s *Store) loadFolder(d *disk, n uint8) {
 	f := &d.folders[n]
 	f.mu.Lock()
@@ -149,7 +150,7 @@ func (s *Store) loadFolder(d *disk, n uint8) {
 			return
 		}
 		s.cfg.Log.Error("replicas cannot be read: they are tried again", "path", d.folder(n), "err", err)
-		if errors.Is(err, fs.ErrPermission) { // --hand-to looks at every file then
+		if errors.Is(err, fs.ErrPermission) { // makes --hand-to check every file
 			_ = os.WriteFile(d.path(foreignFile), nil, 0o600)
 		}
 		if !isTransient(err) {
@@ -162,13 +163,13 @@ func (s *Store) loadFolder(d *disk, n uint8) {
 	}
 }
 
-// loading is a folder of which the replicas are being loaded.
+// loading is a folder whose replicas are being loaded.
 type loading struct {
 	*index
 	s *Store
 }
 
-// scanFolder loads all that is in a folder.
+// scanFolder loads all replicas in a folder.
 func scanFolder(s *Store, d *disk, n uint8) error {
 	if d.lock == nil { // the disk could not even be opened
 		return nil
@@ -195,7 +196,7 @@ func (l loading) scan() error {
 		return err
 	}
 	slices.SortFunc(files, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	var last lcfs.ChunkID // that has a chunk: its leaves come next
+	var last lcfs.ChunkID // of the last .chunk file, whose .leaves file comes next
 	for _, f := range files {
 		id, ext := parseName(f.Name())
 		switch {
@@ -216,7 +217,7 @@ func (l loading) scan() error {
 	return nil
 }
 
-// parseName returns what the name of a chunk's file says; ext is "" if it is none.
+// parseName splits the name of a chunk's file into id and extension. ext is "" for any other name.
 func parseName(name string) (id lcfs.ChunkID, ext string) {
 	ext = filepath.Ext(name)
 	id, err := lcfs.ParseChunkID(strings.TrimSuffix(name, ext))
@@ -226,8 +227,8 @@ func parseName(name string) (id lcfs.ChunkID, ext string) {
 	return id, ext
 }
 
-// chunk loads a replica, or puts its files into quarantine if they make no sense. It fails if
-// that cannot be decided now.
+// chunk loads a replica, or quarantines its files if they are invalid. It fails if it cannot tell
+// now.
 func (l loading) chunk(id lcfs.ChunkID) error {
 	s, d := l.s, l.d
 	r, damage, err := l.replica(id)
@@ -246,7 +247,7 @@ func (l loading) chunk(id lcfs.ChunkID) error {
 	}
 	s.mu.Lock()
 	old := s.replicas[id]
-	if old != nil && old.disk == d { // the folder is read again
+	if old != nil && old.disk == d { // this is a second scan of the folder
 		s.mu.Unlock()
 		return nil
 	}
@@ -262,17 +263,18 @@ func (l loading) chunk(id lcfs.ChunkID) error {
 		s.damaged[r] = damage
 	}
 	s.mu.Unlock()
-	if old != nil { // a disk that failed could not give it up
+	if old != nil { // a failed disk could not erase the older replica
 		s.quarantine(old.disk, id, fmt.Errorf("there is a newer one on disk %s", r.disk.dir))
 	}
 	return nil
 }
 
-// undecided reports whether an error says nothing of a file, but of this machine or whom the file
-// belongs to.
+// undecided reports whether an error concerns this machine's resources or the file's owner, and
+// says nothing of the file's content.
 func undecided(err error) bool { return isTransient(err) || errors.Is(err, fs.ErrPermission) }
 
-// replica makes a replica of what is noted of it. damage is what is wrong with it.
+// replica builds a Replica from the head of its .leaves file. damage is not "" if the chunk file
+// has the wrong size.
 func (l loading) replica(id lcfs.ChunkID) (r *Replica, damage string, err error) {
 	head, checked, err := l.head(id)
 	if err != nil {
@@ -300,9 +302,9 @@ func (l loading) replica(id lcfs.ChunkID) (r *Replica, damage string, err error)
 	return r, damage, nil
 }
 
-// bare loads a replica whose leaves cannot be read, because of why. Others may still need its
-// bytes; as its epoch is not known, it does not count as a replica, and the leader has it made anew
-// or put aside.
+// bare loads a replica whose .leaves file cannot be read; why is the error. A repair may still need
+// its bytes. Its epoch is unknown, so the leader does not count the replica, and has it repaired or
+// quarantined.
 func (l loading) bare(id lcfs.ChunkID, why error) (*Replica, error) {
 	r := &Replica{store: l.s, disk: l.d, ID: id, tree: merkle.BLAKE3, state: Frozen}
 	f, err := os.Open(l.d.chunkFile(id))
@@ -325,7 +327,7 @@ func (l loading) bare(id lcfs.ChunkID, why error) (*Replica, error) {
 	return r, nil
 }
 
-// quarantine moves a chunk's files that make no sense out of the way, without deleting anything.
+// quarantine moves a chunk's files into the quarantine folder. It deletes nothing.
 func (s *Store) quarantine(d *disk, id lcfs.ChunkID, why error) {
 	s.cfg.Log.Error("chunk put into quarantine", "chunk", id, "disk", d.dir, "err", why)
 	stamp := fmt.Sprintf("%s-%d", id, time.Now().Unix())

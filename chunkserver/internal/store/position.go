@@ -12,14 +12,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// saveEvery is how often a position is written, if there is a reason.
+// saveEvery is the shortest time between two writes of the position.
 const saveEvery = 2 * time.Second
 
-// Position is how far the masters had come when their leader last gave an order, for later leaders.
-// Only they understand the bytes. It is written while replicas are written, so that a disk that
-// rests stays at rest. Safe for concurrent use.
+// Position is the position of the masters' log at the leader's last order, kept for later leaders.
+// Only masters interpret the bytes. The position is written only while replicas are written, so
+// that an idle disk stays idle. Safe for concurrent use.
 type Position struct {
-	active atomic.Bool // bytes of replicas were synced since it was written
+	active atomic.Bool // a replica was synced since the position was last written
 	mu     sync.Mutex
 	newest []byte // guarded by mu; never changed
 	saved  []byte // guarded by mu
@@ -34,14 +34,15 @@ func (p *Position) open(d *disk) error {
 	return nil
 }
 
-// Get returns what Set was last given, also before a restart; nil: nothing.
+// Get returns the last value of Set or, after a restart, the last saved value. It returns nil if
+// there is none.
 func (p *Position) Get() []byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.newest
 }
 
-// Set keeps b, which must not change from then on.
+// Set stores b. The caller must not change b afterwards.
 func (p *Position) Set(b []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

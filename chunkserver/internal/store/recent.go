@@ -12,10 +12,11 @@ const (
 	dropAtOnce = 1 << 20  // bytes; less is not worth a system call
 )
 
-// recent has the bytes that were synced last. They stay in the kernel's page cache, what was
-// written before them leaves it, and comes back if it is read: whoever wrote it has a cache of his
-// own, what others read is worth the memory more, and pages that were just in use take new bytes up
-// to eight times as fast as memory that a virtual machine has to ask its host for.
+// recent lists the bytes that were synced last. They stay in the kernel's page cache, while older
+// written bytes are evicted until they are read. There are three reasons. The mount that wrote the
+// bytes has its own cache. Bytes that mounts read deserve the memory more. And recently used pages
+// take new bytes up to eight times as fast as memory that a virtual machine must request from its
+// host.
 type recent struct {
 	limit int64
 
@@ -30,7 +31,7 @@ type piece struct {
 	n    int64
 }
 
-// add takes a piece of a file that has been synced.
+// add records a synced piece of a file, and evicts the oldest pieces above the limit.
 func (c *recent) add(p piece) {
 	c.mu.Lock()
 	c.pieces = append(c.pieces, p)
@@ -46,7 +47,7 @@ func (c *recent) add(p piece) {
 	}
 }
 
-// advise tells the kernel what will be done with a range of a file. It is only a hint.
+// advise gives the kernel a hint about a range of a file (fadvise).
 func advise(f *os.File, off, n int64, advice int) {
 	if c, err := f.SyscallConn(); err == nil {
 		_ = c.Control(func(fd uintptr) { _ = unix.Fadvise(int(fd), off, n, advice) })

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	firstReserve = 1 << 20 // bytes; doubled up to
+	firstReserve = 1 << 20 // bytes; doubles up to maxReserve
 	maxReserve   = 16 << 20
 	spareSpace   = 8 << 20 // bytes that appends leave free on a disk, for finalizing and erasing
-	spareFiles   = 64      // the same in files
+	spareFiles   = 64      // the same for inodes
 	scanBuffer   = 1 << 20 // a multiple of lcfs.LeafSize
 )
 
@@ -35,22 +35,24 @@ type Replica struct {
 	state State // guarded by mu; changed by setState
 
 	length  atomic.Uint32 // of the file; changed under mu
-	checked atomic.Int64  // when Check last found it in order, seconds since 1970; 0: never
+	checked atomic.Int64  // when Check last found the replica intact, in Unix seconds; 0: never
 	file    atomic.Pointer[os.File]
-	// held over a sync: of two at a time the kernel tells only one that bytes are lost
+	// syncing is held during a sync: of two concurrent syncs, the kernel reports lost bytes to only
+	// one.
 	syncing sync.Mutex
 
 	mu       sync.Mutex
-	root     lcfs.Hash    // of a Good one; as state
-	writer   *os.File     // file, from Create until Finalize; guarded by mu
-	hashed   *merkle.Tree // while Writing: over [0, length) and what Reserve was given last; guarded by mu
+	root     lcfs.Hash    // set if Good; guarded like state
+	writer   *os.File     // the file, from Create until Finalize; guarded by mu
+	hashed   *merkle.Tree // while Writing: over [0, length) and the last Reserve; guarded by mu
 	reserved int64        // end of the reserved space; guarded by mu
-	recent   int64        // end of what Store.recent knows; guarded by mu
+	recent   int64        // end of the bytes given to Store.recent; guarded by mu
 
-	status sync.Mutex // guards state and root, too: Status must not wait for a disk that hangs
+	status sync.Mutex // also guards state and root: Status must not wait for a hanging disk
 }
 
-// Salt returns the chunk's salt. The header of every Replica has been parsed before.
+// Salt returns the chunk's salt. Parsing cannot fail: the header of every Replica was parsed
+// before.
 func (r *Replica) Salt() lcfs.Salt {
 	h, _ := seal.ParseHeader(r.Header[:])
 	return h.Salt
@@ -63,8 +65,8 @@ func (r *Replica) setState(s State, root lcfs.Hash) {
 	r.state, r.root = s, root
 }
 
-// err wraps why. What the operating system says and has no Kind is IO, or Unavailable if it may
-// soon be over.
+// err wraps why. A system error without a Kind becomes Unavailable if it is transient, and
+// otherwise IO.
 func (r *Replica) err(op string, k lcfs.Kind, why error) error {
 	if k == lcfs.Other && isTransient(why) {
 		k = lcfs.Unavailable
@@ -74,14 +76,14 @@ func (r *Replica) err(op string, k lcfs.Kind, why error) error {
 	return &lcfs.Error{Op: op, Kind: k, Chunk: r.ID, Err: why}
 }
 
-// failedWrite is err for a write to the replica's disk.
+// failedWrite is like err, and also counts the failed write against the replica's disk.
 func (r *Replica) failedWrite(op string, why error) error {
 	return r.err(op, lcfs.KindOf(why), r.store.noteWrite(r.disk, why))
 }
 
-// Create makes an empty replica that can be written: header, file and directory synced, space
-// reserved. If the very same exists and nothing was appended, it is given. Kinds: Exist, NotFound
-// if it has been erased already, NoSpace, IO, Unavailable if no disk answers.
+// Create creates an empty, writable replica: it syncs header, file and directory, and reserves
+// space. If an identical replica exists and is still empty, Create returns that one. Kinds: Exist;
+// NotFound if the replica has already been erased; NoSpace; IO; Unavailable if no disk answers.
 func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree merkle.Algo) (*Replica, error) {
 	const op = "create"
 	h, err := seal.ParseHeader(header[:])
@@ -173,10 +175,10 @@ func (r *Replica) create() (err error) {
 	return nil
 }
 
-// Reserve is the first half of an append, before the bytes are passed on: it makes sure that p has
-// space at off, where the replica must end, and returns the root over both. Unless Append follows,
-// this was the last append. Kinds: ChunkClosed if the replica takes none, Conflict if it ends
-// elsewhere, NoSpace, IO.
+// Reserve is the first half of an append, before the bytes are forwarded. It reserves space for p
+// at off, which must be the replica's end, and returns the root over the replica and p. If Append
+// does not follow, the replica takes no further append. Kinds: ChunkClosed if the replica takes no
+// appends, Conflict if it does not end at off, NoSpace, IO.
 func (r *Replica) Reserve(off uint32, p []byte) (root lcfs.Hash, err error) {
 	const op = "append"
 	defer r.store.begin(r.disk)()
@@ -202,7 +204,8 @@ func (r *Replica) Reserve(off uint32, p []byte) (root lcfs.Hash, err error) {
 	return r.hashed.Root(), nil
 }
 
-// reserveMore makes room up to end and, if there is more, for some appends to come. mu is held.
+// reserveMore reserves space up to end and, if the disk has room, for some further appends. mu is
+// held.
 func (r *Replica) reserveMore(end int64) error {
 	to := min(max(end, r.reserved+min(r.reserved, maxReserve)), lcfs.MaxChunkSize)
 	err := r.reserve(r.writer, to)
@@ -216,7 +219,7 @@ func (r *Replica) reserveMore(end int64) error {
 	return err
 }
 
-// reserve makes room up to an offset, out of the trash if need be. mu is held.
+// reserve reserves space up to an offset, and empties the trash if necessary. mu is held.
 func (r *Replica) reserve(f *os.File, to int64) error {
 	try := func() error {
 		if _, free := r.disk.space(); free < to-r.reserved+spareSpace {
@@ -240,7 +243,7 @@ var (
 	errRoot       = errors.New("the bytes do not have this root")
 )
 
-// Append writes what Reserve was just given. Kinds: ChunkClosed, IO.
+// Append writes the bytes of the preceding Reserve. Kinds: ChunkClosed, IO.
 func (r *Replica) Append(off uint32, p []byte) error {
 	const op = "append"
 	defer r.store.begin(r.disk)()
@@ -265,8 +268,9 @@ func (r *Replica) freeze() {
 	}
 }
 
-// Verify is the first half of a sync: it compares the root over [0, upTo); another root freezes the
-// replica. Flush has to follow. Kinds: ChunkClosed, Corrupt, RangeInvalid if it is shorter, IO.
+// Verify is the first half of a sync: it compares root with the root over [0, upTo), and freezes
+// the replica if they differ. Flush must follow. Kinds: ChunkClosed, Corrupt, RangeInvalid if the
+// replica is shorter, IO.
 func (r *Replica) Verify(upTo uint32, root lcfs.Hash) error {
 	const op = "sync"
 	defer r.store.begin(r.disk)()
@@ -283,8 +287,7 @@ func (r *Replica) Verify(upTo uint32, root lcfs.Hash) error {
 	return err
 }
 
-// Flush puts everything that was appended before on the disk. Kinds: ChunkClosed, IO: the disk has
-// failed.
+// Flush syncs all earlier appends to the disk. Kinds: ChunkClosed; IO if the disk has failed.
 func (r *Replica) Flush() error {
 	defer r.store.begin(r.disk)()
 	r.mu.Lock()
@@ -356,8 +359,8 @@ func (r *Replica) leavesAt(n uint32) ([]lcfs.Hash, error) {
 // Length returns how many bytes can be read.
 func (r *Replica) Length() uint32 { return r.length.Load() }
 
-// Status returns state, length and, of a Good one, root. One that is being finalized is not Good
-// yet.
+// Status returns the state, the length and, for a Good replica, the root. A replica is not Good
+// until Finalize has finished.
 func (r *Replica) Status() (State, uint32, lcfs.Hash) {
 	r.status.Lock()
 	defer r.status.Unlock()
@@ -379,8 +382,8 @@ func (r *Replica) ReadAt(p []byte, off uint32) error {
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, os.ErrClosed): // to make room for others
-		case err == io.EOF: // cut to its committed length meanwhile, or by somebody else
+		case errors.Is(err, os.ErrClosed): // keepOpen closed the file: open it again
+		case err == io.EOF: // truncated meanwhile, by Finalize or by another process
 			r.CheckSoon()
 			return r.err(op, lcfs.RangeInvalid, nil)
 		default:
@@ -391,8 +394,8 @@ func (r *Replica) ReadAt(p []byte, off uint32) error {
 	return r.err(op, lcfs.Unavailable, os.ErrClosed)
 }
 
-// File returns the file for reading n bytes from off, which are there, and has the disk fetch them.
-// It may be closed at any time, to make room for others. Kinds as ReadAt's.
+// File checks that the replica has n bytes from off, starts prefetching them, and returns the file.
+// The store may close the file at any time, to limit its open files. Kinds as for ReadAt.
 func (r *Replica) File(off, n uint32) (*os.File, error) {
 	if uint64(off)+uint64(n) > uint64(r.length.Load()) {
 		return nil, r.err("read", lcfs.RangeInvalid, nil)
@@ -409,8 +412,8 @@ func (r *Replica) File(off, n uint32) (*os.File, error) {
 	return f, nil
 }
 
-// Share opens the replica's file anew, only for reading, for somebody who is to have it. It is the
-// caller's. Kinds: IO and those of the operating system.
+// Share opens the replica's file again, read-only, for passing to another process. The caller must
+// close the file. Kinds: IO and those of the operating system.
 func (r *Replica) Share() (*os.File, error) {
 	f, err := os.Open(r.disk.chunkFile(r.ID))
 	if err != nil {
@@ -420,7 +423,7 @@ func (r *Replica) Share() (*os.File, error) {
 	return f, nil
 }
 
-// opened returns the replica's file and closes another one if too many are open.
+// opened returns the replica's file, and closes another replica's file if too many are open.
 func (r *Replica) opened() (*os.File, error) {
 	if f := r.file.Load(); f != nil {
 		return f, nil
@@ -441,8 +444,8 @@ func (r *Replica) opened() (*os.File, error) {
 	return f, nil
 }
 
-// keepOpen remembers that a replica that is not written any more has a file, and closes
-// any other above the limit.
+// keepOpen records that a replica that is no longer written has an open file, and closes other such
+// files above the limit.
 func (s *Store) keepOpen(r *Replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -460,7 +463,7 @@ func (s *Store) keepOpen(r *Replica) {
 	}
 }
 
-// Leaves hashes the file anew: what the disk has now, up to the replica's length.
+// Leaves reads the file up to the replica's length, and computes its leaves.
 func (r *Replica) Leaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	length := r.length.Load()
 	leaves := make([]lcfs.Hash, 0, merkle.LeafCount(int64(length)))

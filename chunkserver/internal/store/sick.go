@@ -17,34 +17,34 @@ import (
 type verdict uint8
 
 const (
-	// nothing by itself. Again and again, the disk rests: see failureStreak
+	// no meaning by itself; if it repeats, the disk rests: see failureStreak
 	unclear   verdict = iota
-	transient         // this machine was short of something: later the same may work
-	full              // there is no room, which the disk says by itself
-	// reading a file: its content is damaged there. Anything else: the disk has failed
+	transient         // this machine lacked a resource; a retry may work
+	full              // the disk is full, which Usage reports anyway
+	// for a read, the file is damaged at that place; for any other operation, the disk has failed
 	spot
 	sick // the disk has failed
 )
 
-// verdicts has all errors that mean something for a disk, the worst first. This is the
-// one place that knows them.
+// verdicts lists all errors that have a meaning for a disk, the worst first. No other code
+// classifies them.
 var verdicts = []struct {
 	errno unix.Errno
 	verdict
 }{
-	{unix.EUCLEAN, sick},   // ext4, xfs and others: the filesystem's own blocks make no sense
-	{unix.EBADMSG, sick},   // the same: they do not have their checksum
-	{unix.EROFS, sick},     // mounted read-only, also by the kernel after an error
-	{unix.ENODEV, sick},    // the device was taken away
+	{unix.EUCLEAN, sick},   // ext4, xfs and others: the filesystem's metadata is corrupt
+	{unix.EBADMSG, sick},   // the same, found by a checksum
+	{unix.EROFS, sick},     // mounted read-only, perhaps by the kernel after an error
+	{unix.ENODEV, sick},    // the device was removed
 	{unix.ENXIO, sick},     // the same
-	{unix.ENOMEDIUM, sick}, // the same, of a reader with nothing in it
+	{unix.ENOMEDIUM, sick}, // the same, for a drive without a medium
 	{unix.ESHUTDOWN, sick}, // the filesystem was shut down after an error
-	{unix.ESTALE, sick},    // over a network: what was mounted is not there any more
-	{unix.ENOTCONN, sick},  // in user space: the filesystem's process has ended
+	{unix.ESTALE, sick},    // a network filesystem has lost its export
+	{unix.ENOTCONN, sick},  // the process of a FUSE filesystem has ended
 	{unix.ETIMEDOUT, sick}, // the device does not answer, and the kernel has given up
-	{unix.ENOLINK, sick},   // there is no way to the device any more
-	{unix.EREMOTEIO, sick}, // the device refuses
-	{unix.ENOTDIR, sick},   // a file is where a folder was
+	{unix.ENOLINK, sick},   // the link to the device is down
+	{unix.EREMOTEIO, sick}, // the device rejects the request
+	{unix.ENOTDIR, sick},   // a file has replaced a folder
 	{unix.EIO, spot},
 	{unix.ENODATA, spot}, // direct reads of a bad sector
 	{unix.EILSEQ, spot},  // the same, if the device has checksums
@@ -65,12 +65,12 @@ func classify(err error) verdict {
 	return unclear
 }
 
-// isTransient reports whether an error only means that this machine was short of something, which
-// says nothing about a disk.
+// isTransient reports whether an error only means that this machine lacked a resource, which says
+// nothing about a disk.
 func isTransient(err error) bool { return classify(err) == transient }
 
-// noteWrite takes the result of a change of a disk into account, and returns it. The disk may have
-// failed.
+// noteWrite updates a disk's health with the result of a write, and returns that result. It may
+// fail the disk.
 func (s *Store) noteWrite(d *disk, err error) error {
 	switch v := classify(err); {
 	case err == nil:
@@ -81,15 +81,15 @@ func (s *Store) noteWrite(d *disk, err error) error {
 		s.countFailure(d, &d.writing, err)
 		select {
 		case d.look <- struct{}{}:
-		default: // somebody is about to
+		default: // a check is already pending
 		}
 	}
 	return err
 }
 
-// noteReadError takes an error of reading a replica into account. Damaged bytes say nothing of
-// others on the disk, unless it happens again and again; that the filesystem cannot find them any
-// more does.
+// noteReadError updates a disk's health with an error from reading a replica. Damaged bytes count
+// against the disk only if such errors repeat. An I/O error outside the read itself, as in open,
+// fails the disk at once.
 func (s *Store) noteReadError(d *disk, err error) {
 	var p *fs.PathError
 	if v := classify(err); v == sick || v == spot && errors.As(err, &p) && p.Op != "read" {
@@ -105,9 +105,9 @@ const (
 	longestPause  = 10 * time.Minute
 )
 
-// failureStreak counts what goes wrong on a disk in a row, whatever the reason. After manyFailures
-// the disk rests: it gets nothing new that another one can take. Then it is tried again, and rests
-// for twice as long if that fails. A success ends the streak.
+// failureStreak counts consecutive failures of a disk, whatever their cause. After manyFailures the
+// disk rests: it gets no new replica that another disk can take. Then the disk is tried again, and
+// rests twice as long if it fails again. A success ends the streak.
 type failureStreak struct {
 	mu       sync.Mutex
 	failures int       // guarded by mu
@@ -121,7 +121,7 @@ func (s *Store) countFailure(d *disk, t *failureStreak, why error) {
 	defer t.mu.Unlock()
 	now := time.Now()
 	t.failures, t.why = t.failures+1, why
-	if t.failures < manyFailures || now.Before(t.until) { // those under way fail together
+	if t.failures < manyFailures || now.Before(t.until) { // concurrent operations fail together
 		return
 	}
 	rest := min(shortestPause<<min(t.pauses, 10), longestPause)
@@ -137,7 +137,7 @@ func (t *failureStreak) reset() {
 	t.failures, t.pauses, t.until, t.why = 0, 0, time.Time{}, nil
 }
 
-// current returns the last failure while the disk rests because of it, else nil.
+// current returns the last failure while the disk rests, and otherwise nil.
 func (t *failureStreak) current() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,14 +147,14 @@ func (t *failureStreak) current() error {
 	return nil
 }
 
-// Sick is a disk that nothing new is written to.
+// Sick describes a disk that gets no new replicas.
 type Sick struct {
 	Dir    string
-	Failed bool // until somebody repairs it; false: it does not answer now, or rests
+	Failed bool // true: until it is repaired; false: it hangs or rests
 	Why    string
 }
 
-// sickness returns what is wrong with a disk; "" if nothing is.
+// sickness describes the disk's problem, or returns "".
 func (d *disk) sickness() (why string) {
 	if d.failed.Load() {
 		return *d.why.Load()
@@ -168,7 +168,7 @@ func (d *disk) sickness() (why string) {
 	return ""
 }
 
-// cause returns the reason of an error for a person, in one line and without the names of files.
+// cause returns the reason for an error, on one line and without file names.
 func cause(err error) string {
 	var errno unix.Errno
 	if errors.As(err, &errno) {

@@ -24,20 +24,21 @@ const (
 // Config configures a Store.
 type Config struct {
 	Owner
-	Disks []string // directories that Format has made
+	Disks []string // directories that Format has prepared
 	Log   *slog.Logger
 	Fault *fault.Set // points: store.create, .sync, .finalize, .leaves, .copy, .erase
-	// TrashLife is how long an erased replica is kept; less when the disk is nearly full. 0 = one
+	// TrashLife is how long an erased replica is kept, unless the disk is nearly full. 0 = one
 	// minute.
 	TrashLife time.Duration
-	// Patience is how long a disk may take for what a writer waits for, before it counts
-	// as hanging. 0 = 30 seconds.
+	// Patience is how long a writer waits for a disk before the disk counts as hanging. 0 = 30
+	// seconds.
 	Patience time.Duration
 }
 
 // Store manages all disks of a chunkserver. Safe for concurrent use.
 type Store struct {
-	// of the masters, in whose place a later leader may have an older log
+	// Position records how far the masters' log had come, because a later leader may have an older
+	// log.
 	Position Position
 
 	cfg      Config
@@ -45,10 +46,10 @@ type Store struct {
 	fence    fence
 	stop     chan struct{}
 	stopping sync.Once // closes stop
-	// loading is how many disks are being loaded; loaded is closed once there are none.
+	// loading counts the disks that are being loaded; loaded is closed when it reaches 0.
 	loading atomic.Int32
 	loaded  chan struct{}
-	// doubts are replicas to check.
+	// toCheck queues the replicas on which a read has failed.
 	toCheck chan *Replica
 	// maxOpen is how many files of finalized replicas stay open for reading.
 	maxOpen int
@@ -57,12 +58,12 @@ type Store struct {
 
 	mu       sync.RWMutex
 	replicas map[lcfs.ChunkID]*Replica // guarded by mu
-	open     map[*Replica]struct{}     // finalized ones with a file; guarded by mu
-	damaged  map[*Replica]string       // why; guarded by mu
-	erased   map[lcfs.ChunkID]erased   // lately; guarded by mu
+	open     map[*Replica]struct{}     // finalized replicas with an open file; guarded by mu
+	damaged  map[*Replica]string       // with the reason; guarded by mu
+	erased   map[lcfs.ChunkID]erased   // recent erasures; guarded by mu
 }
 
-// Open locks the disks and begins to load what they hold. What was Writing is Frozen now.
+// Open locks the disks and starts loading their replicas. Replicas that were Writing become Frozen.
 func Open(cfg Config) (*Store, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
@@ -80,7 +81,7 @@ func Open(cfg Config) (*Store, error) {
 	for _, dir := range cfg.Disks {
 		d, err := openDisk(dir, cfg.Owner)
 		if v := classify(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
-			// a person may have given another path
+			// ENOTDIR is excluded above, as it may only mean that the operator gave a wrong path
 			cfg.Log.Error("disk cannot be used: the others are", "disk", dir, "err", err)
 			d, err = &disk{dir: dir}, nil
 			d.setFailed(cause(err))
@@ -122,10 +123,10 @@ func (s *Store) unlock() {
 	}
 }
 
-// Stop has nobody wait any longer for what is being loaded. Close has to follow.
+// Stop releases all callers that wait for loading. Close must follow.
 func (s *Store) Stop() { s.stopping.Do(func() { close(s.stop) }) }
 
-// Close closes the store, which nobody may be using any more. It syncs nothing.
+// Close closes the store, which must no longer be in use. It syncs nothing.
 func (s *Store) Close() {
 	s.Stop()
 	s.done.Wait()
@@ -161,11 +162,11 @@ func (r *Replica) inUse() bool {
 // DiskOf returns the directory of the disk that has a replica.
 func DiskOf(r *Replica) string { return r.disk.dir }
 
-// Usage is the state of all disks together, in bytes. Failed disks have no free space, others that
-// are sick do: they may recover.
+// Usage is the state of all disks together, in bytes. Failed disks add nothing to Free. Other sick
+// disks do, because they may recover.
 type Usage struct {
 	Capacity, Used, Free int64
-	Resting              int64 // of Free, on disks that are sick
+	Resting              int64 // the part of Free that is on sick disks
 	Chunks, Damaged      int
 	Disks                []DiskUsage
 	Sick                 []Sick
@@ -178,7 +179,7 @@ type DiskUsage struct {
 	Sick                 bool
 }
 
-// Usage asks the disks.
+// Usage returns the current state of the disks.
 func (s *Store) Usage() (u Usage) {
 	for _, d := range s.disks {
 		capacity, free := d.space()
@@ -204,9 +205,9 @@ func (s *Store) Usage() (u Usage) {
 	return u
 }
 
-// emptiest returns the disk for the next chunk: the one with most space of those that have not
-// failed and do not hang. One that rests is chosen only if all do. Kinds: IO if all have failed,
-// Unavailable if one may answer again.
+// emptiest returns the disk for the next chunk: the disk with the most free space that has not
+// failed and does not hang. A resting disk is chosen only if all candidates rest. Kinds: IO if all
+// disks have failed, Unavailable if a disk may answer again.
 func (s *Store) emptiest() (*disk, error) {
 	const op = "choose disk"
 	var best *disk
@@ -236,8 +237,8 @@ func (s *Store) emptiest() (*disk, error) {
 
 var errHangs = errors.New("the disk does not answer")
 
-// begin registers that somebody waits for a disk, until end is called. While any has waited for
-// longer than Patience, the disk hangs.
+// begin records that an operation waits for a disk, until end is called. The disk hangs while any
+// operation has waited longer than Patience.
 func (s *Store) begin(d *disk) (end func()) {
 	late := time.AfterFunc(s.cfg.Patience, func() {
 		if d.late.Add(1) == 1 {
@@ -251,8 +252,8 @@ func (s *Store) begin(d *disk) (end func()) {
 	}
 }
 
-// Hangs returns an error of Kind Unavailable while the disk hangs that has a chunk, or on
-// which it is being created.
+// Hangs returns an error of Kind Unavailable if the chunk lies, or is being created, on a hanging
+// disk.
 func (s *Store) Hangs(id lcfs.ChunkID) error {
 	if r, err := s.Get(id); err == nil && r.disk.hangs() {
 		return r.err("write", lcfs.Unavailable, errHangs)
@@ -260,8 +261,8 @@ func (s *Store) Hangs(id lcfs.ChunkID) error {
 	return nil
 }
 
-// watch checks now and then, until Close, whether a disk was taken away or has become read-only.
-// Files that are open there go on working, so perhaps nothing else shows it.
+// watch checks periodically, until Close, whether a disk was removed or has become read-only. Open
+// files may keep working then, so nothing else might show the failure.
 func (s *Store) watch(d *disk) {
 	tick := time.NewTicker(diskPace)
 	defer tick.Stop()
@@ -290,11 +291,11 @@ func (s *Store) fail(d *disk, why error) {
 	}
 	s.noteFailed(d, why)
 	s.done.Go(func() { // the caller may hold a replica's mu
-		for _, r := range s.present() { // load does it for what comes later
+		for _, r := range s.present() { // loading marks the replicas that it finds later
 			if r.disk != d {
 				continue
 			}
-			r.mu.Lock() // so that one that is being finalized is not missed
+			r.mu.Lock() // so that a replica being finalized is not missed
 			if r.state == Good {
 				s.damage(r, errDiskFailed.Error())
 			}
@@ -303,8 +304,8 @@ func (s *Store) fail(d *disk, why error) {
 	})
 }
 
-// noteFailed has the disk stay failed after a restart, if it still takes a write. It writes nothing
-// to another disk that has been mounted in its place.
+// noteFailed writes the file that keeps the disk failed after a restart, if the disk still takes a
+// write. It does not write to another disk that has been mounted in the same place.
 func (s *Store) noteFailed(d *disk, why error) {
 	s.cfg.Log.Error("disk has failed: nothing more is written to it", "disk", d.dir, "err", why)
 	err := d.checkIdentity()
