@@ -7,41 +7,41 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Doubt is what speaks against a server.
+// Doubt is a reason against placing a replica on a server.
 type Doubt uint8
 
-// The doubts, the smallest first.
+// The doubts, the weakest first.
 const (
 	Trusted Doubt = iota
-	Avoided       // has just failed the writer, but is there: taken if there are too few others
-	// fails the writer again and again, though it is there: taken only to reach Wish.Least
+	Avoided       // has just failed the writer but answers: used if there are too few other servers
+	// answers but keeps failing the writer: used only to reach Wish.Least
 	Shunned
 	Suspect // may be dead: gets nothing
 )
 
-// Server is a chunkserver that the log calls alive, with what the leader knows about it.
+// Server describes a chunkserver that is alive according to the log.
 type Server struct {
 	ID    lcfs.ServerID
 	Zone  string // "" is a zone like any other
 	Free  int64  // bytes that new chunks may take
-	Kept  int64  // bytes beside these for what open chunks may still take, and for compaction
-	Open  int    // chunks that are being written there
+	Kept  int64  // further free bytes, reserved for the growth of open chunks and for compaction
+	Open  int    // number of open chunks on the server
 	Doubt Doubt
 }
 
-// Wish says what a chunk needs.
+// Wish holds the requirements for placing a chunk.
 type Wish struct {
-	Replicas int             // wanted
-	Least    int             // fewest that will do, at least 1
+	Replicas int             // number of replicas wanted
+	Least    int             // fewest acceptable replicas, at least 1
 	Size     int64           // bytes that a replica may grow to
-	Except   []lcfs.ServerID // have a replica already
+	Except   []lcfs.ServerID // servers that have a replica already
 }
 
-// Choose picks servers for a chunk: as many as wanted or as are eligible, in zones of their
-// own as far as there are any, those with much room and few open chunks more often. Equal
+// Choose picks the servers for a chunk: as many as wanted, or all that are eligible. It spreads
+// them over the zones, and favours servers with much free space and few open chunks. Equal
 // arguments give an equal choice.
 //
-// Kind NoSpace: there would be enough servers if they had room. Unavailable: there are not.
+// Kinds: NoSpace if enough servers exist but too many are full; Unavailable if too few exist.
 func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	var eligible [Suspect][]Server
@@ -72,7 +72,7 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	return ids, nil
 }
 
-// pick adds servers from to chosen until there are want, or none is left.
+// pick moves servers of from to chosen until chosen has want servers or from is used up.
 func pick(rnd *rand.Rand, chosen, from []Server, want int) []Server {
 	from = slices.Clone(from)
 	for len(chosen) < want && len(from) > 0 {
@@ -88,7 +88,7 @@ func pick(rnd *rand.Rand, chosen, from []Server, want int) []Server {
 			if inZone(chosen, s.Zone) != fewest {
 				continue
 			}
-			// Each server is drawn with the chance that its weight has among all.
+			// Each server is drawn with a probability proportional to its weight.
 			weight := float64(max(s.Free, 1)) / float64(1+max(s.Open, 0))
 			if sum += weight; rnd.Float64()*sum < weight {
 				best = i

@@ -7,14 +7,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// MaxFailures is how often in a row a server may fail a mount before it is shunned, though it
-// answers.
+// MaxFailures is the number of failures in a row after which a mount's chunks shun a server, even
+// though the server answers.
 const MaxFailures = 3
 
-const doubtsLife = time.Minute // without a further failure
+const doubtsLife = time.Minute // failures are forgotten after this time without another
 
-// Doubts are how often servers have failed one mount. The zero value has none. Safe for concurrent
-// use.
+// Doubts counts how often each server has failed one mount. The zero value is empty. It is safe for
+// concurrent use.
 type Doubts struct {
 	mu sync.Mutex
 	of map[lcfs.ServerID]failures
@@ -25,8 +25,8 @@ type failures struct {
 	last  time.Time
 }
 
-// Failed notes that a chunk failed on a server. What counts is a failure of a chunk that has
-// changed since the failure before: many chunks that fail at once are one failure.
+// Failed records that a chunk failed on a server. The failure counts only if the chunk has changed
+// since the server's previous failure, so many chunks that fail at once count once.
 func (d *Doubts) Failed(now time.Time, id lcfs.ServerID, changed time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

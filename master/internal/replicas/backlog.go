@@ -9,44 +9,45 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Wait is why a chunk with too few replicas is not being copied.
+// WaitReason says why a chunk with too few replicas is not being copied.
 type WaitReason uint8
 
-// What chunks wait for.
+// The reasons for waiting.
 const (
-	Nothing WaitReason = iota // it is being copied, or about to be
-	Return                    // of a server that has just died
-	Risky                     // chunks with a single replica, which are copied first
-	Half                      // the return of half of the servers, see Missing.Gone
-	Room                      // on some disk
+	Nothing WaitReason = iota // the chunk is being copied, or is about to be
+	Return                    // a server has just died and may return
+	Risky                     // chunks with a single replica are copied first
+	Half                      // half of the servers are dead and may return, see Backlog.Gone
+	Room                      // no disk has room
 	Retry                     // the last copy has failed
-	Source                    // no server that lives has it
-	Compare                   // until servers have said what they have of it, and mended that
+	Source                    // no live server has the chunk
+	Compare                   // servers have yet to report and mend their replicas of the chunk
 	waits
 )
 
-// Missing is what chunks lack, as repair found them when it looked through all of them last.
+// Backlog sums up the repairs still to do, as of the last complete scan.
 type Backlog struct {
-	Chunks, Bytes int64        // with too few replicas, and how much there is to copy
-	Waits         [waits]int64 // how many of them wait, and for what
+	Chunks, Bytes int64        // chunks with too few replicas, and the bytes to copy
+	Waits         [waits]int64 // these chunks, counted by WaitReason
 
-	Server lcfs.ServerID // that may come back
-	Until  time.Time     // when copies are made without it
+	Server lcfs.ServerID // a dead server that may come back
+	Until  time.Time     // when repair stops waiting for Server
 
-	// Gone are dead servers whose chunks have not been made good. Those that died one after another
-	// have been, so if these are half of all, a switch or the power has failed.
+	// Gone lists the dead servers whose chunks are not repaired yet. Servers that die one after
+	// another get repaired in between, so if Gone holds half of all servers, a switch or the power
+	// has failed.
 	Gone map[lcfs.ServerID]bool
 }
 
 func newMissing() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
 
-// Stuck counts the chunks that repair can do nothing about.
+// Stuck counts the chunks that repair cannot fix at present.
 func (s *Backlog) Stuck() uint64 { return uint64(s.Waits[Room] + s.Waits[Retry] + s.Waits[Source]) }
 
-// Missing returns what is lacking now.
+// Backlog returns the repairs still to do.
 func (k *Manager) Backlog() *Backlog { return k.missing.Load() }
 
-// count adds a chunk that waits for something.
+// count adds a chunk to the backlog if it is closed and lacks replicas.
 func (s *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	lacks := r.wanted
 	var dead []state.Replica
@@ -65,17 +66,17 @@ func (s *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	s.Chunks++
 	s.Bytes += int64(lacks) * int64(c.Length)
 	s.Waits[why]++
-	// those that it had last; others may have been dead for long
+	// blame the newest replicas; the servers of older ones may have been dead for long
 	slices.SortFunc(dead, func(a, b state.Replica) int { return cmp.Compare(b.Epoch, a.Epoch) })
 	for _, p := range dead[:min(lacks, len(dead))] {
 		s.Gone[p.Server] = true
 	}
 }
 
-// halfGone reports whether half of the chunkservers have died at once. To copy what they had would
-// fill the others, and most often they come back: so only chunks with a single replica are copied,
-// and those of a server that is being drained, until more than half are there. That may take days;
-// a chunk that comes down to a single replica does not wait.
+// halfGone reports whether half of the chunkservers have died at once. Such servers usually come
+// back, and repairing their chunks would fill the remaining disks. So, until more than half are up,
+// repair copies only chunks with a single replica and the chunks of a server that is being drained.
+// That may last for days; a chunk that drops to a single replica does not wait.
 func (r *repair) halfGone() bool {
 	gone := map[lcfs.ServerID]bool{}
 	for _, seen := range []*Backlog{r.found, r.k.Backlog()} {

@@ -12,44 +12,44 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// OptionBalance is the name of the setting.
+// OptionBalance is the name of the cluster setting for rebalancing.
 const OptionBalance = "balance"
 
-// Paces are the values of OptionBalance. The first is what counts where nothing is set.
+// Paces lists the values of OptionBalance. The first is the default.
 var Paces = []string{"gentle", "fast", "off"}
 
 const (
 	balanceEvery = time.Second
-	usageAfter   = 2 * time.Second // chunkservers need less to say how full they are now
+	usageAfter   = 2 * time.Second // chunkservers report their new usage within this time
 	moveLife     = 30 * time.Minute
-	maxLeaving   = 16 * term.PageSize // chunks that a server has yet to erase
+	maxLeaving   = 16 * term.PageSize // most pending erase orders of a server that are counted
 )
 
-// paces say how many moves to one server may begin in some time: up to 64 MiB/s if gentle, as
-// programs come first, and as much as disks and network can do if fast.
+// paces limits how many moves to one server may begin per period. gentle allows up to 64 MiB/s, as
+// programs come first; fast allows as much as the disks and the network can do.
 var paces = map[string]struct {
 	moves int
 	per   time.Duration
 }{"gentle": {2, 2 * time.Second}, "fast": {maxCopies, 0}}
 
-// Balance is how far chunkservers are from being equally full.
+// Balance describes the progress of rebalancing.
 type Balance struct {
 	Setting  string          // one of Paces
-	Moving   int             // chunks that are on their way
-	From, To []lcfs.ServerID // between which servers
-	Left     int64           // bytes, about, if that goes on or would do so
+	Moving   int             // chunks that are being copied
+	From, To []lcfs.ServerID // the source and target servers of the moves
+	Left     int64           // estimated bytes still to move, even if rebalancing is off
 }
 
-// balance evens out how full chunkservers are, as after new ones came: a chunk of a full one gets
-// one more replica on an empty one, as if it had too few, and once that is right trim takes the one
-// away of which there is the least need. So there are never fewer than are wanted. Repair comes
-// first.
+// balance rebalances the chunkservers, for example after new ones have joined. A chunk on a full
+// server gets an extra replica on an emptier one. Once that replica is verified, trim erases the
+// least needed one, so the chunk never has fewer replicas than wanted. Repair takes priority.
 type balance struct {
 	k     *Manager
 	moves map[lcfs.ChunkID]move
-	after map[lcfs.ServerID]lcfs.ChunkID // how far its chunks have been looked through
-	gone  map[lcfs.ServerID]int64        // bytes that it had yet to erase a round ago
-	calm  time.Time                      // when all have said how full they are after some erased much
+	after map[lcfs.ServerID]lcfs.ChunkID // the last chunk examined on each server
+	gone  map[lcfs.ServerID]int64        // bytes that each server had yet to erase a round ago
+	// no moves before this time: servers that erased much must report their usage
+	calm time.Time
 }
 
 // move is a chunk on its way from one server to another.
@@ -57,11 +57,11 @@ type move struct {
 	from, to lcfs.ServerID
 	length   int64
 	began    time.Time
-	arrived  time.Time // zero: it is being copied; then the replica on from is to go
-	left     bool      // that is about to be erased
+	arrived  time.Time // zero while the copy runs; afterwards the replica on from is to be erased
+	left     bool      // the replica on from is about to be erased
 }
 
-// balance runs until the term ends.
+// balance rebalances until the term ends.
 func (k *Manager) balance() {
 	b := &balance{k: k, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
 	for {
@@ -75,7 +75,7 @@ func (k *Manager) balance() {
 	}
 }
 
-// round begins moves where servers differ, unless there is something more important to copy.
+// round starts moves between unequally full servers, unless a drain or a repair is running.
 func (b *balance) round() *Balance {
 	is := &Balance{Setting: Paces[0]}
 	b.k.term.View(func(v *state.View) {
@@ -107,8 +107,8 @@ func (b *balance) round() *Balance {
 	return is
 }
 
-// repairs reports whether chunks have too few replicas, and repair can do something about it. Where
-// it finds no room, moving others may make some.
+// repairs reports whether repair has chunks that it can work on. If repair is stuck for lack of
+// room, moving other chunks may make some.
 func (k *Manager) repairs() bool {
 	var under uint64
 	k.term.View(func(v *state.View) {
@@ -118,8 +118,8 @@ func (k *Manager) repairs() bool {
 	return under > k.Backlog().Stuck()
 }
 
-// shelves returns the servers that chunks can move between. nil: they differ little, or one is to
-// erase so much that it is better to wait.
+// shelves returns the servers that chunks can move between. It returns nil if they are about
+// equally full, or if one has so much to erase that it is better to wait.
 func (b *balance) shelves() (all []serverFill) {
 	known, streams := b.k.servers.ListServers(), b.k.servers.Streams()
 	least, most := 1.0, 0.0
@@ -149,7 +149,7 @@ func (b *balance) shelves() (all []serverFill) {
 			b.calm = time.Now().Add(usageAfter)
 		}
 		for _, m := range b.moves {
-			// what has just come may count twice: better too few moves than one back
+			// a chunk that has just arrived may count twice: better too few moves than a move back
 			if m.from == s.id && !m.left {
 				s.used -= m.length
 			} else if m.to == s.id && !m.settled() {
@@ -160,13 +160,13 @@ func (b *balance) shelves() (all []serverFill) {
 	return all
 }
 
-// fullness is how much of a server's disks is in use, 0 to 1.
+// fullness returns the used fraction of a server's disks, from 0 to 1.
 func fullness(s chunkservers.Info) float64 {
 	return 1 - float64(s.Usage.GetFree())/float64(max(s.Usage.GetCapacity(), 1))
 }
 
-// leaving returns how many bytes a server has yet to erase, unless these are too many to count.
-// Moves that have not left yet count as such.
+// leaving returns the bytes that a server has yet to erase; ok is false if there are too many
+// orders to count. It skips moves that have not left yet, which the caller counts.
 func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 	after := lcfs.ChunkID(0)
 	for range maxLeaving / term.PageSize {
@@ -189,7 +189,7 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 	return 0, false
 }
 
-// finish has the replicas go that are not needed any more, and forgets moves that have ended.
+// finish hands arrived chunks to trim, and forgets moves that have ended.
 func (b *balance) finish() {
 	wanted, zones := int(b.k.term.Cluster().Settings.Replicas), b.k.zones()
 	for id, m := range b.moves {
@@ -221,10 +221,10 @@ func (b *balance) finish() {
 	}
 }
 
-// settled reports whether the server that the chunk went to counts it as its own.
+// settled reports whether the target server's reported usage includes the chunk by now.
 func (m *move) settled() bool { return !m.arrived.IsZero() && time.Since(m.arrived) > usageAfter }
 
-// even begins moves from full servers to empty ones.
+// even starts moves from full servers to emptier ones.
 func (b *balance) even(all []serverFill, setting string) {
 	pace, zones := paces[setting], b.k.zones()
 	slices.SortFunc(all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
@@ -236,7 +236,7 @@ func (b *balance) even(all []serverFill, setting string) {
 				n++
 			}
 		}
-		givers := all[i+1:] // the fullest last, as it is after each move
+		givers := all[i+1:] // sorted again after each move, the fullest last
 		for len(givers) > 0 && n < pace.moves && to.used+2*lcfs.MaxChunkSize < to.capacity {
 			slices.SortFunc(givers, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 			if from := &givers[len(givers)-1]; !from.gives(to) {
@@ -250,8 +250,8 @@ func (b *balance) even(all []serverFill, setting string) {
 	}
 }
 
-// begin moves a chunk from one server to another, and reports whether it has found one that is
-// worth it.
+// begin starts moving one chunk between two servers, and reports whether it found a chunk worth
+// moving.
 func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bool {
 	wanted := int(b.k.term.Cluster().Settings.Replicas)
 	var page []state.Chunk
@@ -287,8 +287,8 @@ func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bo
 	return false
 }
 
-// worthMoving reports whether a chunk is whole, mostly in use, and in as many zones without its
-// replica on from, if it has one on to.
+// worthMoving reports whether a chunk is healthy, is mostly live data, and would span as many zones
+// after moving its replica between the two servers.
 func (b *balance) worthMoving(c *state.Chunk, from, to lcfs.ServerID, wanted int, zones map[lcfs.ServerID]string) bool {
 	if c.State != state.ChunkClosed || c.Synced < c.Length || c.Replica(to) != nil ||
 		len(c.Replicas) == lcfs.MaxReplicas || c.Live+c.Kept < int64(c.Length)/2 {
@@ -297,7 +297,7 @@ func (b *balance) worthMoving(c *state.Chunk, from, to lcfs.ServerID, wanted int
 	good := 0
 	for _, p := range c.Replicas {
 		if _, alive := zones[p.Server]; !alive {
-			continue // it may be dead for long
+			continue // the server may have been dead for long
 		}
 		if good++; p.State != state.ReplicaGood {
 			return false

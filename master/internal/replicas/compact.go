@@ -17,32 +17,33 @@ import (
 )
 
 const (
-	compactEvery = 15 * time.Second // without need
+	compactEvery = 15 * time.Second // while there is enough space
 	compactSoon  = 5 * time.Second
-	compactAgain = time.Minute // a chunk that was asked for is left alone for so long
-	// While chunkservers run full, the next chunk follows once the last one is empty, or after
-	// compactLate. goneEvery is how often the leader looks.
+	compactAgain = time.Minute // a chunk is not requested again for this long
+	// While chunkservers are nearly full, the next chunk follows as soon as the last one is empty,
+	// or after compactLate without progress. The leader checks every goneEvery.
 	compactLate = 10 * time.Second
-	askAgain    = time.Second // without progress
+	askAgain    = time.Second // a request without progress is repeated after this time
 	goneEvery   = 50 * time.Millisecond
 	littleFree  = 10   // a server with less than 1/littleFree free needs every byte
-	maxCompact  = 8    // chunks at a time
-	maxWindows  = 1000 // of files that have something in them
+	maxCompact  = 8    // most chunks in one request
+	maxWindows  = 1000 // most file windows in one request
 )
 
-// compactor has chunks emptied that are mostly dead: a mount seals elsewhere what is left in them,
-// as only mounts have keys. A chunk without live bytes goes by itself.
+// compactor compacts chunks that are mostly garbage. Only mounts have keys, so it asks a mount to
+// reseal the live bytes into another chunk. The state then erases the chunk, as it has no live
+// bytes.
 type compactor struct {
 	k       *Manager
-	refused chan struct{} // has one if there was no room for a chunk since it has looked
-	moving  atomic.Int64  // most bytes that a mount has to move now; 0: not known yet
+	refused chan struct{} // signals that a new chunk found no room
+	moving  atomic.Int64  // most bytes that a mount has to move now; 0 if not known yet
 	demand  demand
 	gain    gain
 }
 
 func newCompactor(k *Manager) *compactor { return &compactor{k: k, refused: make(chan struct{}, 1)} }
 
-// run goes on until the term ends.
+// run compacts until the term ends.
 func (c *compactor) run() {
 	k, asked, tour := c.k, map[lcfs.ChunkID]time.Time{}, &deadTour{c: c}
 	for wait := compactSoon; ; {
@@ -71,13 +72,13 @@ func (c *compactor) run() {
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
-		} else if c.demand.lately(time.Now()) { // otherwise it would only slow programs down
+		} else if c.demand.lately(time.Now()) { // without demand, hurrying would only slow programs down
 			wait = 0
 		}
 	}
 }
 
-// pause waits, or until the term ends.
+// pause waits for d, or until the term ends.
 func (c *compactor) pause(d time.Duration) {
 	select {
 	case <-c.k.term.Done():
@@ -85,9 +86,10 @@ func (c *compactor) pause(d time.Duration) {
 	}
 }
 
-// emptied waits until mounts have done what they were asked for, and has the replicas of empty
-// chunks erased. If nothing moves it asks again, as another mount may have got the lease on a
-// directory, and have data to flush there. false: for long nothing has moved.
+// emptied waits until the mounts have moved the requested windows, and then has the replicas of
+// empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
+// directory's lease and have data to flush there. It returns false after compactLate without
+// progress.
 func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done bool) {
 	if len(asks.Windows) == 0 {
 		return false
@@ -124,17 +126,17 @@ func compareWindows(a, b state.Window) int {
 	return cmp.Or(cmp.Compare(a.Ino, b.Ino), cmp.Compare(a.Index, b.Index))
 }
 
-// moveMargin is how much more room there has to be than what is left in a chunk, in bytes.
+// moveMargin is the free space, in bytes, that compaction needs beyond a chunk's live bytes.
 const moveMargin = 4 << 20
 
-// roomToMove returns how many bytes of an old chunk fit into a new one, which may take the room
-// that is kept for compaction.
+// roomToMove returns how many live bytes fit into a new chunk, which may use the space reserved for
+// compaction.
 func (c *compactor) roomToMove() int64 {
 	return freeOnEach(c.k.candidatesFor(&wire.OpenChunk{Compact: true}), c.k.term.Cluster().Settings.Replicas) -
 		moveMargin
 }
 
-// freeOnEach returns how much room there is on each of as many servers as a chunk has replicas.
+// freeOnEach returns the size of the largest chunk for which enough servers have room.
 func freeOnEach(candidates []placement.Server, replicas uint8) int64 {
 	if len(candidates) == 0 {
 		return 0
@@ -143,7 +145,8 @@ func freeOnEach(candidates []placement.Server, replicas uint8) int64 {
 	return candidates[max(1, min(len(candidates), int(replicas)))-1].Free
 }
 
-// lacksSpace reports whether some server is nearly full, or too many to make new chunks.
+// lacksSpace reports whether any server is nearly full, or the cluster is low on space for new
+// chunks.
 func (c *compactor) lacksSpace() bool {
 	if c.k.LowOnSpace() {
 		return true
@@ -156,13 +159,13 @@ func (c *compactor) lacksSpace() bool {
 	return false
 }
 
-// Pages of chunks that are looked at before some are emptied, or before the next try if none is
-// worth it.
+// Pages of chunks to scan before compacting the best ones, and before giving up if none is worth
+// it.
 const deadPages, noPages = 8, 100
 
-// mostlyDead returns the closed chunks with the most bytes that nobody has any more, of the next
-// ones that it looks at: more than half, or with little room a tenth. Where snapshots would keep
-// the others, too, it is of no use: see pins.
+// mostlyDead scans the next pages and returns the closed chunks with the most garbage. A chunk
+// needs half garbage to qualify, or a tenth if space is tight. It does not qualify if snapshots
+// would keep its live bytes in place anyway: see pins.
 func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	k := d.c.k
 	if tight != d.tight || d.over() {
@@ -195,7 +198,7 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	}
 	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(b.Dead(), a.Dead()) })
 	most := maxCompact
-	if k.LowOnSpace() && len(best) > 0 { // only a chunk that is empty makes room for the next
+	if k.LowOnSpace() && len(best) > 0 { // only an emptied chunk makes room for the next
 		most, d.live = 1, best[0].Live
 	}
 	for _, c := range best[:min(len(best), most)] {
@@ -204,23 +207,23 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	return ids
 }
 
-// deadTour is a tour of chunks with dead bytes.
+// deadTour is a scan of the chunks with garbage.
 type deadTour struct {
 	chunkScan
 	c      *compactor
 	tight  bool
 	pinned int64 // see Pinned
-	live   int64 // bytes that files have in the chunks that were chosen last, at most
+	live   int64 // upper bound of the live bytes in each chunk chosen last
 }
 
-// worthwhile reports whether a chunk has enough dead bytes to be emptied.
+// worthwhile reports whether a chunk has enough garbage to be compacted.
 func worthwhile(c *state.Chunk, tight bool) bool {
 	dead := c.Dead()
 	return c.State == state.ChunkClosed && c.Synced >= c.Length && dead >= state.WorthIt &&
 		(dead >= int64(c.Length)/2 || tight && dead >= int64(c.Length)/10)
 }
 
-// windows finds what files have in these chunks.
+// windows builds a request with the file windows that have bytes in these chunks.
 func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	asks := &wire.Compact{}
 	in := map[lcfs.ChunkID]bool{}
@@ -251,7 +254,7 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	return asks
 }
 
-// search looks through all extents once, a page at a time, for those in some chunks.
+// search scans all extents once, a page at a time, for the windows that use the given chunks.
 func (c *compactor) search(in map[lcfs.ChunkID]bool) (windows []*wire.WindowRef) {
 	var from meta.ExtentKey
 	for more := true; more && len(windows) < maxWindows && !c.k.term.Over(); {

@@ -6,8 +6,9 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// TestSnapshotsAreNotCompacted: what is left of a chunk moves only if the chunk can go then. What
-// nobody needs beside the little that a snapshot has counts as room that there would be without.
+// TestSnapshotsAreNotCompacted: a chunk's live bytes move only if the chunk can be erased
+// afterwards. Garbage in a chunk that a snapshot holds in place counts as space that dropping the
+// snapshot would free.
 func TestSnapshotsAreNotCompacted(t *testing.T) {
 	c := &state.Chunk{State: state.ChunkClosed, Length: 64 << 20, Live: 1 << 20, Changed: 1}
 	if now, _ := (pins{}).wins(c, true); !now || c.Dead() < state.WorthIt {

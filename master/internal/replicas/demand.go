@@ -9,20 +9,20 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// roomLate is how long programs wait for room while none becomes free.
+// roomLate is how long programs wait for space while none becomes free.
 const roomLate = 10 * time.Second
 
-// demand is that of programs for which there is no room.
+// demand tracks programs that wait for disk space.
 type demand struct {
 	mu   sync.Mutex
-	last time.Time // when there was no room for a chunk
-	free uint64    // bytes on all chunkservers then
-	hope bool      // more was about to come then
-	grew time.Time // when there was more than the time before, or hope began
+	last time.Time // when a new chunk last found no room
+	free uint64    // free bytes on all chunkservers at that time
+	hope bool      // more space was expected at that time
+	grew time.Time // when the free space last grew, or the expectation began
 }
 
-// hopes notes how much room there is and whether more is about to come, and reports whether
-// programs should wait for that. If for long it does not come, they should not.
+// hopes records the free space and whether more is expected, and reports whether programs should
+// wait for it. They should not if the space has not grown for roomLate.
 func (d *demand) hopes(free uint64, comes bool, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -33,22 +33,22 @@ func (d *demand) hopes(free uint64, comes bool, now time.Time) bool {
 	return comes && now.Sub(d.grew) < roomLate
 }
 
-// nears notes that there will be more room soon.
+// nears records progress towards more free space.
 func (d *demand) nears(now time.Time) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.grew = now
 }
 
-// lately reports whether there was no room for a chunk lately.
+// lately reports whether a new chunk recently found no room.
 func (d *demand) lately(now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return now.Sub(d.last) < roomLate
 }
 
-// makesRoom is called when there is no room for a chunk. It has deleted bytes erased at once, and
-// reports whether programs should wait for that.
+// makesRoom is called when a new chunk finds no room. It starts erasing and compacting at once, and
+// reports whether programs should wait for the result.
 func (c *compactor) makesRoom() bool {
 	select {
 	case c.refused <- struct{}{}:
@@ -64,15 +64,15 @@ func (c *compactor) makesRoom() bool {
 	return c.demand.hopes(free, c.k.Erasing() || c.gain.enough(c), time.Now())
 }
 
-// gain is whether compaction can make room for a chunk, as the state was lately.
+// gain caches whether compaction can make room for a new chunk.
 type gain struct {
-	mu    sync.Mutex // held while the state is read: others want to know the same
+	mu    sync.Mutex // held while the state is read, so concurrent callers share the answer
 	yes   bool
 	until time.Time
 }
 
-// enough looks again unless it has just done so. The answer follows from the state alone, not from
-// what compaction is doing.
+// enough reports whether compaction can make room for a new chunk; it reuses a recent answer. The
+// answer depends on the state alone, not on what the compactor is doing.
 func (g *gain) enough(c *compactor) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -84,8 +84,8 @@ func (g *gain) enough(c *compactor) bool {
 	return g.yes
 }
 
-// canGain reports whether so many dead bytes lie in chunks that can be emptied, one after the
-// other: there is room to move what is left in one of them.
+// canGain reports whether compaction can free this many bytes. That takes enough garbage in
+// compactable chunks, and room for the live bytes of one of them to start with.
 func (c *compactor) canGain(bytes int64) bool {
 	k, t := c.k, chunkScan{}
 	k.term.View(func(v *state.View) { t = withDead(v, true) })

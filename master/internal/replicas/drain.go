@@ -11,7 +11,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Empty returns when no chunk needs the server any more.
+// DrainServer has all chunks of a server copied to other servers, and sends the progress. It
+// returns when no chunk needs the server any more.
 func (k *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
 	k.mu.Lock()
@@ -36,9 +37,10 @@ func (k *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 	k.term.Go(d.prove)
 	for empty := 0; ; {
 		began := time.Now()
-		// seen twice: a chunk that was being placed when this began has come into the state by then
+		// The server must be seen empty twice: by then a chunk that was being placed when the drain
+		// began is in the state.
 		wanted := int(k.term.Cluster().Settings.Replicas)
-		others := 0 // by the log: a new leader has yet to hear of them
+		others := 0 // counted from the state: they may not have attached to a new leader yet
 		k.term.View(func(v *state.View) {
 			for _, s := range v.Servers() {
 				if s.Role == lcfs.RoleChunkserver && s.State == state.ServerAlive && s.ID != id {
@@ -74,21 +76,20 @@ func (k *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 }
 
 const (
-	progressEvery = time.Second            // between two looks at what a server still has to give away
-	proveEvery    = 500 * time.Millisecond // between two rounds of having others prove what they have
-	// Looking through very many rows again and again takes no more than one part in so many of the
-	// time.
+	progressEvery = time.Second            // between two counts of the chunks that still need the server
+	proveEvery    = 500 * time.Millisecond // between two rounds of proving the replicas on other servers
+	// A repeated scan of many rows is followed by a pause of lookShare times its duration.
 	lookShare = 5
 )
 
-// emptying is a chunkserver that is being emptied.
+// emptying is the drain of one chunkserver.
 type emptying struct {
 	k   *Manager
 	id  lcfs.ServerID
 	ctx context.Context // ends with the drain
 
 	mu     sync.Mutex
-	proven map[placed]struct{} // replicas elsewhere that were right on their disks; guarded by mu
+	proven map[placed]struct{} // replicas on other servers that were verified on disk; guarded by mu
 }
 
 // placed is a replica of a chunk.
@@ -97,7 +98,7 @@ type placed struct {
 	state.Replica
 }
 
-// each calls f for the chunks on the server, with the good replicas that others have who live.
+// each calls f for every chunk on the server, with its good replicas on other live servers.
 func (d *emptying) each(f func(c *state.Chunk, good []state.Replica)) {
 	for after, more := lcfs.ChunkID(0), true; more && d.ctx.Err() == nil; {
 		var page []state.Chunk
@@ -124,8 +125,8 @@ func (d *emptying) each(f func(c *state.Chunk, good []state.Replica)) {
 	}
 }
 
-// needing counts the chunks that have fewer replicas elsewhere than are wanted, or whose replicas
-// there are not proven yet. It closes the open ones.
+// needing counts the chunks with fewer proven replicas on other servers than wanted. It closes the
+// open ones.
 func (d *emptying) needing(wanted int) (n uint64) {
 	d.each(func(c *state.Chunk, good []state.Replica) {
 		proven := 0
@@ -149,9 +150,9 @@ func (d *emptying) needing(wanted int) (n uint64) {
 	return n
 }
 
-// prove has the others show that their disks have the chunks as they were committed, about one at
-// a time on each server, until the drain ends: the log may take a replica for good that has
-// rotted since it was last read.
+// prove has the other servers show that their disks hold the chunks as committed, until the drain
+// ends. Each server proves about one replica at a time. The proof is needed because a replica that
+// is GOOD in the state may have rotted since it was last read.
 func (d *emptying) prove() {
 	for d.ctx.Err() == nil {
 		began, idle := time.Now(), true

@@ -2,11 +2,10 @@ package replicas
 
 import "lcfs/pkg/lcfs"
 
-// evenEnough is by how much of their disks two servers may differ in how full they are.
+// evenEnough is the tolerated difference between the used fractions of two servers' disks.
 const evenEnough = 0.05
 
-// shelf is a server as it will be once all that is on its way to it has come, and all that is to go
-// has gone.
+// serverFill is a server's disk usage as it will be after all pending copies and erases.
 type serverFill struct {
 	id             lcfs.ServerID
 	used, capacity int64 // bytes
@@ -14,15 +13,15 @@ type serverFill struct {
 
 func (s *serverFill) full() float64 { return float64(s.used) / float64(max(s.capacity, 1)) }
 
-// gives reports whether a chunk of s should move to another one. On small disks a single chunk
-// makes much of a difference: it must not have to go back.
+// gives reports whether a chunk should move from s to the other server. On small disks a single
+// chunk makes a large difference, and the move must not call for a move back.
 func (s *serverFill) gives(to *serverFill) bool {
 	const chunk = 1.25 * lcfs.MaxChunkSize
 	step := chunk/float64(max(s.capacity, 1)) + chunk/float64(max(to.capacity, 1))
 	return s.full()-to.full() > max(evenEnough, step)
 }
 
-// uneven returns about how many bytes have to move until all servers are equally full.
+// uneven estimates the bytes that must move until all servers are equally full.
 func uneven(all []serverFill) int64 {
 	var sum serverFill
 	for _, s := range all {

@@ -13,27 +13,27 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Servers are the chunkservers.
+// Servers is the leader's interface to the chunkservers.
 type Servers interface {
-	// Streams returns those that can be given orders now.
+	// Streams returns the streams of the servers that can take orders now.
 	Streams() map[lcfs.ServerID]*chunkservers.Stream
-	// Look returns what is known of all.
+	// ListServers returns the Info of every chunkserver.
 	ListServers() map[lcfs.ServerID]chunkservers.Info
-	// Suspect has them looked at, as they may be dead.
+	// Suspect has servers probed that may be dead.
 	Suspect(ids []string)
-	// Greet has one answer, if it works.
+	// PingServer checks that a server answers on its data port.
 	PingServer(id lcfs.ServerID) error
-	// Prove has one show that its disk has a chunk as it was committed.
+	// Prove has a server show that its disk holds a chunk as committed.
 	Prove(c *state.Chunk, p state.Replica, which uint32) error
 }
 
-// Mounts have the keys that it takes to empty chunks.
+// Mounts is the interface to the mounts, which have the keys that compaction needs.
 type Mounts interface {
-	// Compact asks them to do that, and reports whether there is one that can.
+	// Compact asks mounts to move the live bytes out of chunks, and reports whether any mount can.
 	Compact(*wire.Compact) bool
 }
 
-// Keeper keeps as many replicas of each chunk as are wanted, and no others.
+// Manager places, repairs, moves and erases replicas, so that each chunk has the wanted number.
 type Manager struct {
 	term    *term.Term
 	log     *slog.Logger
@@ -43,29 +43,29 @@ type Manager struct {
 
 	snapshots Snapshots
 
-	damaged atomic.Int64 // chunks without a replica that is whole, as far as repair has looked
-	pinned  atomic.Int64 // bytes that nobody needs, but for snapshots, as far as compact has looked
+	damaged atomic.Int64 // chunks without an intact replica, as far as repair has scanned
+	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
 
 	compactor *compactor
 	opened    opened
 
 	missing  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
-	origins  sync.Map // of chunks that balance moves: the server that is to lose its replica
+	origins  sync.Map // for each chunk that balance moves: the server that is to lose its replica
 	pace     copyRate
 
-	// Of Round alone.
+	// Only Reconcile uses these.
 	repair         *repair
 	idle           map[lcfs.ChunkID]idleness
-	looked, erases time.Time // when chunks were looked at that are idle; when to look what is to be erased
+	looked, erases time.Time // the last check for idle chunks; the next scan of the erase orders
 
 	mu       sync.Mutex
-	urgent   map[lcfs.ChunkID]struct{} // that repair looks at first
-	draining lcfs.ServerID             // gets nothing, and its replicas do not count; "" = none
+	urgent   map[lcfs.ChunkID]struct{} // chunks that repair examines first
+	draining lcfs.ServerID             // gets no new replicas, and its own do not count; "" if none
 }
 
-// New returns a keeper that has yet to be started.
-// copied counts the bytes of replicas that were made anew.
+// New returns a Manager that is not started yet. copied is the counter of the bytes that
+// chunkservers have copied.
 func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Manager {
 	k := &Manager{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
 		pace: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
@@ -75,7 +75,7 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Manager {
 	return k
 }
 
-// Start begins to trim, compact and move chunks, until the term ends.
+// Start trims, compacts and rebalances until the term ends.
 func (k *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	k.mounts, k.snapshots = mounts, snapshots
 	k.term.Go(k.trim)
@@ -83,13 +83,13 @@ func (k *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	k.term.Go(k.balance)
 }
 
-// Damaged returns how many chunks have no replica that is whole, as far as repair has looked.
+// Damaged returns the number of chunks without an intact replica, as far as repair has scanned.
 func (k *Manager) Damaged() int64 { return k.damaged.Load() }
 
-// Balance returns how far chunkservers are from being equally full.
+// Balance returns the progress of rebalancing.
 func (k *Manager) Balance() *Balance { return k.balanced.Load() }
 
-// Draining returns the server that is being emptied, "" if there is none.
+// Draining returns the server that is being drained, or "".
 func (k *Manager) Draining() lcfs.ServerID {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -8,15 +8,15 @@ import (
 
 const (
 	paceMarks = 30              // one a second
-	paceLeast = 3 * time.Second // less tells nothing
+	paceLeast = 3 * time.Second // a shorter span gives no usable rate
 )
 
-// pace is how fast replicas are being made anew.
+// copyRate measures how fast replicas are being copied.
 type copyRate struct {
 	copied *atomic.Uint64 // bytes
 
 	mu    sync.Mutex
-	marks []mark // of the last half minute in which something was under way; guarded by mu
+	marks []mark // samples from the last half minute with copies under way; guarded by mu
 }
 
 type mark struct {
@@ -24,7 +24,7 @@ type mark struct {
 	copied uint64
 }
 
-// note is called over and over. busy: copies are being made.
+// note takes a sample, at most once a second. busy says that copies are under way.
 func (p *copyRate) note(now time.Time, busy bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -37,7 +37,7 @@ func (p *copyRate) note(now time.Time, busy bool) {
 	}
 }
 
-// PerSecond returns how many bytes a second are being copied. 0: nobody knows.
+// PerSecond returns the bytes copied per second, or 0 if the rate is unknown.
 func (k *Manager) PerSecond() uint64 {
 	p := &k.pace
 	p.mu.Lock()

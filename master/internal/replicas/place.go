@@ -13,14 +13,15 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// how long a new leader waits for chunkservers that have to notice first that the old one is silent
+// attachAfter is how long a new leader waits for chunkservers, which must first notice that the old
+// leader is silent.
 const attachAfter = 8 * time.Second
 
-// keptFree returns how many bytes of a disk are for compaction alone: without room nothing could be
-// made free.
+// keptFree returns the bytes of a disk that are reserved for compaction, which needs space in order
+// to free space.
 func keptFree(capacity uint64) int64 { return int64(min(2*lcfs.MaxChunkSize, capacity/16)) }
 
-// Complain notes the servers that a chunk of a mount has failed on, and has them looked at.
+// ReportFailures records in d the servers on which a mount's chunk has failed, and has them probed.
 func (k *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
 	k.servers.Suspect(servers)
 	var row state.Chunk
@@ -33,11 +34,12 @@ func (k *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placem
 	}
 }
 
-// OpenChunk chooses the servers of a new chunk. Those that the mount avoids are taken if there are
-// too few others, but first asked whether they are there: a mount's word alone never lowers the
-// number of copies. One that answers and fails again and again is left out for a while, so that
-// this comes to an end. Blocks for a second at most, if o avoids any. Kinds: Busy if there are
-// too few servers, or snapshots make room; NoSpace if they are full.
+// OpenChunk chooses the servers of a new chunk. If there are too few other servers, it also uses
+// those that the mount wants to avoid, provided they answer a ping: a mount's complaint alone never
+// lowers the number of replicas. A server that answers but keeps failing is left out for a while,
+// so that the retries end. OpenChunk blocks for at most a second, and only if o avoids servers.
+// Kinds: Busy if there are too few servers, or space is being freed; NoSpace if the servers are
+// full.
 func (k *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
 	const op = "open chunk"
 	if len(o.Salt) != 16 || len(o.Vid) != 16 || o.Suite > 255 {
@@ -63,8 +65,8 @@ func (k *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	return open, nil
 }
 
-// choose gives a chunk its servers. doubted are the candidates with what speaks against them: the
-// room may have gone to other chunks meanwhile.
+// choose sets the servers of a chunk. It takes only the doubts from doubted, and reads the free
+// space again: other chunks may have taken it meanwhile.
 func (k *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
 	wish placement.Wish) (err error) {
 	doubts := make(map[lcfs.ServerID]placement.Doubt, len(doubted))
@@ -84,10 +86,10 @@ func (k *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []pla
 	return err
 }
 
-// candidatesFor returns them with as much room as there is for a chunk.
+// candidatesFor returns the candidates, each with the free space that this chunk may use.
 func (k *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
 	candidates := k.Candidates()
-	if o.Compact { // this frees more than it takes
+	if o.Compact { // compaction frees more than it takes
 		for i := range candidates {
 			candidates[i].Free += candidates[i].Kept
 		}
@@ -95,7 +97,7 @@ func (k *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
 	return candidates
 }
 
-// applyDoubts enters in candidates what speaks against those that the mount avoids.
+// applyDoubts sets the doubts of the candidates that the mount avoids or shuns.
 func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *placement.Doubts, wish placement.Wish) {
 	if len(avoid) == 0 {
 		return
@@ -129,7 +131,7 @@ func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *
 	probes.Wait()
 }
 
-// awaitsServers reports whether this term has just begun and chunkservers have yet to attach.
+// awaitsServers reports whether the term has just begun and chunkservers have yet to attach.
 // Without them a chunk would have too few replicas from the start.
 func (k *Manager) awaitsServers() bool {
 	if k.term.Now().Sub(k.term.Began) > attachAfter {
@@ -143,15 +145,16 @@ func (k *Manager) awaitsServers() bool {
 	})
 }
 
-// Candidates returns the chunkservers that live and have a stream. Open chunks may still grow to
-// their full size; of very many only a part is looked at, as this is asked for with each new chunk.
-// What chunkservers have said of their room is up to a second old: what was written since is gone,
-// too, and copies are on their way.
+// Candidates returns the live chunkservers that have a stream, except one that is being drained. A
+// server reports its free space up to a second late, so Candidates subtracts the bytes written
+// since, the copies under way, and the possible growth of open chunks. It reads a limited number of
+// open chunks, as it runs for each new chunk.
 func (k *Manager) Candidates() []placement.Server {
 	var rows []state.Server
 	var open map[lcfs.ServerID]int
 	var promised map[lcfs.ServerID]int64
-	known, draining := k.servers.ListServers(), k.Draining() // before the state, so that nothing is missed between
+	// before the state is read, so that no write is missed in between
+	known, draining := k.servers.ListServers(), k.Draining()
 	written, streams := map[lcfs.ServerID]int64{}, k.servers.Streams()
 	k.term.View(func(v *state.View) {
 		rows = v.Servers()
@@ -167,7 +170,7 @@ func (k *Manager) Candidates() []placement.Server {
 			continue
 		}
 		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID]}
-		if s.Usage != nil { // else it has not told yet
+		if s.Usage != nil { // nil until the server has reported its usage
 			c.Kept = promised[row.ID] + keptFree(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept
 			if s := streams[row.ID]; s != nil && c.Free < (maxCopies+1)*lcfs.MaxChunkSize {
@@ -176,8 +179,7 @@ func (k *Manager) Candidates() []placement.Server {
 			}
 			if u := s.Usage; u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks) || u.Resting > 0 &&
 				c.Free-int64(u.Resting) < lcfs.MaxChunkSize {
-				// what room it has is on disks that have just failed again and again, or do not
-				// answer
+				// its free space is on disks that keep failing or do not answer
 				c.Doubt = placement.Shunned
 			}
 		}
@@ -189,7 +191,7 @@ func (k *Manager) Candidates() []placement.Server {
 	return out
 }
 
-// StatFS says how much the cluster holds and can take, in bytes of files.
+// StatFS returns the cluster's capacity and free space, in bytes of file content.
 func (k *Manager) StatFS() *wire.StatFSReply {
 	r := &wire.StatFSReply{}
 	k.term.View(func(v *state.View) {

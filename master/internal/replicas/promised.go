@@ -9,15 +9,15 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// openLate is how long it may take until the state has a chunk for which servers were chosen. Later
-// it has been refused.
+// openLate is the time within which a chunk appears in the state after its servers were chosen. A
+// chunk that takes longer has been refused.
 const openLate = 10 * time.Second
 
-// opened are chunks that this leader has chosen servers for: the next choice has to know of them
-// before the state does. Those for compaction stay here until they are closed, as they take the
-// room that is kept for that.
+// opened holds the chunks for which this leader has chosen servers: the next choice must account
+// for them before they are in the state. Chunks for compaction stay here until they are closed, as
+// they use the reserved space.
 type opened struct {
-	choosing sync.Mutex // held from looking at what is free to the choice
+	choosing sync.Mutex // held from reading the free space until the choice is recorded
 
 	mu     sync.Mutex
 	chunks map[lcfs.Salt]*openedChunk
@@ -27,7 +27,7 @@ type openedChunk struct {
 	servers  []lcfs.ServerID
 	compacts bool
 	at       time.Time
-	seen     bool // in the state, at the last look
+	seen     bool // the chunk was in the state at the last check
 }
 
 func (o *opened) add(k *state.OpenChunk, compacts bool) {
@@ -39,8 +39,8 @@ func (o *opened) add(k *state.OpenChunk, compacts bool) {
 	o.chunks[k.Salt] = &openedChunk{servers: k.Servers, compacts: compacts, at: time.Now()}
 }
 
-// promised returns how much open chunks may still take on each server, but for those of compaction,
-// and how many are open there. now are those that the state has.
+// promised returns, per server, the bytes by which open chunks may still grow and the number of
+// open chunks. The bytes exclude chunks for compaction. now lists the open chunks in the state.
 func (o *opened) promised(now []state.Chunk) (bytes map[lcfs.ServerID]int64, count map[lcfs.ServerID]int) {
 	bytes, count = map[lcfs.ServerID]int64{}, map[lcfs.ServerID]int{}
 	o.mu.Lock()

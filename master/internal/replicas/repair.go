@@ -13,68 +13,68 @@ import (
 )
 
 const (
-	// RepairDelay passes before a chunk with more than one live replica is copied: a dead server
-	// may come back.
+	// RepairDelay is the wait before a chunk with more than one live replica is copied: a dead
+	// server may come back.
 	RepairDelay = 10 * time.Second
-	// ThinLife is how long a chunk stays open that has fewer replicas than it could have had; its
-	// mount may have its reasons.
+	// ThinLife is how long a chunk may stay open with fewer replicas than it could have had; its
+	// mount may have avoided servers for a reason.
 	ThinLife = time.Minute
 )
 
 const (
-	repairPage = 1000            // chunks looked at in one round
-	tourPause  = 5 * time.Minute // between tours while the counters show nothing
-	idlePause  = 5 * time.Second // between tours while there is something, but nothing to do now
-	maxCopies  = 8               // on their way to one chunkserver
-	maxShort   = 1 << 20         // chunks whose delay is known; others wait anew
-	maxUrgent  = 1 << 16         // chunks to look at first
-	firstRetry = 2 * time.Second // after a copy that failed; doubled up to
+	repairPage = 1000            // chunks examined in one round
+	tourPause  = 5 * time.Minute // between scans while the counters show no work
+	idlePause  = 5 * time.Second // between scans while there is work, but none can be done now
+	maxCopies  = 8               // most copies under way to one chunkserver
+	maxShort   = 1 << 20         // most chunks whose waiting time is tracked; further ones wait anew
+	maxUrgent  = 1 << 16         // most chunks to examine first
+	firstRetry = 2 * time.Second // pause after a failed copy; doubles up to lastRetry
 	lastRetry  = 10 * time.Minute
-	riskFirst  = 5 * time.Second // others wait while chunks with a single replica are being copied
-	compareFor = time.Minute     // a chunk that no server has as it should be, before it is called damaged
+	riskFirst  = 5 * time.Second // other chunks wait this long after a chunk with a single replica
+	compareFor = time.Minute     // a chunk without a good replica counts as damaged after this time
 )
 
-// repair makes new replicas of closed chunks that have too few, and hands those with too many to
-// trim. It tours them, a page at a time, as long as the counters say that there are any. Chunks
-// that something has happened to are looked at first.
+// repair copies closed chunks that have too few replicas, and hands chunks with too many to trim.
+// It scans such chunks a page at a time, as long as the state's counters show any. It examines the
+// chunks passed to CheckSoon first.
 type repair struct {
 	k       *Manager
 	tour    chunkScan
-	rested  time.Time // when the last tour ended
-	acted   bool      // in this tour
-	found   *Backlog  // in this tour
-	copying uint64    // replicas that were being made, as seen in this tour
-	seen    situation // at its beginning
-	risky   time.Time // when a chunk with at most one live replica was last placed
-	grown   time.Time // when more replicas could last be made than before
-	number  int       // of the tour; what an earlier one has met last is forgotten
+	rested  time.Time // when the last scan ended
+	acted   bool      // this scan has placed a replica or closed a chunk
+	found   *Backlog  // the backlog found by this scan
+	copying uint64    // COPYING replicas seen in this scan
+	seen    situation // at the start of this scan
+	risky   time.Time // when a chunk with at most one live replica last got a new one
+	grown   time.Time // when the achievable number of replicas last grew
+	number  int       // of this scan; chunks that it does not meet are forgotten
 	short   map[lcfs.ChunkID]*shortage
-	damaged map[lcfs.ChunkID]int // the tour that has met it last
+	damaged map[lcfs.ChunkID]int // the number of the scan that last met the chunk
 
 	// As of this round.
-	replicas   int // that a chunk should have
-	wanted     int // that it can have
+	replicas   int // the number that a chunk should have
+	wanted     int // the number that it can have on the present servers
 	alive      map[lcfs.ServerID]bool
-	leaving    lcfs.ServerID // is being drained, "" = none
+	leaving    lcfs.ServerID // the server that is being drained, or ""
 	candidates []placement.Server
 	streams    map[lcfs.ServerID]*chunkservers.Stream
 }
 
-// situation is what makes another tour worth while when it changes.
+// situation holds the counts whose change makes another scan worthwhile.
 type situation struct {
 	chunks           [lcfs.MaxReplicas + 1]uint64 // by number of live replicas
 	replicas, wanted int
 }
 
-// shortage is what is known of a chunk that has too few replicas.
+// shortage tracks a chunk that has too few replicas.
 type shortage struct {
-	met   int // by this tour
+	met   int // the number of the scan that last met the chunk
 	since time.Time
-	retry time.Time             // after a failure
-	tried map[lcfs.ServerID]int // how often a replica was placed there
+	retry time.Time             // no new attempt before this time after a failure
+	tried map[lcfs.ServerID]int // how often a replica was placed on each server
 }
 
-// failures counts the replicas that were placed and are STALE again.
+// failures counts the attempts on servers whose replica is STALE again.
 func (w *shortage) failures(c *state.Chunk) (n int) {
 	for _, p := range c.Replicas {
 		if p.State == state.ReplicaStale {
@@ -88,11 +88,11 @@ func newRepair(k *Manager) *repair {
 	return &repair{k: k, found: newMissing(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
 }
 
-// CheckSoon has repair look at a chunk soon.
+// CheckSoon makes repair examine a chunk in its next round.
 func (k *Manager) CheckSoon(id lcfs.ChunkID) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if len(k.urgent) < maxUrgent { // the tour comes to the others
+	if len(k.urgent) < maxUrgent { // the scan will find the rest
 		k.urgent[id] = struct{}{}
 	}
 }
@@ -107,7 +107,7 @@ func (r *repair) round() {
 	}
 	for i := range r.candidates {
 		if c := &r.candidates[i]; c.Doubt == placement.Shunned {
-			// a program cannot wait until its disks take something, a copy can
+			// a program cannot wait until the server's disks recover, but a copy can
 			c.Doubt = placement.Suspect
 		}
 	}
@@ -148,7 +148,7 @@ func (r *repair) round() {
 		r.visit(&first[i])
 	}
 	for i := range page {
-		again := r.again(&page[i], list) // before that changes
+		again := r.again(&page[i], list) // before visit changes the chunk
 		if why := r.visit(&page[i]); !again {
 			r.found.count(r, &page[i], why)
 		}
@@ -165,7 +165,7 @@ func (r *repair) round() {
 	k.damaged.Store(int64(len(r.damaged)))
 }
 
-// due reports whether it is time for another tour.
+// due reports whether it is time for another scan.
 func (r *repair) due(n *state.Counters) bool {
 	_, under := n.Healthy(uint8(r.wanted))
 	over := uint64(0)
@@ -181,8 +181,9 @@ func (r *repair) due(n *state.Counters) bool {
 	return due
 }
 
-// visit looks at a chunk, and notes whether it is damaged: no replica is whole, though its servers
-// have had the time to say what they have and to mend it from one another.
+// visit examines a chunk and records whether it is damaged. A chunk is damaged if it has no intact
+// replica although its servers have had time to report their replicas and mend them from one
+// another.
 func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
 	copying := false
@@ -206,8 +207,8 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 	return why
 }
 
-// look goes on with copies of a chunk that have begun, and begins others if there are too few
-// replicas and nothing speaks against it.
+// look repeats the orders for a chunk's unfinished copies, and starts new copies if the chunk has
+// too few replicas and no reason to wait.
 func (r *repair) look(c *state.Chunk) WaitReason {
 	live, stale := 0, 0
 	for _, p := range c.Replicas {
@@ -220,14 +221,14 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 			stale++
 		case p.State == state.ReplicaCopying:
 			live++
-			r.copying++ // its server may not have been there to be told
+			r.copying++ // the server may have been away when the order was first given
 			if s := r.streams[p.Server]; s != nil {
 				s.Copy(c, p, r.alive)
 			}
 		}
 	}
 	if r.outgrown(c, live, r.k.term.Now()) {
-		r.acted = true // its mount goes on in another, and this one is copied
+		r.acted = true // the mount continues in another chunk, and this one gets copied
 		if _, err := r.k.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
 			r.k.log.Warn("chunk with few replicas not closed", "chunk", c.ID, "err", err)
 		}
@@ -268,14 +269,14 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 	return Nothing
 }
 
-// outgrown reports whether an open chunk has fewer replicas than another would get now.
+// outgrown reports whether an open chunk has fewer replicas than a new chunk would get now.
 func (r *repair) outgrown(c *state.Chunk, live int, now time.Time) bool {
 	opened := time.Unix(0, c.Changed)
 	return c.State == state.ChunkOpen && live < r.wanted && (opened.Before(r.grown) || now.Sub(opened) > ThinLife) &&
 		r.eligible() > live
 }
 
-// eligible counts the chunkservers that could have a new chunk.
+// eligible counts the chunkservers that could take a new chunk.
 func (r *repair) eligible() (n int) {
 	for _, s := range r.candidates {
 		if s.Doubt < placement.Suspect && s.Free >= lcfs.MaxChunkSize {
@@ -285,17 +286,17 @@ func (r *repair) eligible() (n int) {
 	return n
 }
 
-// needsRedo reports whether the masters have bytes of a chunk that no disk may have, and no
-// server is at work on them.
+// needsRedo reports whether the chunk is stranded: the masters hold bytes of it that may be on no
+// disk, and no live server is writing them.
 func (r *repair) needsRedo(c *state.Chunk) bool {
 	return c.Synced < c.Length && !slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return r.alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaWriting)
 	})
 }
 
-// finish has servers that could not end their replicas of a stranded chunk try again, however
-// long it takes: nothing else brings the masters' bytes to a disk. It reports whether all have
-// answered that it is in vain.
+// finish has servers retry finalizing their replicas of a stranded chunk, however long that takes:
+// nothing else brings the masters' bytes to a disk. It reports whether all these servers have
+// answered that they cannot.
 func (r *repair) finish(c *state.Chunk) (inVain bool) {
 	inVain = true
 	for _, p := range c.Replicas {
@@ -311,20 +312,21 @@ func (r *repair) finish(c *state.Chunk) (inVain bool) {
 	return inVain
 }
 
-// mayFinish reports whether a server that could not end its replica of a stranded chunk may do so
-// one day, whatever it says now. On a disk that has failed it never will.
+// mayFinish reports whether a server that could not finalize its replica of a stranded chunk may
+// succeed later, whatever it says now. A server with a failed disk never will.
 func (r *repair) mayFinish(c *state.Chunk, id lcfs.ServerID) bool {
 	s := r.streams[id]
 	return s != nil && s.Failure(c.ID) != lcfs.NotFound && s.FailedDisks() == 0
 }
 
-// place gives the chunk one more replica: where an earlier one can be mended, or else where
-// there is room. false: not now, because of why.
+// place gives the chunk one more replica, on a server whose stale replica can be mended or else on
+// one with room. If ok is false, the chunk must wait for the reason why.
 func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, ok bool) {
 	wish := placement.Wish{Replicas: 1, Least: 1, Size: int64(c.Length)}
 	var mend []placement.Server
 	readable, writing, away := false, false, lcfs.ServerID("")
-	// one replica, which could not be finished any more once it has another epoch
+	// Spare one stale replica of a stranded chunk: with a new epoch it could no longer be
+	// finalized.
 	spare := r.needsRedo(c)
 	for _, p := range c.Replicas {
 		if !r.alive[p.Server] && p.State != state.ReplicaErasing {
@@ -338,13 +340,13 @@ func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, o
 			continue
 		}
 		for _, s := range r.candidates {
-			if s.ID == p.Server && w.tried[s.ID]%2 == 0 { // otherwise it has just failed
+			if s.ID == p.Server && w.tried[s.ID]%2 == 0 { // otherwise mending has just failed there
 				mend = append(mend, s)
 			}
 		}
 	}
 	target, err := placement.Choose(mend, wish, 0)
-	if !readable && writing { // about to be checked
+	if !readable && writing { // the replica is about to be verified
 		return Nothing, false
 	} else if !readable {
 		return Source, false

@@ -5,20 +5,21 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Snapshots keep bytes that no file has any more.
+// Snapshots is the interface to the snapshots, which hold bytes that no file has any more.
 type Snapshots interface {
-	// Yield has some go because there is no room, and reports whether there will be soon, perhaps.
+	// Yield has snapshots dropped for lack of space, and reports whether space may become free
+	// soon.
 	Yield() bool
 }
 
-// spare is how much room a server should have beside what is promised and kept: less makes
-// snapshots go. It is what programs write while they do.
+// spare returns the free bytes that a server should have beyond its reservations. With less,
+// snapshots are dropped; the spare bytes take the programs' writes in the meantime.
 func spare(capacity uint64) int64 {
 	return 2*lcfs.MaxChunkSize + int64(min(capacity/nearlyFull, 16<<30))
 }
 
-// Short reports whether so many chunkservers run full that new chunks could soon have fewer
-// replicas than are wanted, or none.
+// LowOnSpace reports whether so many chunkservers are nearly full that new chunks could soon get
+// fewer replicas than wanted, or none.
 func (k *Manager) LowOnSpace() bool {
 	known := k.servers.ListServers()
 	full, others := 0, 0
@@ -32,7 +33,7 @@ func (k *Manager) LowOnSpace() bool {
 	return full > 0 && others < int(k.term.Cluster().Settings.Replicas)
 }
 
-// Erasing reports whether some chunkserver that is here has still to erase replicas.
+// Erasing reports whether any attached chunkserver still has replicas to erase.
 func (k *Manager) Erasing() (yes bool) {
 	for id := range k.servers.Streams() {
 		k.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
@@ -40,17 +41,18 @@ func (k *Manager) Erasing() (yes bool) {
 	return yes
 }
 
-// Pinned returns how many bytes that nobody needs lie in chunks that are worth emptying, but for
-// snapshots that go by themselves: see pins.
+// Pinned returns the bytes of garbage in chunks that would be worth compacting without the
+// scheduled snapshots: see pins.
 func (k *Manager) Pinned() int64 { return k.pinned.Load() }
 
-// pins says what snapshots do to compaction. A chunk that was closed before one was taken has files
-// that are in that, too: sealed again elsewhere, they would be there twice for as long as it stays.
-type pins struct{ stays, goes int64 } // when the newest was taken that stays, or goes by itself
+// pins says how snapshots limit compaction. If a chunk was closed before a snapshot was taken, the
+// snapshot has its files, too. Resealing them elsewhere would store them twice as long as the
+// snapshot exists.
+type pins struct{ stays, goes int64 } // the times of the newest manual, and the newest scheduled or dropped, snapshot
 
-// wins reports whether it makes room to empty a chunk, now or later: once snapshots have gone that
-// go by themselves. With little room there must be some at once. What snapshots have of a chunk
-// stays where it is, and with it the chunk.
+// wins reports whether compacting a chunk frees space now, and whether it does later, once the
+// scheduled snapshots are gone. If space is tight, now requires that the space is freed at once.
+// Bytes that a snapshot holds stay in place, and so does their chunk.
 func (p pins) wins(c *state.Chunk, tight bool) (now, later bool) {
 	later = c.Changed > p.stays
 	return later && c.Kept == 0 && (!tight || c.Changed > p.goes), later
@@ -69,12 +71,12 @@ func (k *Manager) pins() (p pins) {
 	return p
 }
 
-// refusal turns the refusal of a new chunk into one that the mount does not pass on to programs, if
-// there may be room soon.
+// refusal turns the error for a new chunk into Busy, which the mount does not pass on to programs,
+// if servers or space may be available soon.
 func (k *Manager) refusal(op string, err error) error {
 	kind := lcfs.KindOf(err)
 	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (k.compactor.makesRoom() || k.snapshots.Yield()) {
-		// the master is there: a repetition on another stream would not help
+		// the master itself is available: retrying on another stream would not help
 		kind = lcfs.Busy
 	}
 	return lcfs.E(op, kind, err)

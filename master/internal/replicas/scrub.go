@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	scrubNews  = 500 * time.Millisecond // between two reports of progress
-	scrubQueue = 64                     // replicas that wait for one chunkserver
-	// Replicas that each disk is to read, on average: it reads one after the other, and nobody here
-	// knows which disk has which.
+	scrubNews  = 500 * time.Millisecond // between two progress reports
+	scrubQueue = 64                     // most replicas queued for one chunkserver
+	// scrubPerDisk is the average number of reads under way per disk. A disk reads one replica
+	// after the other, and the leader does not know which disk has which replica.
 	scrubPerDisk = 2
-	scrubAtOnce  = 2048 // replicas, on all chunkservers: each takes a connection
+	scrubAtOnce  = 2048 // most reads on all chunkservers; each takes a connection
 )
 
-// scrubbing is one run of scrub.
+// scrubbing is one run of Scrub.
 type scrubbing struct {
 	k                                 *Manager
 	ctx                               context.Context
-	places                            chan struct{}                   // one for each replica that is being read
-	queues                            map[lcfs.ServerID]chan scrubbed // of the goroutine in all
+	places                            chan struct{}                   // semaphore: one element per read
+	queues                            map[lcfs.ServerID]chan scrubbed // used only by the goroutine that runs all
 	readers                           sync.WaitGroup
 	read, bytes, damaged, unreachable atomic.Uint64
 }
@@ -41,8 +41,8 @@ func newScrubbing(ctx context.Context, k *Manager) *scrubbing {
 		queues: map[lcfs.ServerID]chan scrubbed{}}
 }
 
-// Scrub has all disks of all chunkservers read their replicas, at the same time, until ctx or the
-// term ends.
+// Scrub has all disks of all chunkservers read back their replicas in parallel, and sends the
+// progress. It stops early if ctx or the term ends.
 func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -56,7 +56,7 @@ func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	}
 	progress := func(done bool) *wire.ScrubProgress {
 		read := s.read.Load()
-		if done { // what is being written was not read
+		if done { // the estimate included replicas that are being written, which are not read
 			total = read
 		}
 		return &wire.ScrubProgress{Total: max(total, read), Read: read, Bytes: s.bytes.Load(),
@@ -87,8 +87,8 @@ func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	}
 }
 
-// all hands the replicas of all chunks to some goroutines for each chunkserver, and returns when
-// they are done.
+// all hands the good replicas of all closed chunks to their servers' workers, and returns when the
+// workers are done.
 func (s *scrubbing) all() {
 	defer s.end()
 	for after, more := lcfs.ChunkID(0), true; more && s.ctx.Err() == nil; {
@@ -110,7 +110,7 @@ func (s *scrubbing) all() {
 	}
 }
 
-// queue returns where replicas wait for a chunkserver. The first time it starts who takes them.
+// queue returns a chunkserver's queue of replicas. The first call for a server starts its workers.
 func (s *scrubbing) queue(id lcfs.ServerID) chan<- scrubbed {
 	q := s.queues[id]
 	if q == nil {
@@ -124,7 +124,7 @@ func (s *scrubbing) queue(id lcfs.ServerID) chan<- scrubbed {
 	return q
 }
 
-// end returns when all that was in the queues is done.
+// end closes the queues and waits for the workers.
 func (s *scrubbing) end() {
 	for _, q := range s.queues {
 		close(q)
@@ -155,7 +155,7 @@ func (s *scrubbing) one(r *scrubbed) {
 		var now state.Chunk
 		s.k.term.View(func(v *state.View) { now, _ = v.Chunk(r.chunk.ID) })
 		if p := now.Replica(r.replica.Server); p == nil || *p != r.replica {
-			return // erased or made anew meanwhile
+			return // erased or replaced meanwhile
 		} else if kind == lcfs.NotFound {
 			s.damaged.Add(1)
 		} else {

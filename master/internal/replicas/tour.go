@@ -5,28 +5,29 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// tour goes through the chunks that may need something, a page at a time: through lists of them
-// that the state has, or as long as it has none, through all. A chunk may be in several lists.
+// chunkScan goes through the chunks that may need work, a page at a time. It uses the state's lists
+// of such chunks, or all chunks while the state has no such lists yet. A chunk may be in several
+// lists.
 type chunkScan struct {
 	lists []list
-	after lcfs.ChunkID // in the first of them
+	after lcfs.ChunkID // the position in the first list
 }
 
-// list has chunks in the order of their ids.
+// list yields chunks in the order of their ids.
 type list struct {
 	why  reason
 	page func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk
 }
 
-// reason is why a chunk is in a list.
+// reason says why a chunk is in a list.
 type reason uint8
 
 const (
 	anyReason reason = iota // the list has every chunk
-	byNumber                // of its live replicas
-	byState                 // a replica is being made, or is no good
-	byServer                // one is on the server that is to leave
-	byDead                  // many of its bytes are nobody's
+	byNumber                // the chunk has too few or too many live replicas
+	byState                 // a replica is COPYING or STALE
+	byServer                // a replica is on the server that is being drained
+	byDead                  // the chunk has much garbage
 )
 
 func everyChunk() list {
@@ -41,10 +42,11 @@ func class(why reason, k state.Class) list {
 	}}
 }
 
-// over reports whether the tour has come to its end, or has not begun.
+// over reports whether the scan has ended, or has not begun.
 func (t *chunkScan) over() bool { return len(t.lists) == 0 }
 
-// next returns the next chunks, at most limit, and why they are there. None: the tour is over.
+// next returns up to limit further chunks, and the reason of their list. An empty page means that
+// the scan is over.
 func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reason) {
 	for len(t.lists) > 0 && len(page) == 0 {
 		why = t.lists[0].why
@@ -57,9 +59,9 @@ func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reas
 	return page, why
 }
 
-// wanting begins a tour of the chunks that have too few or too many replicas, those with the fewest
-// first, then of those with replicas that are being made or are no good, and last of those on the
-// server that is to leave.
+// wanting begins a scan for repair. It yields the chunks with too few or too many replicas, those
+// with the fewest first; then the chunks with COPYING or STALE replicas; and last the chunks on the
+// server that is being drained.
 func (r *repair) wanting(v *state.View) chunkScan {
 	if !state.HeldRangesKnown(v) {
 		return chunkScan{lists: []list{everyChunk()}}
@@ -79,7 +81,7 @@ func (r *repair) wanting(v *state.View) chunkScan {
 	return chunkScan{lists: lists}
 }
 
-// again reports whether a chunk was in an earlier list of the tour.
+// again reports whether a chunk was in an earlier list of the scan.
 func (r *repair) again(c *state.Chunk, why reason) bool {
 	if why != byState && why != byServer {
 		return false
@@ -94,7 +96,7 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 	return live < r.wanted || live > r.replicas || why == byServer && odd
 }
 
-// withDead begins a tour of the chunks that have many bytes nobody needs.
+// withDead begins a scan of the chunks with much garbage.
 func withDead(v *state.View, tight bool) chunkScan {
 	if !state.HeldRangesKnown(v) {
 		return chunkScan{lists: []list{everyChunk()}}

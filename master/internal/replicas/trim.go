@@ -9,10 +9,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const maxTrims = 256 // chunks that wait for trim
+const maxTrims = 256 // most chunks that wait for trim
 
-// trims are chunks with a replica that nobody needs. One that finds no room comes again
-// with the next tour of repair.
+// trims queues the chunks that have a surplus replica. If the queue is full, the next scan of
+// repair offers the chunk again.
 type trims chan lcfs.ChunkID
 
 func (t trims) offer(id lcfs.ChunkID) {
@@ -22,7 +22,7 @@ func (t trims) offer(id lcfs.ChunkID) {
 	}
 }
 
-// trim has replicas erased that are not needed, until the term ends.
+// trim erases surplus replicas until the term ends.
 func (k *Manager) trim() {
 	for {
 		select {
@@ -36,8 +36,9 @@ func (k *Manager) trim() {
 	}
 }
 
-// trimOne erases one replica of a chunk once as many others as are wanted have shown in this term
-// that they have the committed root on their disks. The state refuses it otherwise.
+// trimOne erases one replica of a chunk, once the wanted number of other servers have proven in
+// this term that their disks hold the committed root. Without those proofs the state refuses the
+// command.
 func (k *Manager) trimOne(id lcfs.ChunkID) error {
 	var c state.Chunk
 	k.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
@@ -51,7 +52,7 @@ func (k *Manager) trimOne(id lcfs.ChunkID) error {
 	return err
 }
 
-// zones returns those of the servers that live.
+// zones returns the zone of each live server.
 func (k *Manager) zones() map[lcfs.ServerID]string {
 	zones := map[lcfs.ServerID]string{}
 	k.term.View(func(v *state.View) {
@@ -64,15 +65,15 @@ func (k *Manager) zones() map[lcfs.ServerID]string {
 	return zones
 }
 
-// origin returns the server that a chunk is moving away from, "" if it is not.
+// origin returns the server that a chunk is moving away from, or "".
 func (k *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
 	from, _ := k.origins.Load(id)
 	s, _ := from.(lcfs.ServerID)
 	return s
 }
 
-// surplus returns a replica that is not needed, nil if there is none, and the servers that have
-// shown that they have the chunk. alive are those that live, with their zones.
+// surplus returns a surplus replica, or nil, and the servers that have proven that they hold the
+// chunk. alive maps the live servers to their zones.
 func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
 	wanted int) (*state.Replica, []lcfs.ServerID) {
 	victim, others := k.leastNeeded(c, alive, k.origin(c.ID))
@@ -84,7 +85,7 @@ func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
 		if err := k.servers.Prove(c, p, wire.LeavesProven); err != nil {
 			k.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
 		} else if proven = append(proven, p.Server); len(proven) == wanted {
-			if slices.Contains(proven, k.Draining()) { // what it has is not to be relied on
+			if slices.Contains(proven, k.Draining()) { // a replica on a draining server does not count
 				return nil, nil
 			}
 			return victim, proven
@@ -93,9 +94,9 @@ func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
 	return nil, nil
 }
 
-// leastNeeded returns the replica to go without: one that is STALE, or else one whose zone has
-// others and that is on the server from, or else on the fullest; and the good ones that would stay.
-// nil: there is none on a server that lives.
+// leastNeeded returns the replica to give up, and the good replicas that would remain. It prefers a
+// STALE replica, then one in the zone with the most replicas, then the one on the server from, then
+// the one on the fullest server. victim is nil if no live server has a replica.
 func (k *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
 	victim *state.Replica, others []state.Replica) {
 	zones := map[string]int{}
@@ -109,7 +110,7 @@ func (k *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, fr
 				zones[zone]++
 			}
 			if full[p.Server] = fullness(known[p.Server]); p.Server == from {
-				full[from] = 2 // more than any
+				full[from] = 2 // above any real fullness
 			}
 		}
 	}
@@ -117,7 +118,7 @@ func (k *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, fr
 		return nil, nil
 	}
 	slices.SortFunc(choice, func(a, b state.Replica) int {
-		return cmp.Or(cmp.Compare(b.State, a.State), // STALE is the greater one
+		return cmp.Or(cmp.Compare(b.State, a.State), // STALE is greater than GOOD
 			cmp.Compare(zones[alive[b.Server]], zones[alive[a.Server]]), cmp.Compare(full[b.Server], full[a.Server]))
 	})
 	for _, p := range choice[1:] {

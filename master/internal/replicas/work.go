@@ -9,16 +9,17 @@ import (
 )
 
 const (
-	idleAfter = 10 * time.Minute // an open chunk that does not grow is closed
-	// a disk with less than 1/nearlyFull free waits for nothing
+	idleAfter = 10 * time.Minute // an open chunk that does not grow for this long is closed
+	// a server with less than 1/nearlyFull free erases without a grace period
 	nearlyFull    = 20
 	eraseEvery    = time.Second
 	idleEvery     = 30 * time.Second
-	maxUnanswered = 4096 // chunks looked at in one round once servers have enough to do
+	maxUnanswered = 4096 // most chunks examined in one round once the servers have enough orders
 )
 
-// Round compares what should be with what is, as the leader does over and over: a lost message, a
-// restart or a new leader changes nothing. It is never called twice at the same time.
+// Reconcile runs one round of comparing the wanted replicas with the present ones, and gives the
+// resulting orders. The leader calls it in a loop, so a lost message, a restart or a new leader
+// changes nothing. Calls must not overlap.
 func (k *Manager) Reconcile() {
 	busy := false
 	for _, s := range k.servers.Streams() {
@@ -26,7 +27,7 @@ func (k *Manager) Reconcile() {
 	}
 	k.pace.note(time.Now(), busy)
 	k.finalize()
-	if now := time.Now(); now.After(k.erases) { // looks at all that is to be erased one day
+	if now := time.Now(); now.After(k.erases) { // erase scans all erase orders, also those not due yet
 		pause := eraseEvery
 		if k.erase() {
 			pause = 0
@@ -40,7 +41,7 @@ func (k *Manager) Reconcile() {
 	}
 }
 
-// finalize has replicas of closed chunks brought to their final length and checked.
+// finalize has the replicas of closed chunks brought to their final length and verified.
 func (k *Manager) finalize() {
 	streams := k.servers.Streams()
 	if len(streams) == 0 {
@@ -64,9 +65,9 @@ func (k *Manager) finalize() {
 	}
 }
 
-// erase has replicas deleted that nobody needs, after a while in which somebody may still read
-// them. Where nothing was ever committed, or room is short, there is no such while. It reports
-// whether room is short.
+// erase has garbage replicas deleted after a grace period, in which mounts may still read them.
+// There is no grace period if the chunk is empty or space is low. erase reports whether space is
+// low.
 func (k *Manager) erase() (short bool) {
 	known := k.servers.ListServers()
 	short = k.LowOnSpace()
@@ -96,13 +97,13 @@ func (k *Manager) erase() (short bool) {
 	return short
 }
 
-// idleness is since when a chunk has had its length.
+// idleness records since when a chunk has had its length.
 type idleness struct {
 	length uint32
 	since  time.Time
 }
 
-// closeIdle closes open chunks that have not grown for long, so that they can be checked and
+// closeIdle closes open chunks that have not grown for idleAfter, so that they can be verified and
 // copied.
 func (k *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
 	now := map[lcfs.ChunkID]idleness{}

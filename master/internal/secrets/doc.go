@@ -1,6 +1,6 @@
-// Package secrets has what all masters of a cluster share: the authority that makes certificates,
-// the keys of tickets and of the gossip, and how they are sealed in the state. They outlive each
-// leader, and change when the authority is replaced or a member leaves.
+// Package secrets holds the secrets that all masters of a cluster share: the certificate authority,
+// the ticket key and the gossip key. It also seals them for storage in the state. The secrets
+// outlive each leader. They change when the authority is replaced or a member leaves.
 //
-// It starts no goroutines and has no locks: Secrets do not change, they are replaced whole.
+// The package has no goroutines and no locks: a Secrets value is immutable and is replaced whole.
 package secrets

@@ -16,44 +16,46 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// Key lies in a file of each master, and in backups, which only the volume's owner can open;
-// not in the log or the state. What the state has of secrets is sealed under it.
+// Key seals the secrets in the state. Each master keeps it in a file, and it is in backups, which
+// only the volume's owner can open. It is never in the log or the state.
 type Key [chacha20poly1305.KeySize]byte
 
 const (
 	labelSecrets = "lcfs/v1/masters-secrets"
-	// of a cluster that has its first authority: masters of all releases can read it
+	// for a cluster with its first authority; masters of all releases can read it
 	secretsVersion  = 1
-	replacedVersion = 2 // with what was replaced
+	replacedVersion = 2 // also holds Former
 	gossipKeySize   = 32
 )
 
 // NewKey returns a new random key.
 func NewKey() (k Key) { rand.Read(k[:]); return }
 
-// Secrets are what all masters of a cluster share.
+// Secrets holds the authority and the keys that all masters of a cluster share.
 type Secrets struct {
 	CA      *pki.CA
 	tickets pki.TicketKey
 	gossip  [gossipKeySize]byte
-	Former  *Former // nil: the authority was never replaced
-	sealed  []byte  // as they stand in the state
+	Former  *Former // nil if the authority was never replaced
+	sealed  []byte  // as stored in the state
 }
 
-// Former is what counted before the authority was replaced, as far as it still does.
+// Former holds the parts of the previous secrets that are still valid after the authority was
+// replaced.
 type Former struct {
-	tickets pki.TicketKey // of the hours before from
-	// the hour in which the new key comes into use; chunkservers had none of it when that was made
+	tickets pki.TicketKey // for the hours before From
+	// From is the first hour of the new ticket key. Chunkservers had no key for that hour yet when
+	// the new key was made.
 	From  int64
-	CA    *x509.Certificate // nil: nothing that it has made counts any more
-	Known map[[32]byte]bool // which of its certificates still count; see pki.Before
+	CA    *x509.Certificate // nil once none of its certificates is valid any more
+	Known map[[32]byte]bool // its certificates that are still valid; see pki.Before
 }
 
-// Replacing reports whether some have yet to get certificates of the new authority.
+// Replacing reports whether members still have to get certificates from the new authority.
 func (s *Secrets) Replacing() bool { return s.Former != nil && s.Former.CA != nil }
 
-// Succeed returns secrets of which a thief who has these knows none. Of the old authority's
-// certificates only known count, until WithoutFormer.
+// Succeed returns new secrets, of which a thief of s knows none. Of the old authority's
+// certificates only those in known stay valid, until WithoutFormer.
 func (s *Secrets) Succeed(known map[[32]byte]bool, now time.Time) (*Secrets, error) {
 	next, err := New(s.CA.CID())
 	if err != nil {
@@ -66,27 +68,29 @@ func (s *Secrets) Succeed(known map[[32]byte]bool, now time.Time) (*Secrets, err
 	return next, nil
 }
 
-// WithoutFormer returns the same secrets once nothing of the former authority counts.
+// WithoutFormer returns a copy of s that accepts no certificate of the former authority.
 func (s *Secrets) WithoutFormer() *Secrets {
 	next := *s
 	next.Former = &Former{tickets: s.Former.tickets, From: s.Former.From}
 	return &next
 }
 
-// Sealed returns these secrets as they stand in the state, nil if they do not.
+// Sealed returns s as stored in the state, or nil if s was not read from there.
 func (s *Secrets) Sealed() []byte { return s.sealed }
 
-// LeaderProof returns what shows a chunkserver's next leader that it has obeyed the one of a term.
+// LeaderProof returns the proof with which a chunkserver shows a later leader that it has obeyed
+// the leader of a term.
 func (s *Secrets) LeaderProof(incarnation uint32, term uint64) [16]byte {
 	return s.tickets.Leader(incarnation, term)
 }
 
-// PositionProof returns what shows a later leader that the masters have applied a command.
+// PositionProof returns the proof that shows a later leader that the masters have applied a
+// command.
 func (s *Secrets) PositionProof(incarnation uint32, index uint64, time int64) [16]byte {
 	return s.tickets.Position(incarnation, index, time)
 }
 
-// TicketKey returns the key of the data plane in an hour.
+// TicketKey returns the data plane's key for an hour.
 func (s *Secrets) TicketKey(hour int64) pki.TicketKey {
 	if s.Former != nil && hour < s.Former.From {
 		return s.Former.tickets
@@ -94,7 +98,7 @@ func (s *Secrets) TicketKey(hour int64) pki.TicketKey {
 	return s.tickets
 }
 
-// ServerKeys returns the keys that a chunkserver has to have now.
+// ServerKeys returns the keys that a chunkserver needs now.
 func (s *Secrets) ServerKeys(id lcfs.ServerID, now time.Time) []pki.ServerKey {
 	keys := s.tickets.ServerKeys(id, now)
 	for i := range keys {
@@ -104,10 +108,11 @@ func (s *Secrets) ServerKeys(id lcfs.ServerID, now time.Time) []pki.ServerKey {
 	return keys
 }
 
-// GossipKey returns the key for a member of the gossip, nil for one that has left. It follows from
-// who has left: each that leaves changes it, and none of them ever gets it but masters, who had all
-// secrets. So there is nothing to agree on, and no old master to stop at a command. Until somebody
-// leaves it is the first key, the only one that releases before this one know.
+// GossipKey returns the gossip key for a member, or nil if the member has left. The key is derived
+// from the list of servers that have left, so each departure changes it. A departed server never
+// gets the new key; only a departed master, which had all secrets, can compute it. The masters thus
+// need no command to agree on the key, at which an older master would stop. Until a server leaves,
+// the key is the original one, the only one that earlier releases know.
 func (s *Secrets) GossipKey(servers []state.Server, of lcfs.ServerID) []byte {
 	var left []lcfs.ServerID
 	for i := range servers {
@@ -125,7 +130,7 @@ func (s *Secrets) GossipKey(servers []state.Server, of lcfs.ServerID) []byte {
 	return key[:]
 }
 
-// PageKey returns the key of the links that open the masters' page.
+// PageKey returns the key that signs the links to the masters' dashboard.
 func (s *Secrets) PageKey() [32]byte { return s.tickets.Page() }
 
 // New returns the secrets of a new cluster.
@@ -139,12 +144,12 @@ func New(cid lcfs.ClusterID) (*Secrets, error) {
 	return s, nil
 }
 
-// Seal returns version ‖ 24-byte nonce ‖ XChaCha20-Poly1305 of ticket key ‖ gossip key ‖
-// former, in version 2 ‖ CA.
+// Seal encrypts s under key. The result is version ‖ 24-byte nonce ‖ XChaCha20-Poly1305 of (ticket
+// key ‖ gossip key ‖ Former, only in version 2 ‖ CA).
 func (s *Secrets) Seal(key Key) []byte {
 	aead, err := chacha20poly1305.NewX(key[:])
 	if err != nil {
-		panic(err) // the key's length is its type
+		panic(err) // the type fixes the key's length
 	}
 	out := make([]byte, 1+aead.NonceSize(), 1024)
 	out[0] = secretsVersion
@@ -171,7 +176,7 @@ func (f *Former) append(b []byte) []byte {
 	return b
 }
 
-// parseFormer reads what append wrote from the front of b, and gives the rest.
+// parseFormer reads a Former from the front of b, as append wrote it, and returns the rest.
 func parseFormer(b []byte) (f *Former, rest []byte, err error) {
 	const op = "read the masters' secrets"
 	in := fields.Read(b)
@@ -192,7 +197,7 @@ func parseFormer(b []byte) (f *Former, rest []byte, err error) {
 	return f, in.Rest(), nil
 }
 
-// Open reads what seal wrote. Kind Unauthenticated if it was sealed under another key.
+// Open decrypts the result of Seal. Kind Unauthenticated if it was sealed under another key.
 func Open(key Key, sealed []byte) (*Secrets, error) {
 	const op = "open the masters' secrets"
 	aead, err := chacha20poly1305.NewX(key[:])

@@ -14,18 +14,18 @@ import (
 )
 
 const (
-	byTime = "2006-01-02_15.04" // names of those that got none
-	// Latest is what mounts call the newest.
+	byTime = "2006-01-02_15.04" // layout of the name of a snapshot that was given none
+	// Latest is the name under which mounts show the newest snapshot.
 	Latest = "latest"
-	// of all that there can be, people have one half and the schedule the other, but for those that
-	// are still being freed
+	// Manual and scheduled snapshots each get half of the limit. The schedule leaves room for
+	// snapshots that are still being freed.
 	maxAsked     = state.MaxSnapshots / 2
 	maxScheduled = state.MaxSnapshots/2 - 50
 
-	flushFor = 8 * time.Second // mounts have to send what they have
+	flushFor = 8 * time.Second // time for mounts to flush before a snapshot
 )
 
-// List tells which there are, as any master can.
+// List returns the snapshots, without those that are being freed. It works on any master.
 func List(masters interface{ View(func(*state.View)) }) *wire.Snapshots {
 	var all []state.Snapshot
 	r := &wire.Snapshots{}
@@ -39,8 +39,9 @@ func List(masters interface{ View(func(*state.View)) }) *wire.Snapshots {
 	return r
 }
 
-// balance spreads what snapshots cost, the oldest first, so that none has less than nothing: when a
-// file gets bytes back that only an old snapshot had, the newest is credited with them.
+// balance moves negative sizes to older snapshots; all is ordered oldest first. A size turns
+// negative when a file gets back bytes that only an old snapshot had, because the newest snapshot
+// is credited with them.
 func balance(all []state.Snapshot) {
 	for i := len(all) - 1; i > 0; i-- {
 		credit := min(0, all[i].Bytes)
@@ -54,10 +55,11 @@ func onWire(s state.Snapshot) *wire.Snapshot {
 		Bytes: max(0, s.Bytes)}
 }
 
-// Take keeps the volume as it is now, under a name or "" for the time, until somebody deletes it.
-// It has what programs had been told was done, but for mounts that have not sent that in time:
-// without names them. Kinds: Exist; Invalid: no directory can have this name, or no person should;
-// Limit: there are too many; NotFound: there is no volume yet; Unsupported: a master is older.
+// Take takes a manual snapshot, which stays until a person deletes it. An empty name stands for the
+// current time. The snapshot includes all changes that programs were told are done, except those of
+// the mounts in without, which did not flush in time. Kinds: Exist; Invalid, the name is impossible
+// or misleading; Limit, there are too many snapshots; NotFound, there is no volume yet;
+// Unsupported, a master is of an older release.
 func (k *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
 	if !k.isVolume() {
 		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet; the first mount makes it")
@@ -76,7 +78,7 @@ func (k *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, 
 	return onWire(s), without, err
 }
 
-// mayTake reports why a person cannot have another snapshot of this name.
+// mayTake returns an error if a manual snapshot of this name is not allowed.
 func mayTake(all []state.Snapshot, name string) error {
 	const op = "take snapshot"
 	asked := 0
@@ -119,7 +121,8 @@ func checkName(name string) error {
 	return lcfs.Errorf("name snapshot", lcfs.Invalid, "the name %q %s", state.Text(name), why)
 }
 
-// take has the log take a snapshot. One without a name gets the time, with a number if need be.
+// take proposes a snapshot. An unnamed snapshot is named after the time, plus a number if that name
+// is taken.
 func (k *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
 	if err := k.understood(); err != nil {
 		return s, err
@@ -145,7 +148,8 @@ func (k *Manager) take(name string, scheduled bool, now time.Time) (s state.Snap
 	return s, err
 }
 
-// understood refuses what an older master would stop at.
+// understood returns an error unless all masters support the snapshot commands. An older master
+// would stop at them.
 func (k *Manager) understood() error {
 	if k.Understood(&state.SetSchedule{}) { // the newest of these commands
 		return nil
@@ -164,7 +168,7 @@ func (k *Manager) find(name string) (state.Snapshot, error) {
 	return state.Snapshot{}, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot %q", state.Text(name))
 }
 
-// Delete drops a snapshot, of whichever kind. Kind NotFound.
+// Delete drops a manual or scheduled snapshot. Kind NotFound.
 func (k *Manager) Delete(name string) error {
 	s, err := k.find(name)
 	if err != nil {
@@ -173,15 +177,15 @@ func (k *Manager) Delete(name string) error {
 	return k.drop(s)
 }
 
-// Schedule returns how snapshots are taken, as SetSchedule has it.
+// Schedule returns the schedule in the form that SetSchedule takes.
 func (k *Manager) Schedule() map[string]string {
 	s, _ := k.look()
 	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily),
 		"weekly": fmt.Sprint(s.Weekly), "dir": s.Dir}
 }
 
-// SetSchedule changes how snapshots are taken: hourly, daily and weekly are how many are kept, dir
-// is the name of the directory that has them. Kinds: Invalid, Unsupported.
+// SetSchedule changes the schedule. The keys hourly, daily and weekly say how many snapshots to
+// keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
 func (k *Manager) SetSchedule(values map[string]string) error {
 	const op = "change schedule"
 	s, _ := k.look()

@@ -1,18 +1,18 @@
-// Package snapshots decides for one leader which snapshots of the volume there are: it takes those
-// that the schedule wants or a person asks for, drops those that nobody wants any more, and frees
-// what only they had. What a snapshot is, package state knows.
+// Package snapshots manages the snapshots of the volume during one leader's term. It takes
+// scheduled and manual snapshots, drops the expired and the deleted ones, and frees the data that
+// only they held. Package state defines how a snapshot is stored.
 //
 // # Invariants
 //
-//   - What is to be done follows from the state and the clock each time (schedule.go), so that a
-//     new leader goes on where the last one was, and none is taken twice.
-//   - Only newer snapshots let one go by the schedule, never the time alone: a clock that jumps, or
-//     a cluster that was off for a month, costs none.
-//   - What a person has taken only a person deletes.
+//   - Each round derives its work from the state and the clock (schedule.go). So a new leader
+//     continues where the last one stopped, and takes no snapshot twice.
+//   - A scheduled snapshot expires only because newer ones exist, never by time alone. A clock that
+//     jumps, or a cluster that was off for a month, costs no snapshot.
+//   - Only a person deletes a manual snapshot.
 //
 // # Goroutines and locks
 //
-// Start begins the one goroutine that keeps the schedule and frees, until the term ends. Take,
-// Delete and SetSchedule run in their callers' goroutines. There is no lock: the log puts what they
-// do into an order.
+// Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
+// term ends. Take, Delete and SetSchedule run in their callers' goroutines. There is no lock: the
+// log orders their commands.
 package snapshots

@@ -13,50 +13,51 @@ import (
 
 const (
 	lookEvery = time.Second
-	// after something could not be done, as when a master is older
+	// pause of the schedule after a failure, as when a master is of an older release
 	againAfter = time.Minute
 )
 
-// Config is what a Keeper needs of the rest of a leader.
+// Config holds the parts of the leader that a Manager needs.
 type Config struct {
 	Term *term.Term
-	// Understood reports whether the log may have a command, and asks the other masters if need be.
+	// Understood reports whether all masters support a command. It asks the other masters if
+	// needed.
 	Understood func(state.Command) bool
 	Mounts     Mounts
 	Room       Room
 }
 
-// Mounts have what programs have changed and the masters do not know yet.
+// Mounts is the interface to the mounts, which hold changes that the masters do not have yet.
 type Mounts interface {
-	// Flush has them send that, and returns when they have or ctx ends. It names those that have
-	// not said so.
+	// Flush asks the mounts to send their pending changes, and returns when they have or ctx ends.
+	// It names the mounts that did not confirm.
 	Flush(ctx context.Context) (without []string)
 }
 
-// Keeper sees to it that there are the snapshots that somebody wants, and no others.
+// Manager takes, drops and frees snapshots, by the schedule and on request.
 type Manager struct {
 	Config
 	log   *slog.Logger
 	began time.Time
-	wake  chan struct{} // something was dropped
+	wake  chan struct{} // signals that a snapshot was dropped
 
-	refused atomic.Bool             // something has found no room since the last look
-	freed   atomic.Int64            // when the last one was that had been dropped, from began on
-	yielded atomic.Pointer[Yielded] // nil: nothing
+	refused atomic.Bool             // an allocation has failed for lack of space since the last check
+	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
+	yielded atomic.Pointer[Yielded] // nil until a snapshot is dropped early
 
-	// Of the goroutine that Start begins.
-	taken time.Time // when the schedule's last one was, which may have gone since
-	first time.Time // the first of all comes no sooner
-	later time.Time // the schedule is left alone until then
-	short time.Time // since when room has been short, or the last one has gone for that; zero: it is not
+	// Only the goroutine of Start uses these.
+	taken time.Time // time of the last scheduled snapshot, which may be gone
+	first time.Time // earliest time of the very first snapshot
+	later time.Time // the schedule pauses until then
+	short time.Time // when space ran low, or a snapshot was last dropped for space; zero if space suffices
 }
 
-// New returns a keeper that has yet to be started.
+// New returns a Manager that is not started yet.
 func New(c Config) *Manager {
 	return &Manager{Config: c, log: c.Term.Log, began: time.Now(), wake: make(chan struct{}, 1)}
 }
 
-// Start keeps the schedule and frees what was dropped, until the term ends.
+// Start follows the schedule and frees dropped snapshots until the term ends.
 func (k *Manager) Start() {
 	k.first = k.Term.Began.Add(firstAfter)
 	if k.isVolume() {
@@ -76,14 +77,14 @@ func (k *Manager) Start() {
 				k.attend(now)
 			}
 			if took := k.free(); took > 0 {
-				wait = 3 * took // so that others are served meanwhile
+				wait = 3 * took // leave time for other commands
 			}
 		}
 	})
 }
 
-// attend does what is to be done now. Room is made also where the schedule cannot be kept: programs
-// may wait for it.
+// attend makes room and follows the schedule. It makes room even while the schedule pauses:
+// programs may be waiting for space.
 func (k *Manager) attend(now time.Time) {
 	if err := k.makeRoom(now); err != nil && !k.Term.Over() {
 		k.log.Warn("no snapshot goes to make room", "err", err)
@@ -97,7 +98,7 @@ func (k *Manager) attend(now time.Time) {
 	}
 }
 
-// round does what the schedule wants at some moment.
+// round takes and drops snapshots as the schedule requires at the given time.
 func (k *Manager) round(now time.Time) error {
 	schedule, all := k.look()
 	var scheduled []state.Snapshot
@@ -124,13 +125,13 @@ func (k *Manager) round(now time.Time) error {
 	return nil
 }
 
-// look returns the schedule and all snapshots, the oldest first, also those that are going.
+// look returns the schedule and all snapshots, oldest first, including those that are being freed.
 func (k *Manager) look() (schedule state.Schedule, all []state.Snapshot) {
 	k.Term.View(func(v *state.View) { schedule, all = v.Schedule(), v.Snapshots() })
 	return schedule, all
 }
 
-// isVolume reports whether there is anything to take a snapshot of.
+// isVolume reports whether the volume exists.
 func (k *Manager) isVolume() (is bool) {
 	k.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
 	return is
@@ -148,8 +149,8 @@ func (k *Manager) drop(s state.Snapshot) error {
 	return nil
 }
 
-// free does a part of freeing the first snapshot that was dropped, and returns how long that took.
-// 0: there is none.
+// free runs one step of freeing the oldest dropped snapshot, and returns how long that took. It
+// returns 0 if there is none, or the step failed.
 func (k *Manager) free() time.Duration {
 	_, all := k.look()
 	for _, s := range all {
@@ -159,7 +160,7 @@ func (k *Manager) free() time.Duration {
 		began := time.Now()
 		r, err := k.Term.Propose(&state.FreeSnapshot{Number: s.Number})
 		if err != nil {
-			return 0 // the next look finds it again
+			return 0 // the next round tries again
 		}
 		if !r.More {
 			k.freed.Store(int64(time.Since(k.began)))

@@ -6,15 +6,16 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// The first snapshot of all comes so long after a leader has begun: one of a volume that has just
-// been made is of no use. Where there was a volume before, it may be mounted for minutes only.
+// The very first snapshot is taken firstAfter the start of the term, since a snapshot of a
+// brand-new volume is useless. If the volume existed before the term, firstAfterSoon applies: the
+// volume may be mounted for minutes only.
 const (
 	firstAfter     = 10 * time.Minute
 	firstAfterSoon = 2 * time.Minute
 )
 
-// units are the periods of the schedule, the shortest first, each with the time at which the one of
-// t began.
+// units are the periods of the schedule, shortest first. start returns the beginning of the period
+// that contains t.
 var units = []struct {
 	count func(state.Schedule) uint32
 	start func(t time.Time) time.Time
@@ -32,8 +33,9 @@ var units = []struct {
 	}},
 }
 
-// due reports whether the schedule wants a snapshot now: the first in each of its shortest periods.
-// last is when it was taken last, zero if never; then none comes before first.
+// due reports whether the schedule wants a snapshot now: one at the start of each of its shortest
+// periods. last is the time of the last scheduled snapshot. If last is zero, no snapshot is due
+// before first.
 func due(s state.Schedule, last, first, now time.Time) bool {
 	for _, u := range units {
 		if u.count(s) == 0 {
@@ -43,16 +45,16 @@ func due(s state.Schedule, last, first, now time.Time) bool {
 			return !now.Before(first)
 		}
 		period := u.start(now)
-		// Leaders' clocks differ: one that is a little behind takes no second one. A clock that was
-		// far ahead has been put right since.
+		// Leaders' clocks differ: a leader that is slightly behind takes no second snapshot. If
+		// last is over an hour ahead, a wrong clock has been corrected since.
 		return u.start(last).Before(period) || last.Sub(now) > time.Hour
 	}
 	return false
 }
 
-// surplus returns the snapshots that the schedule keeps no longer. Of each of the last periods in
-// which there are any, it keeps the last one; one that is off lets none go. list has those that
-// were taken by themselves, the oldest first.
+// surplus returns the snapshots that the schedule no longer keeps. The schedule keeps the last
+// snapshot of each of the most recent periods that have any. A schedule that is off drops nothing.
+// list holds the scheduled snapshots, oldest first.
 func surplus(s state.Schedule, list []state.Snapshot, in *time.Location) (old []state.Snapshot) {
 	if s.Hourly+s.Daily+s.Weekly == 0 {
 		return nil

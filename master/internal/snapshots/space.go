@@ -8,39 +8,38 @@ import (
 )
 
 const (
-	// tellEvery is more than chunkservers need to erase what they are told to, and to say how much
-	// room there is then.
+	// tellEvery is more than the time that chunkservers need to erase replicas and report their new
+	// free space.
 	tellEvery = 3 * time.Second
-	// eraseFor is how long that may take at most before another snapshot goes.
+	// eraseFor is the longest wait for erasing before another snapshot is dropped.
 	eraseFor = 30 * time.Second
-	// worthwhile is how many bytes there have to be to win: a chunk that nobody can open for lack
-	// of room needs so many.
+	// worthwhile is the least gain, in bytes, for which a snapshot is dropped: the space that one
+	// new chunk needs.
 	worthwhile = lcfs.MaxChunkSize
-	// fullFor is how long the disk of this master's state has had no room before a snapshot goes.
-	// Another master may have some, and comes to lead; and it takes a moment to use what is free
-	// again.
+	// fullFor is how long the disk of this master's state must be full before a snapshot is
+	// dropped. Another master with space may take the lead meanwhile, and freed space takes a
+	// moment to become usable.
 	fullFor = 5 * time.Second
 )
 
-// Room is where files' bytes are.
+// Room reports on the chunkservers' disk space.
 type Room interface {
-	// Short reports whether chunkservers run full.
+	// LowOnSpace reports whether the chunkservers are nearly full.
 	LowOnSpace() bool
-	// Erasing reports whether some are still to erase what nobody needs.
+	// Erasing reports whether chunkservers still have replicas to erase.
 	Erasing() bool
-	// Pinned returns how many bytes of no use lie in chunks that are not emptied because of
-	// snapshots that go by themselves.
+	// Pinned returns the bytes of garbage in chunks that scheduled snapshots keep from compaction.
 	Pinned() int64
 }
 
-// Yielded says how many snapshots have gone before their time in this term, as disks were full, and
-// when the last one did.
+// Yielded counts the snapshots that were dropped early in this term because disks were full, with
+// the time of the last one.
 type Yielded struct {
 	Count int
 	Last  time.Time
 }
 
-// Yielded returns what has had to go.
+// Yielded returns the count of snapshots that were dropped early.
 func (k *Manager) Yielded() Yielded {
 	if y := k.yielded.Load(); y != nil {
 		return *y
@@ -48,8 +47,8 @@ func (k *Manager) Yielded() Yielded {
 	return Yielded{}
 }
 
-// Yield is called when there is no room for something. It has the oldest snapshots go that would go
-// by themselves one day, and reports whether there will be room soon, perhaps.
+// Yield is called when an allocation fails for lack of space. It arranges for the oldest scheduled
+// snapshots to be dropped early, and reports whether space may become free soon.
 func (k *Manager) Yield() bool {
 	_, all := k.look()
 	if !k.gain(all) && k.sinceFreed() > tellEvery {
@@ -59,13 +58,15 @@ func (k *Manager) Yield() bool {
 	return true
 }
 
-// sinceFreed is not more than this leader knows.
+// sinceFreed returns the time since a snapshot was last freed, at most since the Manager was
+// created.
 func (k *Manager) sinceFreed() time.Duration {
 	return time.Since(k.began) - time.Duration(k.freed.Load())
 }
 
-// gain reports whether much becomes free when snapshots go that go by themselves, or is about to.
-// The newest that has something is charged for it, so what one that stays is charged for stays.
+// gain reports whether enough space becomes free when the scheduled and the already dropped
+// snapshots go. Bytes are charged to the newest snapshot that holds them, so bytes charged to a
+// manual snapshot stay.
 func (k *Manager) gain(all []state.Snapshot) bool {
 	bytes, some := k.Room.Pinned(), false
 	for _, s := range all {
@@ -76,8 +77,9 @@ func (k *Manager) gain(all []state.Snapshot) bool {
 	return some && bytes >= worthwhile
 }
 
-// makeRoom drops the oldest snapshot that was taken by itself if room runs short, and nothing is
-// about to become free anyway. Names that only snapshots have take room on the masters' own disks.
+// makeRoom drops the oldest scheduled snapshot if space is low and none is about to become free
+// anyway. That includes the masters' own disks, where the names that only snapshots hold take
+// space.
 func (k *Manager) makeRoom(now time.Time) error {
 	refused, full := k.refused.Swap(false), k.Term.State.Full()
 	if !refused && !full && !k.Room.LowOnSpace() {
