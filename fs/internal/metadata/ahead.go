@@ -9,22 +9,22 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Whoever asks for names of a directory one by one, or for the extents of its files, will ask for
-// more of them: an answer brings others too, twice as many each time.
+// A program that looks up the names of a directory one by one, or reads the extents of its files,
+// will probably want more of them. So each request prefetches some, twice as many each time.
 const (
-	aloneFirst    = 3       // questions that are answered by themselves
-	firstAhead    = 16      // names or files that come with the next
-	maxAhead      = 1024    // at once
-	maxNamesAhead = 1 << 16 // of one directory; more only while they are used
-	smallFile     = 1 << 20 // bytes; the extents of larger files are left out
+	aloneFirst    = 3       // requests without prefetch
+	firstAhead    = 16      // names or files in the first prefetch
+	maxAhead      = 1024    // names or files in one prefetch
+	maxNamesAhead = 1 << 16 // per directory; more only while programs use them
+	smallFile     = 1 << 20 // bytes; extents of larger files are not prefetched
 )
 
-// ahead counts what was asked for in a directory.
+// ahead counts the requests in a directory, and tracks the prefetch of its names.
 type ahead struct {
-	names, extents int // questions
+	names, extents int // requests
 	after          []byte
 	listed         int  // names up to after
-	found          int  // how often one was there that somebody wanted
+	found          int  // successful lookups
 	over           bool // there are no more names
 }
 
@@ -35,8 +35,8 @@ func share(questions int) int {
 	return min(firstAhead<<min(questions-aloneFirst-1, 10), maxAhead)
 }
 
-// namesAhead returns the page of names that the next question brings, or nil. Only what is known
-// under a lease stays true. mu is held.
+// namesAhead returns the page of names to prefetch with the next request, or nil. It prefetches
+// only under a lease, because only then do the names stay valid. mu is held.
 func (f *fetcher) namesAhead(dir *Node) *wire.List {
 	a := &dir.ahead
 	a.names++
@@ -47,8 +47,8 @@ func (f *fetcher) namesAhead(dir *Node) *wire.List {
 	return &wire.List{Ino: uint64(dir.Rec.Ino), After: a.after, Limit: uint32(n), Inodes: true}
 }
 
-// openAhead opens the names of a page. Those that do not verify are left out: who asks for them
-// hears of it.
+// openAhead decrypts a page of prefetched names. It skips names that fail verification: a lookup of
+// such a name reports the error.
 func openAhead(k rowKeys, parent lcfs.Ino, fid lcfs.FID, rows [][]byte) map[string]entry {
 	page := make(map[string]entry, len(rows))
 	for _, b := range rows {
@@ -63,12 +63,12 @@ func openAhead(k rowKeys, parent lcfs.Ino, fid lcfs.FID, rows [][]byte) map[stri
 	return page
 }
 
-// takeAhead adds a page to a directory that has not changed since. What this mount knows of a name
-// is newer; of a complete directory it knows all, and only the inodes are new. With the last page
-// the directory is complete, if the names are those that its digest was made of. mu is held.
+// takeAhead adds a prefetched page to a directory that has not changed since the request. Cached
+// names are newer and take precedence; a complete directory gains only the inode records. After the
+// last page the directory is complete, if its names match the digest. mu is held.
 func (n *Node) takeAhead(q *lookup) {
 	a := &n.ahead
-	if a.over || !bytes.Equal(a.after, q.list.After) { // another question brought the same page
+	if a.over || !bytes.Equal(a.after, q.list.After) { // another request brought the same page
 		return
 	}
 	for name, e := range q.beside {
@@ -94,7 +94,7 @@ func (n *Node) takeAhead(q *lookup) {
 	n.complete = sum == n.sums.Rows
 }
 
-// filesBeside returns small files of the same directory whose extents are not known either. mu is
+// filesBeside returns small files in the directory of n whose extents are not cached either. mu is
 // held.
 func (f *fetcher) filesBeside(n *Node) (files []lcfs.Ino) {
 	dir := f.cache.nodes[n.Rec.Parent]
@@ -116,7 +116,7 @@ func (f *fetcher) filesBeside(n *Node) (files []lcfs.Ino) {
 	return files
 }
 
-// plain reports whether all extents of a small file can be read at once, and were not.
+// plain reports whether n is a small file whose extents are not cached and can be read at once.
 func (n *Node) plain() bool {
 	return n != nil && !n.gone && n.idle() && !n.listed && n.Rec.IsFile() && n.Rec.Size <= smallFile &&
 		n.Rec.Flags&FlagWindows == 0
@@ -133,8 +133,8 @@ func versionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
 	return versions
 }
 
-// filesAhead takes in the extents of files that came along. What does not verify is read
-// again, and reported then.
+// filesAhead caches the prefetched extents of files. Extents that fail verification are fetched
+// again later, and reported then.
 func (f *fetcher) filesAhead(files []lcfs.Ino, rows *wire.Rows, extents map[lcfs.Ino][]*wire.FileRow) {
 	versions := versionsIn(rows)
 	for _, ino := range files {

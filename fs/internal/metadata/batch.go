@@ -8,14 +8,13 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// A batch leaves early when it has this many rows or bytes: well under what a command may have.
+// A batch is sent early when it has this many rows or bytes, well below the limits of a command.
 const (
 	batchRows  = 2000
 	batchBytes = 160 << 10
 )
 
-// batch gathers changes for one Commit. What changes twice in it is sent once. Guarded by
-// Volume.mu.
+// batch collects changes for one Commit. A row that changes twice is sent once. Guarded by DB.mu.
 type batch struct {
 	touched []*Node
 	names   map[nameKey]change[meta.Dentry]
@@ -24,20 +23,21 @@ type batch struct {
 	chunks  []meta.ChunkCommit
 	size    int // estimate of the bytes in names, extents and xattrs
 
-	held []uint64      // inodes of which the command says that they are open
-	sent uint64        // moment
+	held []uint64      // inodes that the command declares open
+	sent uint64        // moment of sending
 	done chan struct{} // closed when answered
-	// answered is called then with err, without the lock; may be nil
+	// answered, if not nil, is called with err after done is closed, without the lock.
 	answered func(error)
-	err      error // after done
+	err      error // valid after done
 	alone    bool
-	// undone: it is in journal.undone, or was.
+	// undone is set once the batch has been added to journal.undone.
 	undone bool
-	// leased: nothing of it took effect, as others had leases on what it changes. After done.
+	// leased says that nothing of the batch took effect, because another mount had a lease on its
+	// inodes. Valid after done.
 	leased bool
 }
 
-// change is what a row was before the batch and is after it.
+// change holds a row before and after the batch.
 type change[T any] struct {
 	before, after T
 	had, has      bool
@@ -58,7 +58,7 @@ func newBatch() *batch {
 		xattrs: map[xattrKey]change[meta.Xattr]{}, done: make(chan struct{})}
 }
 
-// name notes that a name of dir was before and is now after; Ino 0 = does not exist.
+// name records the change of a name in dir. Ino 0 means that the name does not exist.
 func (b *batch) name(dir *Node, name string, before, after meta.Dentry) {
 	k := nameKey{dir.Rec.Ino, name}
 	c, ok := b.names[k]
@@ -100,8 +100,8 @@ func (b *batch) full() bool {
 	return rows > batchRows || b.size+260*len(b.touched) > batchBytes
 }
 
-// commit makes the Commit: new versions and authenticators for all inodes that the batch touches.
-// Called once, when the number of its command is known. mu is held.
+// commit builds the Commit, with new versions and authenticators for all inodes that the batch
+// touches. It is called once, when the command's sequence number is known. mu is held.
 func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
 	cmd := &wire.Command{}
@@ -110,7 +110,7 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 	for _, n := range b.touched {
 		ino := n.Rec.Ino
 		if n.Rec.Nlink == 0 && known.opens.handles(ino) == 0 && n.Rec.V == 0 {
-			skipped[ino] = true // made and removed before anybody heard of it
+			skipped[ino] = true // created and removed before the masters heard of it
 			n.gone = true
 			delete(known.leases.held, ino)
 			continue

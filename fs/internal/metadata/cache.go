@@ -11,14 +11,14 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// cache is what a mount knows of a volume, since when, and why it may believe it: inodes, leases
-// and what is open. Its lock is that of the whole package, and is held when its methods are called.
+// cache holds the inodes, leases and open handles of a mount, and the moments at which the inodes
+// were read. Its lock is the lock of the whole package; callers of its methods hold it.
 type cache struct {
 	ring     *keys.Ring
 	root     lcfs.FID
 	maxNodes int
 	maxNames int
-	saw      func(change int64) // gets the times of records that were read
+	saw      func(change int64) // receives the ctime of each record that is read
 	restart  func(why error)    // ends the session; see contradicts
 
 	mu     sync.Mutex
@@ -26,15 +26,15 @@ type cache struct {
 	nodes  map[lcfs.Ino]*Node
 	opens  opens
 	leases leases
-	kept   map[lcfs.Ino]*known // of files whose records are read anew
-	// those that have lost their last name, and of which the masters have heard; see sweep
+	kept   map[lcfs.Ino]*known // windows of files whose records must be fetched again
+	// nodes whose last name is gone, after the masters have applied that change; see sweep
 	removed []*Node
-	// moment at which inodes of a refused change were forgotten for the last time
+	// the last moment at which the inodes of a refused change were dropped
 	forgotAt uint64
 	era      uint64 // see sweep
-	// reads under way that began in this era (at era%2) and in the one before
+	// reads in flight that began in this era (index era%2) and in the previous era
 	reads        [2]int
-	contradicted bool // the session has been ended because of that; see contradicts
+	contradicted bool // a contradiction has ended the session; see contradicts
 }
 
 func newCache(ring *keys.Ring, root lcfs.FID, maxNodes, maxNames int, saw func(int64),
@@ -46,38 +46,38 @@ func newCache(ring *keys.Ring, root lcfs.FID, maxNodes, maxNames int, saw func(i
 		leases: leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
 }
 
-// Node is an inode in memory. Guarded by Volume.mu: use it only inside the Tx that gave it.
+// Node is a cached inode. It is guarded by DB.mu: use it only inside the Tx that returned it.
 type Node struct {
-	Rec      meta.Inode // as after all changes of this mount; V is that of the last change sent
+	Rec      meta.Inode // includes all changes of this mount; V is the version last sent
 	sums     seal.Sums
 	key      *seal.Keys // of the record
-	told     uint64     // the masters have had it in this version, or a later one; 0: never
-	toldAt   uint64     // what was read after this moment is not older than that
+	told     uint64     // the masters have had this version or a later one; 0: they never had the inode
+	toldAt   uint64     // a record read after this moment has at least version told
 	checked  uint64     // the record was current at some moment after this one
 	kept     uint64     // names has all changes that this mount has made since this moment
 	names    map[string]entry
-	entries  int          // names that exist
+	entries  int          // number of cached names that exist
 	complete bool         // names has every name
-	wide     bool         // it has, or had, more than maxWhole
-	vast     bool         // it has, or had, too many to be listed at once (walk.go)
-	sieve    *bloomFilter // nil, or has all names that exist, and others
+	wide     bool         // the directory has, or had, more than maxWhole names
+	vast     bool         // the directory has, or had, too many names to list at once (walk.go)
+	sieve    *bloomFilter // nil, or contains at least all names that exist
 	windows  windows
-	loose    bool             // names were listed while others changed them: good for one listing
-	listed   bool             // windows has every window's number and version, if not its extents
-	known    *known           // windows as of an earlier version; nil: listed, or nothing
+	loose    bool             // another mount changed names during the listing: use them only once
+	listed   bool             // windows has the number and version of every window
+	known    *known           // windows of an earlier version; nil if listed, or if none are known
 	resealed []uint32         // windows from 1 on that the next commit has to authenticate
 	xattrs   map[string]xattr // nil: not read yet; the target of a symbolic link has the empty name
 	batch    *batch           // latest change that is pending
-	busy     chan struct{}    // closed when others may go on
-	applied  uint64           // era in which the latest change was
+	busy     chan struct{}    // closed when other operations may use the node
+	applied  uint64           // era in which the latest change was answered
 	ahead    ahead
 	inOrder  inodePrefetch
 	gone     bool
 	used     bool // since the last sweep
 }
 
-// xattr is an extended attribute: opened, with its sealed name, its part of the digest,
-// and what it is sealed with.
+// xattr is a decrypted extended attribute, with its sealed name, its term of the digest, and its
+// key.
 type xattr struct {
 	value []byte
 	name  []byte
@@ -95,11 +95,11 @@ func (n *Node) hold(rec meta.Inode) {
 	}
 }
 
-// idle reports whether all that this mount did to the inode is applied.
+// idle reports whether the masters have applied all changes of this mount to the inode.
 func (n *Node) idle() bool { return n.batch == nil && n.busy == nil }
 
-// pending returns what to wait for before n may be used, nil if nothing: a change that was sent
-// alone, or one from before its lease was recalled.
+// pending returns a channel to wait for before n may be used, or nil. An operation waits for a
+// change that was sent alone, and for a change made before the lease on n was recalled.
 func (c *cache) pending(n *Node) <-chan struct{} {
 	switch {
 	case n == nil:
@@ -119,7 +119,7 @@ func (c *cache) unlocked(fn func() error) error {
 	return fn()
 }
 
-// reading is unlocked for what reads from the master; see sweep.
+// reading is like unlocked, for an fn that reads from the masters; see sweep.
 func (c *cache) reading(fn func() error) error {
 	era := c.era
 	c.reads[era%2]++
@@ -133,14 +133,14 @@ func (c *cache) tick() uint64 {
 	return c.clock
 }
 
-// sweep makes room for a new node: of some nodes that nobody needs it forgets one that was not used
-// since its last visit, or two if there are too many.
+// sweep makes room for a new node. It visits some idle nodes and evicts up to two that were not
+// used since their last visit.
 //
-// What this mount has changed is remembered until all reads have ended that began before the
-// masters had the change: their answers may be older, and with nothing to compare them to
-// they would be believed. So time is cut into eras, and a new one begins when no read is left
-// from the one before the last. What was removed is of no other use and goes then, so that who
-// removes millions of files pushes nothing else out.
+// A node that this mount has changed stays cached until all reads have ended that began before the
+// masters applied the change. Their answers may be older than the change, and without the node the
+// mount would trust them. So time is divided into eras, and a new era begins when no read of the
+// previous era is left. A removed inode has no other use and is evicted as soon as this rule
+// allows, so removing millions of files does not push other nodes out.
 func (c *cache) sweep() {
 	if c.reads[(c.era+1)%2] == 0 {
 		c.era++
@@ -169,9 +169,9 @@ func (c *cache) sweep() {
 	}
 }
 
-// refresh takes in what was read at a moment for n, which the caller keeps busy. false: the inode
-// is gone, or the answer is older than what is in memory, or the session has ended: the operation
-// has to start again.
+// refresh installs the record of n that was read at moment at. The caller keeps n busy. refresh
+// returns false if the operation must start again: the inode is gone, the answer is older than the
+// cache, or the session has ended.
 func (c *cache) refresh(n *Node, ino lcfs.Ino, rows *wire.Rows, at uint64) (bool, error) {
 	switch {
 	case c.nodes[ino] != n:
@@ -184,7 +184,7 @@ func (c *cache) refresh(n *Node, ino lcfs.Ino, rows *wire.Rows, at uint64) (bool
 	return err == nil && n.checked >= at, err
 }
 
-// install takes in inode records. own is a node that the caller keeps busy, or nil.
+// install verifies and caches inode records. own is a node that the caller keeps busy, or nil.
 func (c *cache) install(rows *wire.Rows, at uint64, own *Node) error {
 	for _, b := range rows.Inodes {
 		rec, err := meta.ParseInode(b)
@@ -207,7 +207,7 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: errOther}
 	}
 	if n != nil && !n.gone && (n != own && !n.idle() || n.Rec.V > rec.V) {
-		return nil // ours is newer
+		return nil // the cached record is newer
 	}
 	keys, err := c.keys(&rec)
 	if err != nil {
@@ -240,7 +240,7 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 		n = &Node{}
 		c.nodes[rec.Ino] = n
 		if at < c.forgotAt {
-			// it may be older than a change of which nothing is left to compare it to
+			// the record may be older than a change whose node has been dropped
 			checked, at = 0, c.forgotAt
 		}
 	}
@@ -249,7 +249,7 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
 		wide: n.large(), vast: n.vast}
 	n.hold(rec)
-	if none := (seal.Digest{}); sums.Rows == none { // what has no rows need not be asked for them
+	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false
 	}
 	n.remember(before)
@@ -259,7 +259,7 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	return nil
 }
 
-// noteMissing notes which inodes do not exist: those that were asked for and did not come.
+// noteMissing marks the inodes as gone that were requested and are missing from the answer.
 func (c *cache) noteMissing(asked []lcfs.Ino, rows *wire.Rows, at uint64) {
 	came := inodesIn(rows)
 	for _, ino := range asked {

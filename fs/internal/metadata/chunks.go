@@ -8,13 +8,13 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Rows of chunks are kept for a while: their capabilities expire, and replicas move.
+// Chunk rows are cached only for a while, because their capabilities expire and replicas move.
 const (
 	chunkAge  = 10 * time.Minute
 	maxChunks = 1 << 14
 )
 
-// chunkCache holds chunk rows. Guarded by Volume.mu.
+// chunkCache holds chunk rows. Guarded by DB.mu.
 type chunkCache struct {
 	rows map[lcfs.ChunkID]*wire.ChunkRow
 	read map[lcfs.ChunkID]time.Time
@@ -29,8 +29,8 @@ func (c *chunkCache) put(rows []*wire.ChunkRow) {
 	}
 }
 
-// Chunk returns a chunk's row, with capabilities to read; fresh asks the master even if
-// it is known. Kind NotFound.
+// Chunk returns a chunk's row, with capabilities to read the chunk. fresh bypasses the cache. Kind
+// NotFound if the chunk does not exist.
 func (v *DB) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
 	return v.fetch.chunk(ctx, id, fresh)
 }

@@ -15,10 +15,10 @@ var (
 	errOldKey  = errors.New("the record has an older key than it had")
 )
 
-// contradicts compares a record that was read at a moment with what the masters have said in this
-// session. If both cannot be true the masters have gone back to an earlier state, or lie. Nothing
-// that they say will fit to what is in memory then. So the caller gets an error, and the session
-// ends: the next one begins with an empty memory. own is a node that the caller keeps busy, or nil.
+// contradicts compares a record, read at moment at, with the masters' earlier answers in this
+// session. If they conflict, the masters have gone back to an earlier state or are lying, and their
+// answers will no longer match the cache. So contradicts returns an error and ends the session; the
+// next session begins with an empty cache. own is a node that the caller keeps busy, or nil.
 func (c *cache) contradicts(rec *meta.Inode, at uint64, own *Node) error {
 	n := c.nodes[rec.Ino]
 	if n == nil || n.gone {
@@ -42,7 +42,7 @@ func (c *cache) contradicts(rec *meta.Inode, at uint64, own *Node) error {
 	return err
 }
 
-// endSession has another session begin, as the masters cannot be believed in this one.
+// endSession restarts the session, because the masters' answers in it cannot be trusted.
 func (c *cache) endSession(why error) {
 	if !c.contradicted {
 		c.contradicted = true

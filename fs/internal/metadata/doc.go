@@ -1,115 +1,123 @@
-// Package names is what a mount knows of a volume's metadata, and how it changes it: inode
-// records, names, extents and extended attributes, checked and opened; and the journal of changes
-// that the masters do not have yet.
+// Package metadata is the mount's cache of the volume's metadata: inode records, names, extents and
+// extended attributes, verified and decrypted. It runs operations as transactions, and keeps a
+// journal of the changes that the masters have not applied yet.
 //
 // # Parts
 //
-// Volume runs operations, and joins three parts. The cache is what is in memory: inodes, leases,
-// and what is open. The journal has the changes that the masters do not have yet, and those that
-// had to be undone until somebody has heard of them. The fetcher reads from the masters what is
-// missing, and checks it. The cache knows neither of the others, and the journal not the fetcher.
+// DB runs operations and joins three parts. The cache holds inodes, leases and open handles in
+// memory. The journal holds pending changes, and keeps undone changes until the UndoneHandler has
+// received them. The fetcher reads missing rows from the masters and verifies them. The cache
+// depends on neither of the other parts, and the journal does not depend on the fetcher.
 //
 // # Transactions
 //
-// An operation is a function of a Tx. View runs one that reads, Change one that also writes, Apply
-// one that writes and waits until the masters have it; Start leaves the waiting to a callback. The
-// function runs under one lock, on rows in memory, and never blocks. If it needs a row that is not
-// there, the Tx remembers which, the function returns the error that it got, the row is fetched
-// without the lock, and the function starts again. So it must read all it needs before its first
-// write, and have no effect of its own before it is sure to succeed (a Tx panics if a read after a
-// write would have to fetch).
+// An operation is a function of a Tx. View runs a function that reads, and Change runs a function
+// that also writes. ChangeAndWait also waits until the masters have applied the change; StartChange
+// reports the outcome to a callback instead.
 //
-// # Two ways to work
+// The function runs under one lock, on cached rows, and never blocks. If a row is missing, the Tx
+// notes the row and returns an error, which the function passes on. The DB then fetches the row
+// without the lock and runs the function again. The function must therefore read all it needs
+// before its first write, and must have no side effects until it is sure to succeed. A Tx panics if
+// a read after a write would need a fetch.
 //
-// Under leases to write on the directories of all inodes that an operation uses: what is in memory
-// is the truth, and changes gather in a batch that leaves after 20 ms or some thousand rows. They
-// are applied in the order in which they returned. A mount that works alone has one lease on all
-// directories (lcfs.WholeVolume). Without leases (through mode): reads ask
-// the master for every inode record they use that is not under a lease to read; a change is made
-// from the rows at hand, sent at once and waited for. Every change names the versions that it was
-// made from, so if they were old the master refuses it and it runs again on new ones; from the
-// second time on when it is its turn, since of many who try at once only one gets through. It also
-// refuses what others have leases on; then the operation waits for those and runs again. What only
-// an old row could have denied, or made needless, is looked at again before the operation returns.
+// # With and without leases
 //
-// A record is believed if it was read after a certain moment: the start of the operation in through
-// mode, that of the lease with it. Moments are counted by cache.clock. A lease that is recalled
-// ends at once (Recall): what was changed under it is sent, and operations that need it wait. It
-// goes back (Return) when that is done, data is written and the kernel has forgotten.
+// If the mount holds write leases on the directories of all inodes that an operation uses, the
+// cache is authoritative. Changes collect in a batch, which the journal sends after 20 ms or a few
+// thousand rows. The masters apply the changes in the order in which the operations returned. A
+// mount that works alone holds one lease on all directories (lcfs.WholeVolume).
 //
-// # Nodes that are waited for
+// Without write leases the mount works in through mode. A read fetches every inode record that no
+// read lease covers. A change is built from the cached rows and sent at once, and the operation
+// waits for the answer. Every change names the versions that it was built from. If they are old,
+// the masters refuse the change, and the operation runs again on current rows. After a second
+// refusal the mount waits for its turn, because only one of many simultaneous changes can succeed.
+// The masters also refuse a change to inodes under another mount's lease; the operation then waits
+// for that lease to end and runs again. If an operation fails or changes nothing on cached rows
+// that may be old, the mount fetches the rows again and repeats the operation before it returns.
 //
-// While a change that was sent alone is under way, its nodes are busy: operations that need them
-// wait, holding nothing, so that nobody builds on what may be refused. If it is refused, its nodes
-// are forgotten and read again.
+// The mount trusts a record that it read after a certain moment: the grant of the lease, or in
+// through mode the start of the operation. cache.clock counts moments. A recalled lease ends at
+// once (Recall): the journal sends the changes made under it, and operations that need these inodes
+// wait. The mount returns the lease (Return) when the changes are applied, file data is flushed and
+// the kernel's cache has expired.
 //
-// A batch of the journal that is refused cannot be reported to the operations that it came
-// from. It is noted for each inode in Config.Losses, and changes on top of it that have not
-// been sent are dropped with it. While the masters have no room, no change goes to the journal,
-// so that callers hear of it.
+// # Busy nodes and refused changes
 //
-// link gives a name to a file before its bytes are durable: it promises it, and the name is made
-// when they are. What others can see changed later waits until then (promise.go).
+// While a change that was sent alone is in flight, its nodes are busy. Operations that need a busy
+// node wait without holding anything, so no operation builds on a change that may be refused. If
+// the masters refuse the change, the cache drops its nodes and reads them again.
 //
-// Whoever asks for the names of a directory or the extents of its files one by one gets others with
-// them, more each time (ahead.go).
+// If the masters refuse a batch of the journal, its operations have already returned. The journal
+// records the loss for each inode in Config.Losses, and drops unsent changes that build on the
+// batch. While the masters are out of space, changes bypass the journal, so that callers get the
+// error.
 //
-// # What is verified
+// link may return before the bytes of the file are durable: the mount promises the name, and
+// creates it once the bytes are durable. Later changes that other programs can see wait until then
+// (promise.go).
 //
-// Every record by its authenticator, every name by its tag; listings, extents and extended
-// attributes in full against the digest in the record. Rows that fail are Kind Corrupt. Of a
-// directory that is known whole, no answer is believed that says otherwise. One with up to 64 names
-// is read whole when a name in it is looked up (whole.go); what the master says of names in larger
-// ones, or that they are not there, is believed until the directory is listed.
+// If a program looks up the names of a directory or reads the extents of its files one by one, each
+// request prefetches more of them (ahead.go).
 //
-// A record that contradicts what the masters have said before in the same session is an error, and
-// ends the session (contradict.go): they come from a backup, or lie, and the next session begins
-// with an empty memory.
+// # Verification
 //
-// The digest of a file covers its extents in window 0, and of each other window a record that is
-// new with each change; that record has the digest of the extents there. So a window is believed
-// only with the list of all others. When others write to the file, a mount does not read that list
-// again (windows.go): it asks for the windows that were changed after the version that it knows,
-// puts them in the place of the old ones, and uses the outcome if that makes the digest in the new
-// record. Only the rows that were written do, and so it does not matter from which moments and
-// answers they come, nor what the masters left out, whether they have forgotten or lie. If it does
-// not fit, more is asked for, and at last everything. What was changed since the first answer is
-// asked for next, so a reader comes to an end while others commit. Of a file with millions of small
-// extents, those that were read first are forgotten; its list of windows is not.
+// The mount verifies every record by its authenticator and every name by its tag. It verifies
+// complete listings, extents and extended attributes against the digests in the record. A row that
+// fails gives an error of Kind Corrupt. If the cache holds all names of a directory, the mount
+// rejects every answer that contradicts them. A lookup in a directory with up to 64 names reads the
+// whole directory (whole.go). In a larger directory, the mount trusts the masters' answer that a
+// name exists or does not exist until a program lists the directory.
+//
+// A record that contradicts an earlier answer in the same session is an error and ends the session
+// (contradict.go): the masters were restored from a backup, or they lie. The next session begins
+// with an empty cache.
+//
+// The digest of a file covers the extents of window 0 and one record for each other window. A
+// window's record holds the digest of the window's extents, and is new after each change. So the
+// mount can verify a window only with the list of all windows. When other mounts write to the file,
+// the mount does not read that list again (windows.go). It fetches the windows that changed after
+// its cached version, substitutes them, and uses the result if that matches the digest in the new
+// record. Only the rows that were really written match. It therefore does not matter when the rows
+// were read, or whether the masters omitted some by mistake or on purpose. On a mismatch the mount
+// fetches more, and finally everything. Each further request asks only for changes since the
+// previous answer, so a reader finishes even while other mounts commit. If a file has millions of
+// small extents, the cache evicts the extents that were read first, but keeps the list of windows.
 //
 // # Vast directories
 //
-// A directory with more than 65,536 names, half of Config.MaxNames, is vast: it is never in memory
-// as a whole. Who lists it gets pages (walk.go). A page begins behind a position, which is part of
-// a sealed name, so it does not matter who else lists, what comes and goes, or how often a page is
-// asked for. Whoever reads to the end without a change in between has its names compared to the
-// digest there.
+// A directory is vast if it has more than half of Config.MaxNames names, 65,536 by default. The
+// cache never holds a vast directory as a whole, and a listing reads it in pages (walk.go). A page
+// begins after a position that is a prefix of a sealed name. Other listings, concurrent changes and
+// repeated requests therefore do not disturb a listing. If a listing reaches the end and the
+// directory has not changed meanwhile, the mount verifies the names against the digest.
 //
-// Of the names that were looked up, listed or changed here, all are forgotten when there are more
-// than MaxNames (shed.go), but for those of changes that are pending: of them the masters would
-// tell what was before. A directory that was in memory as a whole and has grown leaves a sieve
-// behind, which knows most names that are free.
+// When more than MaxNames names of a directory are cached, the cache evicts them (evict.go). It
+// keeps the names of pending changes, because the masters would still report their old state. If
+// the cache held the whole directory before, it keeps a Bloom filter, which recognises most free
+// names.
 //
-// Who has listed many names mostly goes through them in the order of their inodes. Of those the
-// next ones come before they are wanted (inorder.go), and no others: of millions, few fit into
-// memory.
+// A program that has listed many names usually visits them in inode order. The mount prefetches the
+// next inodes in that order (prefetch.go) and no others, because only a few out of millions fit
+// into memory.
 //
 // # Keys
 //
-// The volume's key may change at any moment, on all mounts (keys.Ring). What is written from then
-// on is sealed with the new one, also in directories and files that began under an older key: a
-// look-up there asks for the name under each key from that of the directory's record on (keys.go).
-// For that a mount must have a key before it gets an answer with anything that is sealed with it.
-// Renew brings an inode wholly to a newer key: names and what else is beside the record one after
-// another, then the record.
+// The volume's key may change at any moment, on all mounts (keys.Ring). The mount then seals all
+// new rows with the new key, also in directories and files that began under an older key. A lookup
+// therefore asks for the name under every key from the epoch of the directory's record on
+// (keys.go). This requires that a mount has a key before it receives any row sealed with that key.
+// ResealInode moves a whole inode to a newer key: first its names and other rows, step by step,
+// then its record.
 //
 // # Locks and goroutines
 //
-// There is one lock for all parts, cache.mu. Volume embeds the cache, so it is Volume.mu too. It
-// guards everything, Nodes included, and is held for microseconds, never over a request. Methods of
-// the cache and the journal are called with it, those of the fetcher without, if they do not say
-// otherwise. The session's lock is taken below it.
+// All parts share one lock, cache.mu. DB embeds the cache, so the lock is also DB.mu. It guards
+// everything, including Nodes, and is held for microseconds, never across a request. Unless their
+// comments say otherwise, methods of the cache and the journal need the lock held, and methods of
+// the fetcher need it released. The session's lock is taken after cache.mu.
 //
-// Run has three goroutines: one sends batches that have waited long enough, one looks after what is
-// open when a session has ended, one asks for inodes that are about to be wanted.
+// Run has three goroutines: one sends batches that have waited long enough, one rechecks open
+// inodes after a session has ended, and one prefetches inodes.
 package metadata

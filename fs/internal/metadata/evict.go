@@ -2,9 +2,9 @@ package metadata
 
 import "maps"
 
-// shed forgets names of a directory that has too many in memory: those that do not exist, or if
-// that is too little all. Only what changes make or take away that the masters may not have it
-// keeps: of that they would say what was before. mu is held, and no Tx is running.
+// evictNames evicts names of a directory that has too many cached. It evicts the negative entries,
+// or all names if that is not enough. It keeps the names of pending changes, because the masters
+// would still report their old state. mu is held, and no Tx is running.
 func (j *journal) evictNames(n *Node) {
 	most := j.cache.maxNames
 	if len(n.names) <= most {
@@ -23,7 +23,7 @@ func (j *journal) evictNames(n *Node) {
 	if n.complete && !n.loose && n.sieve == nil {
 		n.sieve = newSieve(n.names)
 	}
-	clear(n.names) // the next ones take its memory
+	clear(n.names) // later names reuse the map's memory
 	maps.Copy(n.names, pending)
 	n.entries = 0
 	for _, e := range pending {
@@ -34,8 +34,7 @@ func (j *journal) evictNames(n *Node) {
 	n.loose, n.complete, n.wide, n.vast = false, false, true, true
 }
 
-// pending returns the names of a directory that changes are about of which the masters may not have
-// heard.
+// pending returns the names of a directory that pending changes touch.
 func (j *journal) pending(n *Node) map[string]entry {
 	names := map[string]entry{}
 	keep := func(b *batch) {
@@ -54,7 +53,7 @@ func (j *journal) pending(n *Node) map[string]entry {
 	return names
 }
 
-// lacks reports whether a name that is not in memory does not exist.
+// lacks reports whether an uncached name is known not to exist.
 func (n *Node) lacks(name string) bool {
 	return n.complete || n.sieve != nil && !n.sieve.has(name)
 }

@@ -14,44 +14,44 @@ import (
 // FlagWindows is set in the record of a file that has, or once had, more windows than the first.
 const FlagWindows uint32 = 1
 
-// FlagHoles is set in the record of a file that has, or once had, holes. All others need no look at
-// their extents to know how much they take.
+// FlagHoles is set in the record of a file that has, or once had, holes. Without the flag, the size
+// alone tells how much space the file takes.
 const FlagHoles uint32 = 2
 
-// Flags of inodes that have, or once had, access control lists: their own, and one for
-// what is made in a directory.
+// FlagACL and FlagDefaultACL are set in the record of an inode that has, or once had, an access
+// control list or a default list for new inodes.
 const (
 	FlagACL        uint32 = 4
 	FlagDefaultACL uint32 = 8
 )
 
-// FlagUnnamed is set in the record of a file that was made without a name and has not got one.
+// FlagUnnamed is set in the record of a file that was created without a name and has never had one.
 const FlagUnnamed uint32 = 16
 
-// countWindows is how many windows Stored reads to count what a file has.
+// countWindows is the largest number of windows that Stored reads to count the bytes of a file.
 const countWindows = 16
 
-// window is 64 MiB of a file's offsets; one without extents may be missing. The digest of window 0
-// is part of the node's sums, together with an item for each other window.
+// window covers 64 MiB of a file's offsets. A window without extents may be absent. The node's sums
+// include the extents of window 0, and one item for each other window.
 type window struct {
 	rows   []meta.Extent // ascending
 	stored int64         // bytes of rows
 	loaded bool
 	digest seal.Digest // of rows; not used by window 0
-	key    *seal.Keys  // of the digest and of the window's record; for window 0 that of the inode's
-	v      uint64      // drawn anew with each change that is sent; 0 = new
+	key    *seal.Keys  // of the digest and the window's record; window 0 uses the inode's key
+	v      uint64      // random, new with each change that is sent; 0 = not sent yet
 }
 
-// windows are those of a file, by number. They become more; only known.drop takes any away.
+// windows holds the windows of a file by number. Only known.drop removes any.
 type windows struct {
 	of    map[uint32]*window
-	order []uint32 // ascending, if it has as many
-	taken int64    // bytes of their extents; where these are not in memory, all that there may be
-	read  int      // extents that were read since any were forgotten
+	order []uint32 // the keys of the map, ascending; valid if the lengths are equal
+	taken int64    // bytes of all extents; a window that is not loaded counts as full
+	read  int      // extents loaded since the last eviction
 }
 
-// maxRead is how many extents of a file are read until those that were before are forgotten, but
-// for window 0. One operation may need half as many.
+// maxRead is the number of extents of a file that are loaded before the earlier ones are evicted.
+// Window 0 is never evicted. One operation may need half as many extents.
 const maxRead = 2 << 20
 
 func newWindows() windows { return windows{of: map[uint32]*window{}} }
@@ -71,7 +71,7 @@ func (w *window) taken() int64 {
 	return lcfs.WindowSize
 }
 
-// load puts the extents of a window into memory. No change of the file is pending.
+// load caches the extents of a window. No change of the file may be pending.
 func (ws *windows) load(i uint32, rows []meta.Extent) {
 	if ws.read += len(rows); ws.read > maxRead {
 		for k, w := range ws.of {
@@ -88,21 +88,22 @@ func (ws *windows) load(i uint32, rows []meta.Extent) {
 	ws.taken += w.stored
 }
 
-// Parts are parts of a file, ascending, each in one window.
+// Parts is an ascending list of ranges of a file. Each range lies in one window.
 type Parts struct {
 	r    lcfs.Range
-	list []uint32 // windows; not to be changed
+	list []uint32 // window numbers; read-only
 }
 
-// Len returns how many there are.
+// Len returns the number of ranges.
 func (p Parts) Len() int { return len(p.list) }
 
-// At returns one of them.
+// At returns range i.
 func (p Parts) At(i int) lcfs.Range {
 	return p.r.Intersect(lcfs.Range{Off: int64(p.list[i]) * lcfs.WindowSize, Len: lcfs.WindowSize})
 }
 
-// Extents returns the committed extents that touch r, ascending, not cut to r.
+// Extents returns the committed extents that overlap r, in ascending order. They are not clipped to
+// r.
 func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 	parts, err := tx.Windows(n, r)
 	if err != nil {
@@ -131,12 +132,11 @@ func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 	return out, nil
 }
 
-// Windows returns the parts of r, ascending, outside which the file has no extents. Each lies in
-// one window. A file may be larger than anybody could look through, so whoever has to go over
-// much of one goes over these.
+// Windows returns the parts of r that may have extents. A sparse file can be too large to scan, so
+// code that covers a large range iterates over these parts.
 func (tx *Tx) Windows(n *Node, r lcfs.Range) (Parts, error) {
 	if !n.listed && r.Len > 0 && (r.Off < lcfs.WindowSize || n.Rec.Flags&FlagWindows != 0) {
-		return Parts{}, tx.needWindows(n, windowAt(r.Off)) // the list of the others comes with it
+		return Parts{}, tx.needWindows(n, windowAt(r.Off)) // the answer also lists the other windows
 	}
 	return n.parts(r), nil
 }
@@ -153,10 +153,10 @@ func (tx *Tx) needWindows(n *Node, list ...uint32) error {
 	})
 }
 
-// Stored returns how many bytes the extents of a file have. In a file of many windows, those that
-// were not read count as full.
+// Stored returns the total length of a file's extents. In a file with many windows, a window that
+// is not loaded counts as full.
 func (tx *Tx) Stored(n *Node) (int64, error) {
-	parts, err := tx.Windows(n, lcfs.Range{Len: n.Rec.Size}) // those behind the end are empty
+	parts, err := tx.Windows(n, lcfs.Range{Len: n.Rec.Size}) // windows beyond the end are empty
 	if err != nil {
 		return 0, err
 	}
@@ -178,7 +178,7 @@ func (tx *Tx) Stored(n *Node) (int64, error) {
 	return min(sum, n.Rec.Size), nil
 }
 
-// Rows is the number of extents in the window with offset off, as far as it was read.
+// Rows returns the number of cached extents in the window that contains off.
 func (n *Node) Rows(off int64) int {
 	if w := n.windows.of[windowAt(off)]; w != nil {
 		return len(w.rows)
@@ -188,7 +188,7 @@ func (n *Node) Rows(off int64) int {
 
 func windowAt(off int64) uint32 { return uint32(off / lcfs.WindowSize) }
 
-// parts is Windows for a file whose windows are known.
+// parts is like Tx.Windows, for a file whose windows are listed.
 func (n *Node) parts(r lcfs.Range) Parts {
 	p, ws := Parts{r: r}, &n.windows
 	if r.Len <= 0 {
@@ -215,7 +215,7 @@ func (n *Node) parts(r lcfs.Range) Parts {
 	return p
 }
 
-// firstBehind is the index of the first extent that ends behind off.
+// firstBehind returns the index of the first extent that ends after off.
 func firstBehind(rows []meta.Extent, off int64) int {
 	i, _ := slices.BinarySearchFunc(rows, off, func(e meta.Extent, off int64) int {
 		if e.Off+int64(e.Len) <= off {
@@ -226,8 +226,8 @@ func firstBehind(rows []meta.Extent, off int64) int {
 	return i
 }
 
-// PutExtents makes extents part of a file, over what is there. Extents(n, …) must have covered them
-// in this Tx.
+// PutExtents writes extents into a file, replacing the old ones in their ranges. This Tx must have
+// read these ranges with Extents.
 func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 	for len(extents) > 0 {
 		i, r, some := windowAt(extents[0].Off), extents[0].Range(), 1
@@ -239,8 +239,9 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 			w = &window{loaded: true, key: n.key}
 			n.windows.put(i, w)
 		}
-		d := tx.digest(n, i) // once: it needs all rows if the key has changed, as it may at any moment
-		// a window can have thousands: only those in r are to move with each extent
+		d := tx.digest(n, i) // only once: it needs all rows if the key has changed, which can happen at any moment
+		// a window can have thousands of extents: work on the extents in r only, so that each
+		// insertion moves few
 		rows := w.rows
 		first, end := firstBehind(rows, r.Off), firstBehind(rows, r.End())
 		if end < len(rows) && rows[end].Off < r.End() {
@@ -257,7 +258,7 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 	return nil
 }
 
-// CutExtents makes r a hole. Extents(n, r) must have succeeded in this Tx.
+// CutExtents turns r into a hole. This Tx must have read r with Extents.
 func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
 	parts := n.parts(r)
 	for i, number := range parts.list {
@@ -269,7 +270,8 @@ func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
 	return nil
 }
 
-// cut removes r from a window's extents; what stands out on either side stays. d is their digest.
+// cut removes r from the extents of window i, and keeps the parts outside r. d is the window's
+// digest.
 func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 	w := n.windows.of[i]
 	first := firstBehind(w.rows, r.Off)
@@ -296,7 +298,7 @@ func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 	}
 }
 
-// put inserts an extent where there is none.
+// put inserts an extent into a hole.
 func (tx *Tx) put(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
 	w := n.windows.of[i]
 	w.rows = slices.Insert(w.rows, firstBehind(w.rows, e.Off), e)
@@ -306,8 +308,8 @@ func (tx *Tx) put(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
 	tx.b.extent(meta.ExtentKey{Ino: n.Rec.Ino, Off: e.Off}, nil, &e)
 }
 
-// digest returns the digest that window i's extents are summed in, and marks the window as changed.
-// All of them are in memory: the window gets the present key.
+// digest returns the digest of the extents of window i, and marks the window as changed. The window
+// must be loaded, because a window from 1 on moves to the current key here.
 func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
 	rec := tx.Edit(n)
 	if i == 0 {
@@ -326,12 +328,12 @@ func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
 	return &w.digest
 }
 
-// item is an extent's part in the digest of its window.
+// item returns an extent's term in the digest of its window.
 func (w *window) item(fid lcfs.FID, e *meta.Extent) seal.Digest {
 	return w.key.Item(seal.ItemExtent, fid, e.Fields(make([]byte, 0, 64)))
 }
 
-// sum is the digest of the window's extents.
+// sum computes the digest of the window's extents.
 func (w *window) sum(fid lcfs.FID) (sum seal.Digest) {
 	for i := range w.rows {
 		sum.Add(w.item(fid, &w.rows[i]))
@@ -339,7 +341,7 @@ func (w *window) sum(fid lcfs.FID) (sum seal.Digest) {
 	return sum
 }
 
-// record is the part in the digest of a file that the record of window i has.
+// record returns the term of the record of window i in the digest of its file.
 func (w *window) record(fid lcfs.FID, i uint32) seal.Digest {
 	row := meta.Window{Index: i, V: w.v}
 	return w.key.Item(seal.ItemWindow, fid, row.Fields(nil))
@@ -353,9 +355,9 @@ func (n *Node) dropWindow(i uint32) {
 	}
 }
 
-// sealWindows appends the new records of all windows that changed, and puts their new versions into
-// the node's digest. These are random: if the masters refuse the commit, the next one has the same
-// versions of inodes, and what was refused must not fit it.
+// sealWindows appends new records for all changed windows, and puts their new versions into the
+// node's digest. The versions are random: after a refused commit, the next commit reuses the inode
+// versions, and the refused rows must not match it.
 func (n *Node) sealWindows(dst []meta.Window) []meta.Window {
 	for _, i := range n.resealed {
 		n.dropWindow(i)

@@ -7,8 +7,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// TestFileReadThrough reads a large file with small extents from end to end: what is in memory of
-// it stays below a limit.
+// TestFileReadThrough reads a large file with small extents from end to end. The number of cached
+// extents stays below a limit.
 func TestFileReadThrough(t *testing.T) {
 	rows := make([]meta.Extent, 16384)
 	for i := range rows {

@@ -13,17 +13,17 @@ import (
 // pageSize is how many names or records are read at a time.
 const pageSize = 2000
 
-// fetcher reads from the masters what is not in memory, checks it and puts it into the cache. The
-// lock is not held when its methods are called, if they do not say otherwise.
+// fetcher reads missing rows from the masters, verifies them and caches them. Callers of its
+// methods do not hold the lock, unless a comment says otherwise.
 type fetcher struct {
 	cache   *cache
 	master  Master
-	journal *journal      // what it has of an inode is sent before more of that is read
-	chunks  chunkCache    // guarded by Volume.mu
-	soon    chan lcfs.Ino // directories in which somebody is about to want more inodes
+	journal *journal      // sends an inode's pending changes before more of its rows are read
+	chunks  chunkCache    // guarded by DB.mu
+	soon    chan lcfs.Ino // directories whose next inodes should be prefetched
 }
 
-// get reads rows and counts the moment before.
+// get reads rows, and returns them with the moment just before the request.
 func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
 	f.cache.mu.Lock()
 	at := f.cache.tick()
@@ -58,8 +58,8 @@ func (f *fetcher) inodes(ctx context.Context, inos ...lcfs.Ino) error {
 	return nil
 }
 
-// quiesce makes an inode busy, waits until nothing of it is pending, and runs read without the
-// lock.
+// quiesce marks an inode as busy, waits until none of its changes is pending, and runs read without
+// the lock.
 func (f *fetcher) quiesce(ctx context.Context, ino lcfs.Ino, read func(*Node) error) error {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
@@ -129,9 +129,10 @@ func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
 	return nil
 }
 
-// awaitTurn waits until nobody else has a lease on what a refused batch changes, and with many also
-// for its turn among those who want to change it; then it reads that anew. It returns the moment
-// before. mu is held, but not while waiting.
+// awaitTurn waits until no other mount has a lease on the inodes of a refused batch. If many is
+// set, it also waits for this mount's turn among the mounts that want to change them. It then
+// fetches the inodes again, and returns the moment just before the first request. mu is held, but
+// not while waiting.
 func (f *fetcher) awaitTurn(ctx context.Context, b *batch, many bool) (at uint64, err error) {
 	for touched := range slices.Chunk(b.touched, pageSize) {
 		g := &wire.Get{Alone: true, Turn: many}

@@ -11,28 +11,28 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// journal has the changes that the masters do not have yet, and sends them in the order in which
-// they were made. Guarded by Volume.mu, which is held when its methods are called, but for run and
-// finish.
+// journal holds the pending changes and sends them in the order in which they were made. It is
+// guarded by DB.mu, which callers hold for all methods except run and finish.
 type journal struct {
 	cache  *cache
 	master Master
 	losses *losses.Log
 	log    *slog.Logger
-	wake   chan struct{} // something was put into an empty journal
+	wake   chan struct{} // signals that the next batch has a change
 
-	next     *batch              // not sent yet, made under leases to write; nil: nothing
+	next     *batch              // unsent changes made under write leases; nil: none
 	inFlight map[*batch]struct{} // sent, not answered
-	sent     int                 // inodes that these touch
+	sent     int                 // number of inodes that the batches in flight touch
 	undone   undoneBatches
-	// the masters had no room for the last one: changes are waited for, so that callers hear of it
+	// the masters had no space for the last batch: changes bypass the journal, so that callers get
+	// the error
 	full bool
 }
 
-// busy reports whether changes have to wait, as too much is under way.
+// busy reports whether new changes must wait, because too many are in flight.
 func (j *journal) busy() bool { return len(j.inFlight) >= maxInFlight || j.sent >= maxSent }
 
-// send gives a batch to the session, by Submit or Queue.
+// send passes a batch to the session. by is Master.Submit or Master.Queue.
 func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
 	b.sent = j.cache.tick()
 	j.inFlight[b] = struct{}{}
@@ -41,7 +41,7 @@ func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Comm
 		func(r *wire.Result, err error) { j.finish(b, r, err) })
 }
 
-// finish is called with the master's answer to a batch.
+// finish handles the masters' answer to a batch.
 func (j *journal) finish(b *batch, r *wire.Result, err error) {
 	j.conclude(b, r, err)
 	if b.answered != nil {
@@ -56,10 +56,10 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	j.sent -= len(b.touched)
 	j.full = lcfs.KindOf(err) == lcfs.NoSpace
 	if err != nil {
-		j.cache.compare(r.GetRows(), b.sent) // with what forget drops
+		j.cache.compare(r.GetRows(), b.sent) // before forget drops the cached records
 		j.forget(b, err)
 		if r.GetRows() != nil {
-			// what does not verify is read again, and reported then
+			// a record that fails verification is fetched again later, and reported then
 			_ = j.cache.install(r.Rows, b.sent, nil)
 		}
 		j.cache.forgotAt = j.cache.tick()
@@ -86,22 +86,21 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	if err != nil {
 		j.undone.add(b, err)
 	}
-	if lcfs.KindOf(err) != lcfs.Fenced { // else Reset does
+	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
 		j.undone.tell(j.inFlight)
 	}
 	b.err, b.leased = err, r.GetLeased()
 	close(b.done)
 }
 
-// lose notes for each inode that a batch has changed that it was in vain.
+// lose records a loss for each inode that a batch has changed.
 func (j *journal) lose(b *batch, why error) {
 	for _, n := range b.touched {
 		j.losses.Add(n.Rec.Ino, &lcfs.Error{Op: "change", Kind: lcfs.KindOf(why), Ino: n.Rec.Ino, Err: why})
 	}
 }
 
-// forget drops what was believed of a refused batch's inodes, and with it changes on top that have
-// not been sent.
+// forget drops the cached inodes of a refused batch, and the unsent changes that build on them.
 func (j *journal) forget(b *batch, why error) {
 	for _, n := range b.touched {
 		if j.cache.nodes[n.Rec.Ino] == n {
@@ -109,7 +108,7 @@ func (j *journal) forget(b *batch, why error) {
 				j.cache.keep(n, b)
 			}
 			delete(j.cache.nodes, n.Rec.Ino)
-			if n.Rec.V <= 1 { // a directory that does not come to be
+			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
 				delete(j.cache.leases.held, n.Rec.Ino)
 			}
 		}
@@ -122,11 +121,11 @@ func (j *journal) forget(b *batch, why error) {
 	}
 }
 
-// sendAlone sends a change by itself and waits for the answer. Its nodes are busy meanwhile. mu
-// is not held while waiting. It does not end early: a change that may take effect cannot
-// be reported as interrupted.
+// sendAlone sends a change by itself and waits for the answer. The nodes of the change are busy
+// meanwhile. mu is not held while waiting. sendAlone ignores cancellation: a change that may still
+// take effect must not be reported as interrupted.
 func (j *journal) sendAlone(ctx context.Context, b *batch) error {
-	ctx.Done() // tells package fusefs that this waits
+	ctx.Done() // tells package fusefs that the operation blocks
 	j.startAlone(b)
 	return j.cache.unlocked(func() error {
 		j.master.Send()
@@ -135,7 +134,7 @@ func (j *journal) sendAlone(ctx context.Context, b *batch) error {
 	})
 }
 
-// startAlone gives a change to the session by itself; Send has to follow.
+// startAlone queues a change in the session by itself. The caller must then call Master.Send.
 func (j *journal) startAlone(b *batch) {
 	b.alone = true
 	for _, n := range b.touched {
@@ -144,7 +143,7 @@ func (j *journal) startAlone(b *batch) {
 	j.send(b, j.master.Queue)
 }
 
-// sendNext sends what has gathered.
+// sendNext sends the batch that is collecting changes.
 func (j *journal) sendNext() {
 	if b := j.next; b != nil && !b.empty() {
 		j.next = nil
@@ -152,7 +151,8 @@ func (j *journal) sendNext() {
 	}
 }
 
-// grew sends a full batch at once and sees to it that others do not wait for long.
+// grew sends the next batch at once if it is full; otherwise it wakes run, which sends the batch
+// soon.
 func (j *journal) grew() {
 	if j.next.full() {
 		j.sendNext()
@@ -181,8 +181,7 @@ func (j *journal) run(ctx context.Context) error {
 	}
 }
 
-// await sends a batch that has not left yet, and returns when it is answered. mu is not held while
-// waiting.
+// await sends b if it is still unsent, and waits for the answer. mu is not held while waiting.
 func (j *journal) await(ctx context.Context, b *batch) error {
 	if b == j.next {
 		j.sendNext()
@@ -190,8 +189,8 @@ func (j *journal) await(ctx context.Context, b *batch) error {
 	return j.cache.unlocked(func() error { return await(ctx, b.done) })
 }
 
-// flush returns when the changes made so far have been answered, with the error of one that was
-// refused. mu is not held while waiting.
+// flush waits until the masters have answered all changes made so far. If they refuse a batch,
+// flush returns its error. mu is not held while waiting.
 func (j *journal) flush(ctx context.Context) (refused error) {
 	j.sendNext()
 	for _, b := range slices.Collect(maps.Keys(j.inFlight)) {
@@ -205,7 +204,7 @@ func (j *journal) flush(ctx context.Context) (refused error) {
 	return refused
 }
 
-// reset gives up all changes that are pending, at the end of a session.
+// reset gives up all pending changes at the end of a session.
 func (j *journal) reset(cause error) {
 	for b := range j.inFlight {
 		j.undone.add(b, lcfs.Fenced)

@@ -8,20 +8,19 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// rowKeys are the keys under which the rows of an inode may be sealed: those of later epochs, the
-// newest first, and at the end that of its record. What a row adds to a digest is made with the key
-// that the row itself is sealed with.
+// rowKeys lists the keys that the rows of an inode may be sealed with, from the newest epoch down
+// to the epoch of the record. A row's term in a digest uses the row's own key.
 type rowKeys []*seal.Keys
 
-// keys returns the keys for rows as they come from the masters. Kind Corrupt if records of that
-// epoch are not accepted any more. It needs no lock.
+// keys returns the keys for the rows of an inode. Kind Corrupt if the record's epoch is no longer
+// accepted. keys needs no lock.
 func (c *cache) keys(rec *meta.Inode) (rowKeys, error) { return c.ring.Rows(rec.D, rec.E) }
 
-// own is the key of the record itself.
+// own returns the key of the record.
 func (k rowKeys) own() *seal.Keys { return k[len(k)-1] }
 
-// sealer returns the key for new rows of an inode. It needs no record that is still accepted, so a
-// Tx can rely on it after its first write.
+// sealer returns the key for new rows of an inode. It works even if the record's epoch is no longer
+// accepted, so a Tx can call it after its first write.
 func (c *cache) sealer(n *Node) *seal.Keys {
 	if e := c.ring.Write(n.Rec.D); e > n.Rec.E {
 		if k, err := c.ring.Keys(n.Rec.D, e); err == nil {
@@ -38,18 +37,18 @@ func epoch(k *seal.Keys) uint32 {
 	return e
 }
 
-// entry is a name of a directory, and what it is sealed with; Ino 0: it does not exist.
+// entry is a name in a directory, with its key. Ino 0 means that the name does not exist.
 type entry struct {
 	meta.Dentry
 	key *seal.Keys
 }
 
-// item is the entry's part in the digest of its directory.
+// item returns the entry's term in the digest of its directory.
 func (e *entry) item(dir lcfs.FID) seal.Digest {
 	return e.key.Item(seal.ItemDentry, dir, e.Fields(make([]byte, 0, 96)))
 }
 
-// questions seals names as they may stand in a directory: each with every key.
+// questions seals each name with every key, because the directory may hold it under any of them.
 func (k rowKeys) questions(dir lcfs.FID, names []string) (asked []entry, err error) {
 	asked = make([]entry, 0, len(names)*len(k))
 	for _, name := range names {
@@ -64,14 +63,14 @@ func (k rowKeys) questions(dir lcfs.FID, names []string) (asked []entry, err err
 	return asked, nil
 }
 
-// knows reports whether k had the newest key of a directory. If not, others may have used that for
-// a name before the question was answered.
+// knows reports whether k includes the newest key of a directory. If not, another mount may have
+// created a name with that key before the masters answered.
 func (c *cache) knows(k rowKeys, dir *Node) bool {
 	now, err := c.keys(&dir.Rec)
 	return err == nil && sameEpoch(now[0], k[0])
 }
 
-// found returns what stands under name number i of the questions; with Ino 0 if nothing does.
+// found returns the answer for name number i. Its Ino is 0 if the name does not exist.
 func (k rowKeys) found(answers []entry, i int) entry {
 	answers = answers[i*len(k):][:len(k)]
 	for _, e := range answers {
@@ -82,7 +81,7 @@ func (k rowKeys) found(answers []entry, i int) entry {
 	return answers[0]
 }
 
-// openDentry checks a row of a directory.
+// openDentry parses and verifies a row of a directory.
 func openDentry(keys rowKeys, parent lcfs.Ino, fid lcfs.FID, row []byte) (entry, error) {
 	d, err := meta.ParseDentry(row)
 	if err == nil && d.Parent != parent {
@@ -99,7 +98,7 @@ func openDentry(keys rowKeys, parent lcfs.Ino, fid lcfs.FID, row []byte) (entry,
 	return entry{Dentry: d}, &lcfs.Error{Op: "read directory", Kind: lcfs.Corrupt, Ino: parent, Err: err}
 }
 
-// openXattr opens an extended attribute, or the target of a symbolic link, whose name is empty.
+// openXattr decrypts an extended attribute, or the target of a symbolic link, whose name is empty.
 func openXattr(keys rowKeys, fid lcfs.FID, row *meta.Xattr) (name string, x xattr, err error) {
 	for _, k := range keys {
 		kind := seal.ValueSymlink
@@ -117,7 +116,7 @@ func openXattr(keys rowKeys, fid lcfs.FID, row *meta.Xattr) (name string, x xatt
 	return "", x, err
 }
 
-// openWindow returns what the record of a window from 1 on says.
+// openWindow verifies the record of a window from 1 on, and returns the window without its extents.
 func openWindow(keys rowKeys, fid lcfs.FID, row *meta.Window) (w *window, err error) {
 	w = &window{v: row.V}
 	fields := windowFields(fid, row)

@@ -10,35 +10,37 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// How long the kernel may keep what it is told.
+// How long the kernel may cache metadata. Under a lease on a directory it may do so only if the
+// lease is older than quietDir, or if no lease was recalled for quietAll.
 const (
 	volumeTrust = time.Second            // under the lease on the whole volume
-	dirTrust    = 100 * time.Millisecond // under one on a directory, if nobody else has wanted
-	quietDir    = time.Second            // that one for so long,
-	quietAll    = 2 * time.Second        // or any for so long
+	dirTrust    = 100 * time.Millisecond // under a lease on a directory
+	quietDir    = time.Second
+	quietAll    = 2 * time.Second
 )
 
-// lease is one on a directory. It covers the directory's own record and names and, of its children
-// and of all that were made in it, everything but directories (meta.Inode.Home). The one on
-// lcfs.WholeVolume covers everything; while it is there, there is no other.
+// lease is a lease on a directory. It covers the directory's record and names, and every inode that
+// was created in the directory, except subdirectories (meta.Inode.Home). The lease on
+// lcfs.WholeVolume covers everything; a mount that holds it holds no other lease.
 type lease struct {
 	write  bool
-	since  uint64    // moment of the grant: what was read before is not believed
-	began  time.Time // of the grant; for a directory that this mount has made, that of its parent
-	kernel time.Time // by then the kernel has forgotten what it was told
+	since  uint64    // moment of the grant: records read earlier are not trusted
+	began  time.Time // time of the grant; a directory that this mount created inherits it
+	kernel time.Time // when the kernel's cache will have expired
 }
 
-// leases are those that this mount has, and those that it has yet to give back. Guarded by
-// Volume.mu.
+// leases holds the leases of this mount, and the recalled leases that it has yet to return. Guarded
+// by DB.mu.
 type leases struct {
 	held   map[lcfs.Ino]*lease // by directory
-	wanted time.Time           // when somebody else last wanted one
-	// those that have ended, and of which the masters hear later
+	wanted time.Time           // time of the last recall
+	// leases that have ended here and that the masters still count as held
 	returning map[lcfs.Ino]*Returning
 }
 
-// Returning are leases that go back later: those to read once the kernel has forgotten what it was
-// told, which takes Kernel; those to write once changes and data are flushed too.
+// Returning holds recalled leases that the mount returns later. It returns read leases once the
+// kernel's cache has expired, after the duration Kernel. For write leases it must also flush
+// changes and data.
 type Returning struct {
 	Read, Write map[lcfs.Ino]struct{}
 	Kernel      time.Duration
@@ -52,18 +54,18 @@ func (ls *leases) on(n *Node) *lease {
 	return ls.held[n.Rec.Home()]
 }
 
-// owns reports whether only this mount may change n, and nobody else read it.
+// owns reports whether a write lease covers n: no other mount may read or change n.
 func (ls *leases) owns(n *Node) bool {
 	l := ls.on(n)
 	return l != nil && l.write
 }
 
-// keeps reports whether nobody else changes n.
+// keeps reports whether any lease covers n: no other mount may change n.
 func (ls *leases) keeps(n *Node) bool { return ls.on(n) != nil }
 
-// kernelTrust returns how long the kernel may keep what it is told of n, and counts on its doing
-// so. Its time begins when a program gets to run that has been answered, so it is given longer to
-// forget.
+// kernelTrust returns how long the kernel may cache n, and notes in the lease when that cache
+// expires. The kernel's timeout starts only when the answered program runs again, so the noted time
+// has a margin.
 func (ls *leases) kernelTrust(n *Node) time.Duration {
 	l, now := ls.on(n), time.Now()
 	switch {
@@ -79,9 +81,9 @@ func (ls *leases) kernelTrust(n *Node) time.Duration {
 	return dirTrust
 }
 
-// grant notes leases that were given at a moment.
+// grant records leases that were granted at moment at.
 func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
-	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have forgotten the others
+	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
 		clear(ls.held)
 		clear(ls.returning)
 	}
@@ -93,13 +95,13 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 			ls.held[ino] = l
 		}
 		l.write = write
-		if ino == lcfs.WholeVolume { // the kernel may still keep what it was told under the others
+		if ino == lcfs.WholeVolume { // the kernel may still cache inodes from the other leases
 			l.kernel = now.Add(2 * dirTrust)
 		}
 	}
 }
 
-// recall ends leases. free are those that can go back at once.
+// recall ends leases. The leases in free can be returned at once.
 func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struct{}) {
 	r = &Returning{Read: map[lcfs.Ino]struct{}{}, Write: map[lcfs.Ino]struct{}{}}
 	free = map[lcfs.Ino]struct{}{}
@@ -130,8 +132,8 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 	return r, free
 }
 
-// hides reports whether this mount has a lease to write on n, or has yet to give one back: until
-// then nobody else can look at it.
+// hides reports whether this mount holds a write lease on n or has yet to return one. Until the
+// return, no other mount can read n.
 func (ls *leases) hides(n *Node) bool {
 	if ls.owns(n) {
 		return true
@@ -144,7 +146,7 @@ func (ls *leases) hides(n *Node) bool {
 	return false
 }
 
-// list returns all leases, also those that are on their way back, which returning has too.
+// list returns all leases. Recalled leases appear in read or write, and also in returning.
 func (ls *leases) list() (read, write, returning []lcfs.Ino) {
 	note := func(ino lcfs.Ino, writes bool) {
 		if writes {
@@ -163,7 +165,8 @@ func (ls *leases) list() (read, write, returning []lcfs.Ino) {
 	return read, write, returning
 }
 
-// Owns reports whether only this mount works on an inode; false if it is not in memory.
+// Owns reports whether this mount holds a write lease on an inode. It returns false if the inode is
+// not cached.
 func (v *DB) Owns(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -178,16 +181,16 @@ func (v *DB) Alone() bool {
 	return v.leases.held[lcfs.WholeVolume] != nil
 }
 
-// Grant starts work under leases on directories.
+// Grant records new leases on directories.
 func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.leases.grant(dirs, write, v.tick())
 }
 
-// Recall ends leases on directories. Those to read of which the kernel knows nothing, and those
-// that there are none of, are returned at once: done is called with them and with what is open
-// there. Return gives back the others.
+// Recall ends leases on directories. Two kinds can be returned at once: read leases under which the
+// kernel caches nothing, and leases that the mount does not hold. Recall calls done with these and
+// with the open inodes that they cover. The caller passes the other leases to Return later.
 func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returning {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -201,9 +204,10 @@ func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returnin
 	return r
 }
 
-// Flush returns when all changes made so far have been answered. Whoever waits for one that is
-// refused gets the error, whosever it was: otherwise what was changed later could be durable
-// without it. Config.Losses has it for those whom it concerns.
+// Flush waits until the masters have answered all changes made so far. If the masters refuse one of
+// them, Flush returns the error, even if another program made the change: otherwise a later change
+// could be durable without the earlier one. Config.Losses records the error for the affected
+// inodes.
 func (v *DB) Flush(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -214,8 +218,9 @@ func (v *DB) Flush(ctx context.Context) error {
 	return cmp.Or(v.journal.flush(ctx), broken)
 }
 
-// Return calls done with dirs, the leases to read or those to write of r, and with what is open
-// there, but for those that were over before: the same may have been granted and recalled again.
+// Return gives back recalled leases; dirs is r.Read or r.Write. Return calls done with the leases
+// and with the open inodes that they cover. It skips a lease that no longer belongs to r, because
+// that lease may have been granted and recalled again.
 func (v *DB) Return(r *Returning, dirs map[lcfs.Ino]struct{}, done func(dirs, open []lcfs.Ino)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -231,8 +236,8 @@ func (v *DB) Return(r *Returning, dirs map[lcfs.Ino]struct{}, done func(dirs, op
 	}
 }
 
-// Slept ends all leases to read, also those that are on their way back: the masters have given them
-// up while this mount was away.
+// EndReadLeases ends all read leases, including recalled ones. The masters have revoked them while
+// this mount was asleep.
 func (v *DB) EndReadLeases() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -255,15 +260,15 @@ func (v *DB) Within(ino lcfs.Ino, dirs map[lcfs.Ino]struct{}) bool {
 	return n == nil || n.gone || covers(dirs, n.Rec.Home())
 }
 
-// covers reports whether leases on dirs cover what was made in a directory.
+// covers reports whether leases on dirs cover the inodes created in the directory home.
 func covers(dirs map[lcfs.Ino]struct{}, home lcfs.Ino) bool {
 	_, whole := dirs[lcfs.WholeVolume]
 	_, in := dirs[home]
 	return whole || in
 }
 
-// Holdings calls tell with all that has handles and all leases, before any of it changes.
-// returning are those of them that Return is about to give back.
+// Holdings calls tell with all open inodes and all leases; none of them changes during the call.
+// returning lists the leases that Return is about to give back.
 func (v *DB) Holdings(tell func(open, read, write, returning []lcfs.Ino)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// TestKernelOutlivesLease has a mount get the lease on the whole volume in place of one on a
-// directory, and lose it at once: others wait until the kernel has forgotten what it was told.
+// TestKernelOutlivesLease has a mount get the lease on the whole volume in place of a lease on a
+// directory, and lose it at once. Other mounts must wait until the kernel's cache has expired.
 func TestKernelOutlivesLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ls := leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}

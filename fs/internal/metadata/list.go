@@ -12,12 +12,14 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// installedAtOnce is how many records of a listing are checked without letting others go on.
+// installedAtOnce is the number of a listing's records that are verified without releasing the
+// lock.
 const installedAtOnce = 100
 
-// list reads all names of a directory, and the records behind them, unless it is a vast one. If
-// others change it all the time, the third listing is taken as it is: each name is checked by its
-// tag, and names that came or went meanwhile may be in it or not, as POSIX allows.
+// list reads all names of a directory and the records of their inodes, unless the directory is
+// vast. If other mounts keep changing the directory, list accepts the third listing without the
+// digest. Each name is still verified by its tag. Names created or removed meanwhile may or may not
+// appear, as POSIX allows.
 func (f *fetcher) list(ctx context.Context, ino lcfs.Ino) error {
 	return f.quiesce(ctx, ino, func(n *Node) error {
 		for try := 1; ; try++ {
@@ -29,8 +31,8 @@ func (f *fetcher) list(ctx context.Context, ino lcfs.Ino) error {
 	})
 }
 
-// listOnce reads all pages; done is false if the directory changed between them,
-// unless that is to be accepted.
+// listOnce reads all pages. done is false if the directory changed between pages and accept is not
+// set.
 func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bool) (done bool, err error) {
 	var after []byte
 	var sum seal.Digest
@@ -78,17 +80,18 @@ func unlike(ino lcfs.Ino) error {
 		Err: lcfs.Errorf("verify", lcfs.Corrupt, "names are missing or are not those that were written")}
 }
 
-// expected is how many names a directory has, about, if so many come up to a sealed one: those lie
-// evenly among all that there can be.
+// expected estimates the number of names in a directory that has count names up to the sealed name
+// last. Sealed names are evenly distributed.
 func expected(count int, last []byte) int {
-	if count < pageSize/2 { // a few say nothing
+	if count < pageSize/2 { // too few for an estimate
 		return 0
 	}
 	return int(float64(count) / (float64(cookie(last)) / (1 << 63)))
 }
 
-// listing reads a page of a directory that the caller keeps busy, the directory itself, and the
-// records that come along. false: the operation has to start again; see refresh.
+// listing reads a page of a directory that the caller keeps busy, and installs the directory's
+// record and the other records in the answer. It returns false if the operation must start again;
+// see refresh.
 func (f *fetcher) listing(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.List) (*wire.Rows, bool, error) {
 	l.Ino = uint64(ino)
 	rows, at, err := f.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, List: l})
@@ -106,7 +109,7 @@ func (f *fetcher) listing(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.Li
 		if err != nil || !ok {
 			return nil, false, err
 		}
-		f.cache.mu.Unlock() // others go on
+		f.cache.mu.Unlock() // let other operations run
 		f.cache.mu.Lock()
 		err = f.cache.install(&wire.Rows{Inodes: part}, at, nil)
 	}
@@ -121,8 +124,9 @@ func inoOf(row []byte) lcfs.Ino {
 	return rec.Ino
 }
 
-// openPage opens the names of a page, which begins behind after, into all, adds them to sum and
-// gives the last sealed one. n is kept busy by the caller, so its keys and fid do not change.
+// openPage decrypts the names of a page into all, adds them to sum, and returns the last sealed
+// name. The page must begin behind the sealed name after. The caller keeps n busy, so its keys and
+// FID do not change.
 func (f *fetcher) openPage(n *Node, ino lcfs.Ino, rows *wire.Rows, after []byte, all map[string]entry,
 	sum *seal.Digest) ([]byte, error) {
 	k, err := f.cache.keys(&n.Rec)
@@ -155,7 +159,8 @@ func openNames(k rowKeys, ino lcfs.Ino, fid lcfs.FID, rows [][]byte, after []byt
 	return after, nil
 }
 
-// Listing is Tx.Content for a directory of which the kernel may keep the names, else 0.
+// Listing returns the Tx.ContentVersion of a directory if the kernel may cache its names, and
+// otherwise 0.
 func (v *DB) Listing(dir lcfs.Ino) uint64 {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -170,7 +175,7 @@ func (v *DB) Listing(dir lcfs.Ino) uint64 {
 	return tx.ContentVersion(n)
 }
 
-// Known returns the inode under a name as far as it is in memory, else 0.
+// Known returns the inode under a cached name, or 0 if the name is not cached.
 func (v *DB) Known(dir lcfs.Ino, name string) lcfs.Ino {
 	v.mu.Lock()
 	defer v.mu.Unlock()

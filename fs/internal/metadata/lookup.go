@@ -12,25 +12,25 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// lookup is a question for names of a directory, and the answer, all of one moment.
+// lookup is one request for names of a directory, with its answer.
 type lookup struct {
 	dir   lcfs.Ino
 	fid   lcfs.FID
 	k     rowKeys
 	names []string
-	// that come along, as somebody seems to go through them
+	// inodes to prefetch, because a program seems to visit them in order
 	inodes []lcfs.Ino
-	asked  []entry    // with each key, and what stands there; Ino 0: nothing (keys.go)
-	list   *wire.List // names that come along, or nil
-	// they are to be all of the directory (whole.go), else a page (ahead.go)
+	asked  []entry    // each name under each key, with the answer; Ino 0: no such name (keys.go)
+	list   *wire.List // names to prefetch, or nil
+	// list asks for the whole directory (whole.go); otherwise for a page (ahead.go)
 	whole  bool
-	beside map[string]entry // those that came
-	sum    seal.Digest      // of them, if whole
-	more   bool             // there are others behind them
+	beside map[string]entry // the prefetched names
+	sum    seal.Digest      // digest of beside, if whole is set
+	more   bool             // more names follow the prefetched ones
 }
 
-// names reads a directory, some of its names and the inodes behind them. What does not fit
-// together is read once more before it is an error.
+// names reads a directory, some of its names and their inodes. It retries an inconsistent answer
+// once before it returns an error.
 func (f *fetcher) names(ctx context.Context, dir lcfs.Ino, names ...string) error {
 	err := f.lookUp(ctx, dir, names)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
@@ -70,8 +70,8 @@ func (f *fetcher) lookUp(ctx context.Context, dir lcfs.Ino, names []string) erro
 	return f.answered(q, versionIn(rows, dir), at)
 }
 
-// newLookup decides what comes along with names of a directory. nil: the directory
-// itself has to be read first.
+// newLookup prepares a request for names, and decides what to prefetch. It returns nil if the
+// directory's record must be read first.
 func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
@@ -80,7 +80,7 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 		return nil
 	}
 	k, err := f.cache.keys(&n.Rec)
-	if err != nil { // the record in memory is from before the volume's key was changed
+	if err != nil { // the cached record is from before a change of the volume's key
 		return nil
 	}
 	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names}
@@ -97,8 +97,8 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 	return q
 }
 
-// open opens the names of an answer: first those that were asked for, in the same order and
-// without those that do not exist.
+// open verifies the names of an answer. The requested names that exist come first, in the order of
+// the request; prefetched names follow.
 func (q *lookup) open(rows *wire.Rows) error {
 	came := inodesIn(rows)
 	others := rows.Dentries
@@ -134,8 +134,8 @@ func unfit(dir lcfs.Ino, why error) error {
 	return &lcfs.Error{Op: "read directory", Kind: lcfs.Corrupt, Ino: dir, Err: why}
 }
 
-// answered takes in names that were read at a moment, when the directory had a version,
-// 0: it was gone. mu is held.
+// answered caches names that were read at moment at. version is the directory's version at that
+// moment, or 0 if the directory was gone. mu is held.
 func (f *fetcher) answered(q *lookup, version, at uint64) error {
 	n := f.cache.nodes[q.dir]
 	switch {
@@ -147,7 +147,7 @@ func (f *fetcher) answered(q *lookup, version, at uint64) error {
 		}
 		return nil
 	case !f.cache.knows(q.k, n):
-		return nil // others may have used a newer key: ask again
+		return nil // another mount may have used a newer key: ask again
 	}
 	same := n.idle() && n.Rec.V == version
 	if !same && !(f.cache.leases.owns(n) && n.kept <= at) {
@@ -169,7 +169,8 @@ func (f *fetcher) answered(q *lookup, version, at uint64) error {
 	return nil
 }
 
-// learn notes what the masters say of a name, unless this mount knows it already: that is newer.
+// learn caches the masters' answer for a name, unless the name is cached already: the cached entry
+// is newer.
 func (n *Node) learn(name string, e entry) {
 	if _, ok := n.names[name]; ok {
 		return
@@ -182,7 +183,7 @@ func (n *Node) learn(name string, e entry) {
 	n.entries++
 }
 
-// absent notes that a name does not exist; e has how it would be sealed.
+// absent records that a name does not exist. e has the sealed name and its key.
 func (n *Node) absent(name string, e entry) {
 	if n.complete {
 		delete(n.names, name)

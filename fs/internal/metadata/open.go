@@ -11,17 +11,17 @@ import (
 type open struct {
 	handles int
 	fid     lcfs.FID // zero: not known yet
-	// the inode had a name, or another handle, when there were some already: nothing of it is lost
+	// the inode had a name or another handle while it was open, so none of its data was dropped
 	firm bool
-	dir  lcfs.Ino // whose lease covers it; 0: not known, then told is set
-	told bool     // the master knows that this mount has it open
-	// of an inode without handles: what the master has to answer before it is told so
+	dir  lcfs.Ino // the directory whose lease covers the inode; 0: unknown, and told is set
+	told bool     // the masters know that this mount has the inode open
+	// after the last handle: the batch that the masters must answer before they hear of the close
 	last    *batch
-	doubted bool // it had a name when a session ended, and nobody has looked since; see opens.doubt
+	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see opens.doubt
 }
 
-// opens are the inodes that have handles, or of whose end the master has yet to hear. Guarded by
-// Volume.mu.
+// opens holds the inodes that have handles, or whose close the masters have yet to hear of. Guarded
+// by DB.mu.
 type opens map[lcfs.Ino]*open
 
 func (s opens) handles(ino lcfs.Ino) int {
@@ -45,11 +45,11 @@ func (s opens) hold(ino lcfs.Ino, n *Node) *open {
 	return o
 }
 
-// doubt is called when a session has ended. Until the masters hear of the next one, others may
-// work on what is open here as if it were not: who removes a file then throws away what it has
-// not written yet, even if the masters keep the rest because this mount is back. So whoever had a
-// name then and has none now is gone. Run looks soon: what is removed later stays for those that
-// have it open.
+// doubt marks the open inodes when a session has ended. Until the masters know the next session,
+// other mounts treat these inodes as closed. A mount that removes such a file drops its own
+// unwritten data, even if the masters keep the rest because this mount is back. So an inode counts
+// as gone if it had a name at the end of the session and has none now. Run rechecks soon, because a
+// file that is removed later must stay usable through its open handles.
 func (s opens) doubt(nodes map[lcfs.Ino]*Node) {
 	for ino, o := range s {
 		if n := nodes[ino]; n == nil || n.Rec.Nlink > 0 {
@@ -58,7 +58,7 @@ func (s opens) doubt(nodes map[lcfs.Ino]*Node) {
 	}
 }
 
-// survives reports whether an inode as it is now is still what this mount has open.
+// survives reports whether the open handles of n are still valid; see doubt.
 func (s opens) survives(n *Node) bool {
 	o := s[n.Rec.Ino]
 	if o != nil && n.Rec.Nlink > 0 {
@@ -67,7 +67,7 @@ func (s opens) survives(n *Node) bool {
 	return o == nil || !o.doubted
 }
 
-// within lists those that are covered by leases on dirs. The caller tells the master of them.
+// within returns the open inodes that leases on dirs cover. The caller reports them to the masters.
 func (s opens) within(dirs map[lcfs.Ino]struct{}) []lcfs.Ino {
 	var list []lcfs.Ino
 	for ino, o := range s {
@@ -79,7 +79,7 @@ func (s opens) within(dirs map[lcfs.Ino]struct{}) []lcfs.Ino {
 	return list
 }
 
-// recheckOpensOn looks at what is doubted after each end of a session, until ctx ends.
+// recheckOpensOn rechecks the doubted inodes after each end of a session, until ctx ends.
 func (v *DB) recheckOpensOn(ctx context.Context) {
 	for {
 		select {
@@ -100,7 +100,7 @@ func (v *DB) recheckOpens(ctx context.Context) {
 		}
 	}
 	v.mu.Unlock()
-	_ = v.View(ctx, func(tx *Tx) error { // an error is for those who use the files
+	_ = v.View(ctx, func(tx *Tx) error { // programs that use the files will get any error
 		if err := tx.Inodes(list); err != nil {
 			return err
 		}
@@ -113,9 +113,8 @@ func (v *DB) recheckOpens(ctx context.Context) {
 	})
 }
 
-// Open counts a handle on an inode. Without a lease on it the master is told, so that it keeps the
-// inode when its last name goes. Kind Stale if that has happened already: somebody was faster than
-// the program that wants to open it.
+// Open counts a handle on an inode. If no lease covers the inode, Open tells the masters, so that
+// they keep the inode after its last name is removed. Kind Stale if the last name is already gone.
 func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	v.mu.Lock()
 	o := v.opens.hold(ino, v.nodes[ino])
@@ -143,7 +142,7 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 		}
 		return err
 	case <-ctx.Done():
-		go func() { // not before: the master would hear of the end first
+		go func() { // close only after tell: otherwise the masters would hear of the close first
 			<-told
 			v.Close(ino)
 		}()
@@ -151,8 +150,8 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	}
 }
 
-// confirm ends the opening of a handle. If the inode had neither name nor handle before, nothing
-// that was written to it is left, and the error has Kind Stale. mu is held.
+// confirm completes the opening of a handle. If the inode had neither a name nor a handle before,
+// its data is gone, and the error has Kind Stale. mu is held.
 func (v *DB) confirm(ino lcfs.Ino) error {
 	n, o := v.nodes[ino], v.opens[ino]
 	if n != nil && !n.gone && n.Rec.Nlink == 0 && !o.firm {
@@ -162,8 +161,9 @@ func (v *DB) confirm(ino lcfs.Ino) error {
 	return nil
 }
 
-// tell has the master note that this mount has an inode open. One that was made under a lease which
-// has ended since may still be on its way there, and a question overtakes it.
+// tell reports to the masters that this mount has an inode open. It first waits for the commit of
+// an inode that was created under a lease that has ended since, because the request could overtake
+// that commit.
 func (v *DB) tell(ino lcfs.Ino) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -192,17 +192,17 @@ func (v *DB) tell(ino lcfs.Ino) error {
 	return nil
 }
 
-// Close ends what Open began. It reports whether the inode is gone with it: no handle and no name
-// is left.
+// Close releases a handle of Open or Tx.Hold. It reports whether the inode is now gone, with no
+// handle and no name left.
 func (v *DB) Close(ino lcfs.Ino) (gone bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.close(ino)
 }
 
-// close is Close. The master frees an inode without a name as soon as nobody has it open, whatever
-// is on its way: so it hears of the end when it has answered all that was changed before, which
-// may be a name. mu is held.
+// close is Close with mu held. The masters free an inode without a name as soon as no mount has it
+// open, regardless of changes in flight. Such a change may give the inode a name, so the mount
+// reports the close only after the masters have answered all earlier changes of the inode.
 func (v *DB) close(ino lcfs.Ino) (gone bool) {
 	o := v.opens[ino]
 	if o.handles--; o.handles > 0 {
@@ -226,8 +226,7 @@ func (v *DB) close(ino lcfs.Ino) (gone bool) {
 	return gone
 }
 
-// release tells the master of inodes that are not open any more, now that it has
-// answered a batch.
+// release reports the closes that waited for the masters' answer to a batch.
 func (j *journal) release(b *batch) {
 	for _, n := range b.touched {
 		if o := j.cache.opens[n.Rec.Ino]; o != nil && o.handles == 0 && o.last == b {
@@ -237,7 +236,7 @@ func (j *journal) release(b *batch) {
 	}
 	for _, ino := range b.held {
 		if j.cache.opens[lcfs.Ino(ino)] == nil {
-			// it may have heard of their end before the command, which came twice
+			// if the command was sent twice, the masters may have heard of the close before it
 			j.master.Release(lcfs.Ino(ino))
 		}
 	}

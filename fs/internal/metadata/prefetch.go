@@ -7,22 +7,23 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Who has read many names of a directory goes through them in the order of their inodes, as those
-// lie on a local disk: rm and find do. So an inode of a vast directory brings those that follow.
-// Half of them before they are needed the next are on their way: nobody waits for any.
+// Programs such as rm and find read many names of a directory and then visit them in inode order,
+// which suits a local disk. So a fetch of one inode in a vast directory also prefetches the
+// following inodes. When the program has used half of them, the mount requests the next ones, so
+// the program does not wait.
 
-// inOrder is where somebody is who does so. Guarded by Volume.mu.
+// inodePrefetch tracks such a program in one directory. Guarded by DB.mu.
 type inodePrefetch struct {
-	listed bool          // names have come since all was sorted
-	all    []lcfs.Ino    // of the names that were in memory then, in their order
-	next   int           // place in all of the first that was not asked for
-	streak int           // questions, each for what follows soon on the one before
-	mark   lcfs.Ino      // once this one is wanted, the next should come; 0: none
-	coming chan struct{} // closed once inodes have come that are on their way; nil: none are
-	last   lcfs.Ino      // of these
+	listed bool          // more names were listed since all was sorted
+	all    []lcfs.Ino    // sorted inodes of the names that were cached at that time
+	next   int           // index in all of the first inode not yet requested
+	streak int           // number of consecutive requests in inode order
+	mark   lcfs.Ino      // a lookup of this inode starts the next prefetch; 0: none
+	coming chan struct{} // closed when the prefetch in flight has ended; nil: none
+	last   lcfs.Ino      // last inode of the prefetch in flight
 }
 
-// from returns inodes that are to come with one, which is not in memory.
+// from returns the inodes to prefetch together with ino, which is not cached.
 func (o *inodePrefetch) from(ino lcfs.Ino, names map[string]entry, nodes map[lcfs.Ino]*Node) []lcfs.Ino {
 	at, found := slices.BinarySearch(o.all, ino)
 	if !found && o.listed {
@@ -38,7 +39,7 @@ func (o *inodePrefetch) from(ino lcfs.Ino, names map[string]entry, nodes map[lcf
 	if !found {
 		return nil
 	}
-	if at < o.next || at > o.next+maxAhead { // some may have been in memory
+	if at < o.next || at > o.next+maxAhead { // the program may have passed over cached inodes
 		o.streak = 0
 	}
 	o.next = at
@@ -59,7 +60,8 @@ func (o *inodePrefetch) more(nodes map[lcfs.Ino]*Node) (list []lcfs.Ino) {
 	return list
 }
 
-// wanted is called for each inode that somebody finds. It reports whether the next should come.
+// wanted is called for each inode that a lookup finds. It reports whether to start the next
+// prefetch.
 func (o *inodePrefetch) wanted(ino lcfs.Ino) bool {
 	if o.mark == 0 || ino < o.mark {
 		return false
@@ -68,7 +70,7 @@ func (o *inodePrefetch) wanted(ino lcfs.Ino) bool {
 	return true
 }
 
-// follow asks for the inodes that will be wanted next in directories, until ctx ends.
+// follow prefetches inodes for the directories in f.soon, until ctx ends.
 func (f *fetcher) follow(ctx context.Context) {
 	for {
 		select {
@@ -82,7 +84,7 @@ func (f *fetcher) follow(ctx context.Context) {
 	}
 }
 
-// bringNext is called with mu held, which it gives up while it waits.
+// bringNext prefetches the next inodes of a directory. mu is held, but not while waiting.
 func (f *fetcher) bringNext(ctx context.Context, dir lcfs.Ino) {
 	n := f.cache.nodes[dir]
 	if n == nil || n.gone || !f.cache.leases.keeps(n) {
@@ -94,7 +96,7 @@ func (f *fetcher) bringNext(ctx context.Context, dir lcfs.Ino) {
 	}
 	come := make(chan struct{})
 	n.inOrder.coming, n.inOrder.last = come, list[len(list)-1]
-	// who needs one that did not come asks again, and hears why
+	// an operation that needs a missing inode fetches it again, and gets the error
 	_ = f.cache.reading(func() error { return f.inodes(ctx, list...) })
 	if n.inOrder.coming == come {
 		n.inOrder.coming = nil

@@ -11,37 +11,37 @@ import (
 )
 
 const (
-	maxPromises  = 64                     // at once; link waits for the bytes of further files
-	promisePause = 100 * time.Millisecond // none is given for so long after one that a change waited for
+	maxPromises  = 64                     // at a time; beyond that, link waits for the bytes
+	promisePause = 100 * time.Millisecond // without new promises, after a change had to wait for one
 )
 
-// Promise is a name that link has given to a file whose latest bytes are not durable yet. The
-// program has its answer, and the name is made once they are, so no crash leaves a shorter file
-// under it. Promises are kept in the order in which they were given.
+// Promise is a name that link has given to a file whose latest bytes are not durable yet. link has
+// already returned, but the mount creates the name only once the bytes are durable. So no crash
+// leaves a shorter file under the name. Promises are kept in the order in which they were given.
 //
-// Changes become durable in the order in which they returned. So those that others can see wait
-// until the promises before them are kept, and no further ones are given for a while: whoever links
-// files then waits for their bytes himself. Bytes, and what happens to files without a name, do not
-// wait. Those who look at the file, at its new name or through all names of the directory wait,
-// too.
+// Changes must become durable in the order in which they returned. So a change that other programs
+// can see waits until all earlier promises are kept. The mount then gives no promises for a while,
+// and link waits for the bytes itself. Commits of file data and changes to files without a name do
+// not wait. An operation also waits if it uses the file, looks up the new name or lists the
+// directory.
 type Promise struct {
 	v        *DB
 	dir, ino lcfs.Ino
 	name     string
 	node     *Node           // of the file, as link found it
 	nlink    uint32          // of the file, with the name
-	given    uint64          // moment
+	given    uint64          // moment of the promise
 	before   <-chan struct{} // closed when earlier promises are kept; nil: there are none
-	done     chan struct{}   // closed when it is kept or broken; it is over then
-	err      error           // why it was broken; after done
+	done     chan struct{}   // closed when the promise is kept or broken
+	err      error           // why the promise was broken; valid after done
 	over     bool
-	last     bool // a change waits for it: no further one is given before it is over
+	last     bool // a change waits for this promise: no new promise until it is over
 }
 
-// promises are those that are not kept yet, in their order. Guarded by Volume.mu.
+// promises holds the outstanding promises, in order. Guarded by DB.mu.
 type promises struct {
 	list  []*Promise
-	pause time.Time // none is given until then
+	pause time.Time // no new promise until then
 }
 
 // about returns a promise that has to be kept before tx may use an inode, nil if there is none.
@@ -83,19 +83,20 @@ func (ps *promises) in(dir lcfs.Ino, moment uint64) (last *Promise) {
 	return last
 }
 
-// awaited has a Tx start again when the promise is over.
+// awaited makes a Tx start again when the promise is over.
 func (p *Promise) awaited(tx *Tx) error {
 	return tx.fetch(func(ctx context.Context) error { return await(ctx, p.done) })
 }
 
-// ChangeUnseen is Change for what nobody else can see yet: files without a name, and promises.
+// ChangeUnseen is like Change, for changes that no other program can see yet: files without a name,
+// and promises. It does not wait for promises about other inodes.
 func (v *DB) ChangeUnseen(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, writes: true, unseen: true}, fn)
 }
 
-// NewPromise promises a free name of dir to n, and counts a handle on n, as Tx.Hold does: Keep has
-// to follow. It is nil if link has to wait for the bytes, as where another mount works too: that
-// one would have to wait.
+// NewPromise promises n a free name in dir, and counts a handle on n as Tx.Hold does. The caller
+// must call Keep later. NewPromise returns nil if link must wait for the bytes. That is so, for
+// example, without write leases: other mounts would have to wait for the promise.
 func NewPromise(tx *Tx, dir *Node, name string, n *Node) *Promise {
 	v, list := tx.v, tx.v.promises.list
 	if !tx.journaled || !tx.Owns(dir) || !tx.Owns(n) || len(list) == maxPromises ||
@@ -112,9 +113,10 @@ func NewPromise(tx *Tx, dir *Node, name string, n *Node) *Promise {
 	return p
 }
 
-// Keep makes the name by fn, now that the file's bytes are durable, and ends the handle: gone is as
-// from Volume.Close. If the bytes are lost, which err says, or fn fails, the promise is broken:
-// Config.Losses and Config.Keep hear of it, as of other changes that are undone.
+// Keep runs fn to create the name, now that the file's bytes are durable, and releases the handle.
+// gone is the result of DB.Close. err is not nil if the bytes are lost. In that case, or if fn
+// fails, the promise is broken: Config.Losses and Config.Keep receive it like any other undone
+// change.
 func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone bool) {
 	if p.before != nil {
 		<-p.before
@@ -136,26 +138,26 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 		p.end()
 	default:
 		p.broken(err, err)
-		if lcfs.KindOf(err) != lcfs.Fenced { // else Reset does
+		if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
 			v.journal.undone.tell(v.journal.inFlight)
 		}
 	}
 	return v.close(p.ino)
 }
 
-// Settled returns when no name is promised to an inode.
+// Settled waits until an inode has no promised name.
 func Settled(ctx context.Context, v *DB, ino lcfs.Ino) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.promises.list {
-		if p.ino == ino { // the only one: a second link waits for the first
+		if p.ino == ino { // an inode has at most one promise: a second link waits for the first
 			return v.unlocked(func() error { return await(ctx, p.done) })
 		}
 	}
 	return nil
 }
 
-// end is called when the name is made, or never will be. Volume.mu is held.
+// end removes a promise that is kept or broken. DB.mu is held.
 func (p *Promise) end() {
 	p.over = true
 	ps := &p.v.promises
@@ -166,8 +168,8 @@ func (p *Promise) end() {
 	close(p.done)
 }
 
-// broken ends a promise without making the name, and notes what programs had seen under it. undone
-// is why for the journal. Volume.mu is held.
+// broken ends a promise without creating the name, and records the file as programs saw it under
+// the name. undone is the reason that the journal gets. DB.mu is held.
 func (p *Promise) broken(why, undone error) {
 	p.err = why
 	p.end()
@@ -177,20 +179,20 @@ func (p *Promise) broken(why, undone error) {
 		j.losses.Add(ino, &lcfs.Error{Op: "link", Kind: lcfs.KindOf(why), Ino: p.ino, Err: why})
 	}
 	n := p.v.nodes[p.ino]
-	if n == nil || n.gone { // forgotten, as a commit of its bytes was refused
+	if n == nil || n.gone { // dropped, because a commit of its bytes was refused
 		n = p.node
 	}
 	seen := *n
 	seen.Rec.Nlink = p.nlink
 	b := newBatch()
-	b.sent = math.MaxUint64 // the file is as it was after all other changes
+	b.sent = math.MaxUint64 // sorts last: seen includes all other changes
 	b.touched = []*Node{&seen}
 	b.names[nameKey{p.dir, p.name}] = change[meta.Dentry]{has: true,
 		after: meta.Dentry{Parent: p.dir, Ino: p.ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
 	j.undone.add(b, undone)
 }
 
-// await returns when the promises given so far are over, with the error of one that was broken.
+// await waits until all promises given so far are over. If one was broken, await returns its error.
 // c.mu is not held while waiting.
 func (ps *promises) await(ctx context.Context, c *cache) (broken error) {
 	for _, p := range slices.Clone(ps.list) {

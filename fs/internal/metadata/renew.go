@@ -10,25 +10,25 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// What one command of Renew seals again: much less than it could, as whoever uses
-// these inodes waits for it.
+// Limits for one command of ResealInode. They are far below the limits of a command, because
+// programs that use these inodes wait for it.
 const (
-	// with the records behind them, and if all are as long as can be, still no more than a command
-	// may have
+	// names of maximum length, with the records of their inodes, still fit into one command
 	renewNames   = 200
-	renewWindows = 8 // of which all extents have to be in memory
+	renewWindows = 8 // all their extents must be in memory
 )
 
-// renewal is the sealing anew of one inode.
+// renewal reseals one inode.
 type renewal struct {
 	v   *DB
 	ino lcfs.Ino
-	to  uint32 // epoch; if the key has changed again, rows get a later one
+	to  uint32 // target epoch; if the key has changed again, rows get a later epoch
 }
 
-// Renew seals an inode whose record is from before an epoch again, with all that belongs to it. It
-// takes many small changes, none of which shows; each leaves the inode whole, so that this may end
-// anywhere. What is gone is no error.
+// ResealInode reseals an inode and all its metadata rows, if the record is older than epoch. File
+// data keeps its key. ResealInode makes many small changes that programs do not notice. Each change
+// leaves the inode consistent, so the work may stop at any point. An inode that no longer exists is
+// no error.
 func (v *DB) ResealInode(ctx context.Context, ino lcfs.Ino, epoch uint32) error {
 	r := &renewal{v: v, ino: ino, to: epoch}
 	old, dir, err := r.look(ctx)
@@ -62,7 +62,7 @@ func (r *renewal) look(ctx context.Context) (old, dir bool, err error) {
 	return old, dir, err
 }
 
-// apply is Apply, but not any more when ctx has ended.
+// apply calls ChangeAndWait, unless ctx has ended.
 func (r *renewal) apply(ctx context.Context, fn func(*Tx) error) error {
 	if err := ctx.Err(); err != nil {
 		return lcfs.E("seal again", lcfs.Interrupted, err)
@@ -72,9 +72,10 @@ func (r *renewal) apply(ctx context.Context, fn func(*Tx) error) error {
 
 func (r *renewal) old(k *seal.Keys) bool { return epoch(k) < r.to }
 
-// names seals the names of a directory. It goes once over the pages that the masters have. Others
-// may change the directory meanwhile, but no old name comes: what is on its way is refused after
-// the first change here, and whoever has heard of that has the new key too.
+// names reseals the names of a directory in one pass over its pages. Other mounts may change the
+// directory meanwhile, but cannot add a name under an old key: after the first change here, the
+// masters refuse changes that were in flight, and a mount that has seen that first change also has
+// the new key.
 func (r *renewal) names(ctx context.Context) error {
 	err := r.apply(ctx, func(tx *Tx) error {
 		dir, err := tx.Dir(r.ino)
@@ -106,7 +107,7 @@ func (r *renewal) names(ctx context.Context) error {
 	return nil
 }
 
-// page is where names is in a directory.
+// page is the position of renewal.names in a directory.
 type page struct {
 	read  bool
 	more  bool
@@ -114,7 +115,7 @@ type page struct {
 	old   []Entry // only Name is set
 }
 
-// nextPage reads the next page. Before that, all that this mount has changed is applied.
+// nextPage waits until this mount's changes of the directory are applied, then reads the next page.
 func (r *renewal) nextPage(ctx context.Context, p *page) error {
 	v := r.v
 	return v.fetch.quiesce(ctx, r.ino, func(n *Node) error {
@@ -129,7 +130,7 @@ func (r *renewal) nextPage(ctx context.Context, p *page) error {
 		if err != nil || !ok {
 			return err
 		}
-		all, sum := map[string]entry{}, seal.Digest{} // which the page alone does not make
+		all, sum := map[string]entry{}, seal.Digest{} // sum is unused: a single page cannot match the digest
 		if p.after, err = v.fetch.openPage(n, r.ino, rows, p.after, all, &sum); err != nil {
 			return err
 		}
@@ -143,8 +144,8 @@ func (r *renewal) nextPage(ctx context.Context, p *page) error {
 	})
 }
 
-// relink replaces names by the same, sealed with the present key. The masters want the records
-// behind them too.
+// relink replaces names with the same names under the current key. The masters require the records
+// of the named inodes in the same commit.
 func (r *renewal) relink(tx *Tx, list []Entry) error {
 	type link struct {
 		name string
@@ -181,8 +182,8 @@ func (r *renewal) relink(tx *Tx, list []Entry) error {
 	return nil
 }
 
-// rest seals extended attributes and windows, as many as one command should have, and
-// when none is left the record.
+// rest reseals as many extended attributes and windows as suit one command. When none is left, it
+// reseals the record.
 func (r *renewal) rest(ctx context.Context) (more bool, err error) {
 	err = r.apply(ctx, func(tx *Tx) error {
 		more = false
@@ -213,9 +214,10 @@ func (r *renewal) rest(ctx context.Context) (more bool, err error) {
 	return more, err
 }
 
-// reseal sets extended attributes, and the target of a symbolic link, to what they are.
+// reseal rewrites extended attributes, and the target of a symbolic link, with their current
+// values.
 func (r *renewal) reseal(tx *Tx, n *Node, xattrs map[string]xattr) error {
-	for name, x := range maps.Clone(xattrs) { // they may be those of n, which change here
+	for name, x := range maps.Clone(xattrs) { // xattrs may be n.xattrs, which SetXattr changes
 		kind := seal.ValueXattr
 		if name == "" {
 			kind = seal.ValueSymlink
@@ -227,7 +229,7 @@ func (r *renewal) reseal(tx *Tx, n *Node, xattrs map[string]xattr) error {
 	return nil
 }
 
-// xattrs returns extended attributes that are sealed with old keys. left: there are others.
+// xattrs returns extended attributes that have old keys. left is true if more remain.
 func (r *renewal) xattrs(tx *Tx, n *Node) (old map[string]xattr, left bool, err error) {
 	if _, err := tx.Xattrs(n); err != nil {
 		return nil, false, err
@@ -246,8 +248,8 @@ func (r *renewal) xattrs(tx *Tx, n *Node) (old map[string]xattr, left bool, err 
 	return old, false, nil
 }
 
-// windows returns windows of a file from 1 on that are sealed with old keys, with their extents in
-// memory, as those of window 0 are. left: there are others.
+// windows returns windows from 1 on that have old keys. It loads their extents and the extents of
+// window 0. left is true if more remain.
 func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) {
 	if !n.Rec.IsFile() {
 		return nil, false, nil
@@ -260,7 +262,7 @@ func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) 
 			old = append(old, i)
 		}
 	}
-	slices.Sort(old) // the same ones again when they have been read
+	slices.Sort(old) // choose the same windows again after a fetch
 	left = len(old) > renewWindows
 	old = old[:min(len(old), renewWindows)]
 	missing := slices.DeleteFunc(slices.Clone(old), func(i uint32) bool { return n.windows.of[i].loaded })
@@ -270,7 +272,7 @@ func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) 
 	return old, left, err
 }
 
-// rekey gives the record another key, and with it the extents of window 0.
+// rekey moves the record, and with it the extents of window 0, to another key.
 func (n *Node) rekey(k *seal.Keys) {
 	n.key = k
 	if w := n.windows.of[0]; w != nil {
@@ -280,8 +282,8 @@ func (n *Node) rekey(k *seal.Keys) {
 	}
 }
 
-// forget drops what was read for this alone: else memory would fill with the rows of everything
-// there is.
+// forget evicts the rows that were read only for resealing. Otherwise the rows of the whole volume
+// would fill the cache.
 func (r *renewal) forget() {
 	v := r.v
 	v.mu.Lock()

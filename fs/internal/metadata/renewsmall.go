@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// RenewSmall does what Renew does for many inodes with one command, and gives those that need more
-// than that: directories with names, large files, and what is in use just now.
+// RenewSmall reseals many inodes with one command. It returns the inodes that need ResealInode
+// instead: directories with names, large files, and inodes that are in use.
 func (v *DB) RenewSmall(ctx context.Context, inos []lcfs.Ino, epoch uint32) (left []lcfs.Ino, err error) {
 	if err := v.fetch.inodes(ctx, inos...); err != nil {
 		return nil, err
@@ -54,8 +54,7 @@ func (v *DB) RenewSmall(ctx context.Context, inos []lcfs.Ino, epoch uint32) (lef
 	return left, err
 }
 
-// small reports whether all that belongs to an inode is in memory, and fits into a part of a
-// command.
+// small reports whether all rows of an inode are cached, and few enough to share a command.
 func (n *Node) small() bool {
 	switch {
 	case n == nil || n.gone || !n.idle() || n.xattrs == nil:
@@ -68,8 +67,8 @@ func (n *Node) small() bool {
 	return true
 }
 
-// small reads with one request what small files have. What does not verify is left out: Renew
-// reads it again, and reports it.
+// small fetches the extents and extended attributes of small inodes with one request. It skips rows
+// that fail verification: ResealInode fetches them again and reports the error.
 func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
 	g := &wire.Get{}
 	f.cache.mu.Lock()
@@ -123,7 +122,8 @@ func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
 	return nil
 }
 
-// record seals extended attributes, and then the record and what depends on its key.
+// record reseals the given extended attributes, then the record and window 0, which shares the
+// record's key.
 func (r *renewal) record(tx *Tx, n *Node, key *seal.Keys, xattrs map[string]xattr) error {
 	if err := r.reseal(tx, n, xattrs); err != nil {
 		return err

@@ -6,8 +6,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Reset forgets everything after the end of a session, and calls renew to begin the next one before
-// any other change is made. What was pending is lost: Config.Losses has it.
+// Reset empties the cache after the end of a session. It calls renew to begin the next session
+// before any other change is made. Pending changes are lost and recorded in Config.Losses.
 func (v *DB) Reset(cause error, renew func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -29,8 +29,8 @@ func (v *DB) Reset(cause error, renew func()) {
 	}
 }
 
-// Session is a number that changes when a session ends. It takes no lock.
+// Session returns a number that changes when a session ends. It takes no lock.
 func (v *DB) Session() uint64 { return v.began.Load() }
 
-// Now is the masters' clock, in nanoseconds since 1970.
+// Now returns the masters' time, in nanoseconds since 1970.
 func (v *DB) Now() int64 { return v.master.Now().UnixNano() }

@@ -2,13 +2,14 @@ package metadata
 
 import "hash/maphash"
 
-// sieve tells of most names that a directory does not have them, in a byte or two for each that it
-// has or had: who makes files in a vast directory need not ask the masters whether a name is free.
-// It is a chain of Bloom filters, each twice as large as the one before.
+// bloomFilter recognises most names that a directory does not have, so a program can create files
+// in a vast directory without a request for each name. It takes one or two bytes for each name that
+// the directory has or had. It is a chain of Bloom filters, each twice as large as the previous
+// one.
 type bloomFilter struct {
 	seed  maphash.Seed
 	parts [][]uint64
-	room  int // for names in the last part, with 8 bits each
+	room  int // names that still fit into the last part, at 8 bits each
 }
 
 const (
@@ -40,7 +41,7 @@ func (s *bloomFilter) add(name string) {
 	}
 }
 
-// has is false only for names that were never added.
+// has returns false only for names that were never added.
 func (s *bloomFilter) has(name string) bool {
 	first := maphash.String(s.seed, name)
 	for _, part := range s.parts {
@@ -57,12 +58,12 @@ func (s *bloomFilter) has(name string) bool {
 	return false
 }
 
-// place returns where the bit of a hash is in a part, whose length is a power of two.
+// place returns the word and bit of a hash in a part, whose length is a power of two.
 func place(part []uint64, h uint64) (at int, bit uint64) {
 	return int(h >> 6 % uint64(len(part))), 1 << (h % 64)
 }
 
-// again makes another hash of one.
+// again derives the next hash from h.
 func again(h uint64) uint64 {
 	h *= 0x9e3779b97f4a7c15
 	return h ^ h>>32

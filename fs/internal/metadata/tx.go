@@ -8,30 +8,31 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Tx is one run of an operation. Its methods return errMiss (hand it on) when a row has to be
-// fetched first.
+// Tx is one run of an operation. Its methods return errMiss when a row must be fetched first; the
+// operation passes that error on.
 type Tx struct {
 	v      *DB
 	writes bool
 	peek   bool
-	alone  bool // the change is sent by itself and waited for
-	// For the order in which changes become durable (promise.go): it commits bytes, or just looks;
-	// it changes nothing that others can see yet; it keeps this promise.
+	alone  bool // the change bypasses the journal, and the operation waits for the answer
+	// These fields exempt the Tx from waiting for promises (promise.go). bytes: the Tx commits file
+	// data or only peeks. unseen: no other program can see its changes yet. keeps: the promise that
+	// the Tx fulfils.
 	bytes, unseen bool
 	keeps         *Promise
 
-	begin      uint64 // the moment at which it began, or had to begin again
-	strict     bool   // records read before that are not believed, whoever has leases
-	floor      uint64 // records read before this moment are not believed
+	begin      uint64 // the moment at which the operation began, or began again
+	strict     bool   // records read before begin are not trusted, unless a lease covers them
+	floor      uint64 // records read before this moment are not trusted
 	b          *batch
-	journaled  bool // b is the journal: all that the Tx uses must be under leases to write
+	journaled  bool // b is the journal's batch: write leases must cover all inodes that the Tx uses
 	wrote      bool
 	chunksDone bool
-	late       int                         // how often others were first to change what it changes
-	held       lcfs.Ino                    // by Hold, or 0
-	used       int                         // inodes that Inode gave
-	kernel     time.Duration               // how long the kernel may keep all of them
-	miss       func(context.Context) error // fetches, or waits for, what was missing
+	late       int                         // how often another mount changed the same inodes first
+	held       lcfs.Ino                    // the inode passed to Hold, or 0
+	used       int                         // number of inodes that Inode has returned
+	kernel     time.Duration               // how long the kernel may cache all of these inodes
+	miss       func(context.Context) error // fetches the missing row, or waits for it
 }
 
 func (tx *Tx) start() {
@@ -50,7 +51,7 @@ func (tx *Tx) start() {
 		tx.b, tx.journaled = v.journal.next, true
 		return
 	}
-	v.journal.sendNext() // the records that it carries must not have this change yet
+	v.journal.sendNext() // the records in the journal's batch must not include this change
 	tx.b = newBatch()
 }
 
@@ -59,14 +60,14 @@ func try(tx *Tx, fn func(*Tx) error) error {
 	tx.start()
 	err := fn(tx)
 	if err != nil && tx.miss == nil && tx.wrote {
-		panic("names: an operation failed after its first write: " + err.Error())
+		panic("metadata: an operation failed after its first write: " + err.Error())
 	}
 	return err
 }
 
 func (tx *Tx) fetch(fn func(context.Context) error) error {
 	if tx.wrote {
-		panic("names: read after a write that is not in memory")
+		panic("metadata: read after a write that is not in memory")
 	}
 	if tx.miss == nil {
 		tx.miss = fn
@@ -74,13 +75,14 @@ func (tx *Tx) fetch(fn func(context.Context) error) error {
 	return errMiss
 }
 
-// Owns reports whether only this mount works on n, so that its changes may be flushed later.
+// Owns reports whether this mount holds a write lease on n, so that changes to n may be flushed
+// later.
 func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.owns(n) }
 
-// Hidden reports whether nobody else can look at n yet.
+// Hidden reports whether no other mount can read n yet.
 func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.hides(n) }
 
-// use notes how long the kernel may keep what it is told of n.
+// use notes how long the kernel may cache n.
 func (tx *Tx) use(n *Node) {
 	if d := tx.v.leases.kernelTrust(n); tx.used == 0 || d < tx.kernel {
 		tx.kernel = d
@@ -88,8 +90,8 @@ func (tx *Tx) use(n *Node) {
 	tx.used++
 }
 
-// KernelTrust is how long the kernel may keep what this Tx has read, or changed if that is not
-// waited for.
+// KernelTrust returns how long the kernel may cache the inodes that this Tx has used. It returns 0
+// for a change that bypasses the journal.
 func (tx *Tx) KernelTrust() time.Duration {
 	if tx.used == 0 || tx.writes && !tx.journaled {
 		return 0
@@ -121,7 +123,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	return n, nil
 }
 
-// current reports whether what is in memory of n may be believed.
+// current reports whether the cached record of n can be trusted.
 func (tx *Tx) current(n *Node) bool {
 	if n == nil || n.batch != nil {
 		return n != nil
@@ -132,12 +134,12 @@ func (tx *Tx) current(n *Node) bool {
 	return n.checked >= tx.floor
 }
 
-// Inodes brings many inodes into memory with few requests. Those that do not exist are no error.
+// Inodes fetches many inodes with few requests. An inode that does not exist is no error.
 func (tx *Tx) Inodes(inos []lcfs.Ino) error {
 	var missing []lcfs.Ino
 	for _, ino := range inos {
 		if n := tx.v.nodes[ino]; !tx.current(n) && tx.v.pending(n) == nil {
-			// Inode waits for those
+			// pending inodes are left out: Inode waits for them
 			missing = append(missing, ino)
 		}
 	}
@@ -147,7 +149,7 @@ func (tx *Tx) Inodes(inos []lcfs.Ino) error {
 	return tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, missing...) })
 }
 
-// Dir is Inode for a directory. Kind NotDir.
+// Dir is like Inode, for a directory. Kind NotDir if the inode is no directory.
 func (tx *Tx) Dir(ino lcfs.Ino) (*Node, error) {
 	n, err := tx.Inode(ino)
 	if err != nil {
@@ -159,7 +161,8 @@ func (tx *Tx) Dir(ino lcfs.Ino) (*Node, error) {
 	return n, nil
 }
 
-// Resolve finds a directory and what stands under a name in it: nil if nothing does.
+// Resolve returns a directory and the inode under a name in it. child is nil if the name does not
+// exist.
 func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error) {
 	v := tx.v
 	if p := v.promises.of(tx, parent, name); p != nil {
@@ -185,7 +188,7 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 			come := o.coming
 			return nil, nil, tx.fetch(func(ctx context.Context) error { return await(ctx, come) })
 		}
-		return nil, nil, tx.fetch(ask) // the name too: it may have gone with the inode
+		return nil, nil, tx.fetch(ask) // fetch the name too: it may have gone with the inode
 	}
 	child, err = tx.Inode(e.Ino)
 	if err != nil {
@@ -204,9 +207,9 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 	return dir, child, nil
 }
 
-// Present is Resolve for many names of a directory, with few requests. It calls each with the
-// place in the list of every name that is still there, and its node; what it asks of the Tx
-// meanwhile is about that name alone.
+// Present resolves many names of a directory with few requests. For every name that still exists,
+// it calls each with the index in list and the node. During that call, KernelTrust refers to that
+// name alone.
 func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error) error {
 	v := tx.v
 	ask := func(ctx context.Context) error {
@@ -233,7 +236,7 @@ func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error
 		}
 	}
 	used, kernel := tx.used, tx.kernel
-	defer func(found int) { dir.ahead.found = found }(dir.ahead.found) // they were not asked for
+	defer func(found int) { dir.ahead.found = found }(dir.ahead.found) // a listing does not count as lookups
 	for i, e := range list {
 		tx.used, tx.kernel = used, kernel
 		if dir.names[e.Name].Ino == 0 {
@@ -253,8 +256,8 @@ func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error
 // Empty reports whether a directory has no entries.
 func (n *Node) Empty() bool { return n.sums.Rows == seal.Digest{} }
 
-// Xattrs reads the extended attributes of an inode. Names without their value; the target of a
-// symbolic link is not among them.
+// Xattrs reads the extended attributes of an inode and returns their names. The target of a
+// symbolic link is left out.
 func (tx *Tx) Xattrs(n *Node) ([]string, error) {
 	if n.xattrs == nil {
 		ino := n.Rec.Ino
@@ -269,8 +272,9 @@ func (tx *Tx) Xattrs(n *Node) ([]string, error) {
 	return list, nil
 }
 
-// XattrRoom returns how many bytes the value of an extended attribute may have at most, beside the
-// others of the inode; negative: its name is one too many. The Tx has to have read them all.
+// XattrRoom returns the largest value, in bytes, that the named extended attribute may have beside
+// the inode's other attributes. The result is negative if even the name does not fit. The Tx must
+// have read the attributes.
 func (n *Node) XattrRoom(name string) int {
 	room, names := lcfs.MaxXattrs-len(name)-xattrCost, len(name)+1
 	for other, x := range n.xattrs {
@@ -285,8 +289,8 @@ func (n *Node) XattrRoom(name string) int {
 	return room
 }
 
-// Xattr returns one extended attribute, or with the empty name the target of a symbolic link. Kind
-// NoAttr. The value must not be changed.
+// Xattr returns the value of an extended attribute; the empty name gives the target of a symbolic
+// link. The caller must not change the value. Kind NoAttr if there is no such attribute.
 func (tx *Tx) Xattr(n *Node, name string) ([]byte, error) {
 	if _, err := tx.Xattrs(n); err != nil {
 		return nil, err
@@ -298,8 +302,8 @@ func (tx *Tx) Xattr(n *Node, name string) ([]byte, error) {
 	return x.value, nil
 }
 
-// Content is a number that is the same as before only if nobody else can have changed the inode in
-// between.
+// ContentVersion returns a number that stays the same only if no other mount can have changed the
+// inode.
 func (tx *Tx) ContentVersion(n *Node) uint64 {
 	if l := tx.v.leases.on(n); l != nil {
 		return l.since | 1<<63
@@ -307,15 +311,15 @@ func (tx *Tx) ContentVersion(n *Node) uint64 {
 	return n.Rec.V
 }
 
-// Read is a number that is the same as before if nobody else has changed the inode in between, as
-// far as this mount has heard.
+// ReadVersion returns a number that stays the same until this mount learns that another mount has
+// changed the inode.
 func (tx *Tx) ReadVersion(n *Node) uint64 { return n.kept }
 
-// Session is that of the Volume.
+// Session returns the same number as DB.Session.
 func (tx *Tx) Session() uint64 { return tx.v.began.Load() }
 
-// Opens is the number of handles that this mount has on an inode.
+// Opens returns the number of handles that this mount has on an inode.
 func (tx *Tx) Opens(ino lcfs.Ino) int { return tx.v.opens.handles(ino) }
 
-// Now is the time for a change of n: later than all times it was given before.
+// Now returns the time for a change of n, which is later than the ctime of n.
 func (tx *Tx) Now(n *Node) int64 { return max(tx.v.master.Now().UnixNano(), n.Rec.Ctime+1) }

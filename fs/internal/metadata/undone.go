@@ -9,79 +9,80 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Keeper is told of changes that programs had an answer to and that are undone, so that
-// somebody can keep what they had made. Its methods are called with Volume.mu held: they must
-// return soon and not call back.
+// UndoneHandler receives changes that the mount must undo although programs were told of their
+// success, so that the handler can save their content. Its methods are called with DB.mu held: they
+// must return soon and must not call back.
 type UndoneHandler interface {
-	// Unmade is told of files that never came to be, before anything that was written to them is
-	// dropped.
+	// Unmade receives new files that the masters never accepted, before their data is dropped.
 	Unmade([]lcfs.Ino)
-	// Files gives the files of which data was lost: Undone has to describe them too.
+	// Files returns the files that have lost data. The next Undone describes them, too.
 	Files() []lcfs.Ino
+	// Undone receives the description of undone changes.
 	Undone(*Undone)
 }
 
-// Undone is what changes that are undone had made, as programs saw it.
+// Undone describes the result of undone changes, as programs saw it.
 type Undone struct {
 	Inodes []Seen
 	Names  []Renamed
-	Dirs   map[string]meta.Inode // the directories on the paths of all these, by path
-	// with the session: what others did meanwhile, they did without knowing of this
+	Dirs   map[string]meta.Inode // the directories above these inodes and names, by path
+	// the session has ended: other mounts may have made changes since without knowing of these
 	Ended bool
 }
 
 // Seen is an inode as programs saw it.
 type Seen struct {
-	Rec meta.Inode // only Ino is set if nothing else was in memory
-	// the masters had it in this version, or a later one; 0: they never had it, or without a name
+	Rec meta.Inode // only Ino is set if the inode was not cached
+	// the masters had this version or a later one; 0: they never had the inode, or only without a
+	// name
 	Told   uint64
 	Names  []Place
 	Xattrs map[string][]byte // nil: not read; the target of a symbolic link has the empty name
-	// SetXattrs says that some of them had been set or removed.
+	// SetXattrs says that an undone change had set or removed extended attributes.
 	SetXattrs bool
-	// of a file that data was lost of, that had got bytes of others, or that the masters knew
-	// without a name: those of which the extents were read
+	// Windows holds the loaded windows. It is set only for a file that has lost data, that had
+	// received extents of another file, or that the masters knew without a name.
 	Windows map[uint32][]meta.Extent
-	Listed  bool // there are no other windows, but for those in Unread
+	Listed  bool // Windows and Unread together list all windows
 	Unread  []uint32
 }
 
-// Place is a name in a directory. Path is from the root directory, without a slash in front; ""
-// if that was not in memory.
+// Place is a name in a directory. Path is relative to the root directory; it is empty if the
+// directories above were not cached.
 type Place struct {
 	Dir        lcfs.Ino
 	Name, Path string
 }
 
-// Renamed is an inode that the masters have, and the names that it had lost and got.
+// Renamed lists the names that undone changes had removed from (Old) and given to (New) an inode
+// that the masters have.
 type Renamed struct {
 	Ino      lcfs.Ino
 	Old, New []Place
 }
 
-// undoneBatches are changes that are undone and of which the Keeper has not heard. Guarded by
-// Volume.mu.
+// undoneBatches holds undone changes that the UndoneHandler has not received yet. Guarded by DB.mu.
 type undoneBatches struct {
 	cache   *cache
-	keep    UndoneHandler // nil: what is undone is forgotten
+	keep    UndoneHandler // nil: undone changes are dropped
 	batches []*batch
-	last    uint64 // moment at which the last of them was undone
+	last    uint64 // moment at which the last batch was undone
 }
 
-// add notes a batch that is undone; tell tells of it. Of changes that were waited for those who
-// made them have heard, but at the end of a session they have the latest state of what others are
-// about.
+// add records an undone batch, which tell hands over later. add skips a change that was sent alone,
+// because its caller got the error. At the end of a session it records such a change too: its nodes
+// have the latest state of inodes that other batches touch.
 func (u *undoneBatches) add(b *batch, why error) {
 	if u.keep == nil || b.undone || b.alone && lcfs.KindOf(why) != lcfs.Fenced {
 		return
 	}
 	b.undone, u.last = true, u.cache.tick()
-	if b.sent == 0 { // it was still gathering, so it comes last
+	if b.sent == 0 { // the batch was still unsent, so it comes last
 		b.sent = u.last
 	}
 	u.batches = append(u.batches, b)
 	if lcfs.KindOf(why) == lcfs.Fenced {
-		return // Reset follows, before which all data is put by
+		return // Reset follows, and all file data is saved before that
 	}
 	var unmade []lcfs.Ino
 	for _, n := range b.touched {
@@ -92,8 +93,8 @@ func (u *undoneBatches) add(b *batch, why error) {
 	u.keep.Unmade(unmade)
 }
 
-// tell hands over what was undone, once nothing is under way any more that was built on it: it will
-// be refused too.
+// tell hands over the undone changes once no batch that may build on them is in flight. The masters
+// will refuse such a batch, too.
 func (u *undoneBatches) tell(inFlight map[*batch]struct{}) {
 	if len(u.batches) == 0 {
 		return
@@ -116,8 +117,8 @@ func (u *undoneBatches) tellAll() {
 	u.keep.Undone(all)
 }
 
-// Describe tells the Keeper about the files of which data was lost. It is false if
-// others have to be waited for.
+// Describe passes the files that have lost data to the UndoneHandler. It returns false, and does
+// nothing, while undone batches still wait for batches in flight.
 func (v *DB) Describe() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -129,28 +130,30 @@ func (v *DB) Describe() bool {
 	return true
 }
 
-// snapshot is the tree as programs saw it before changes were undone, as far as it is in memory.
+// undoneTree is the cached part of the directory tree, as programs saw it before changes were
+// undone.
 type undoneTree struct {
 	cache   *cache
-	touched map[lcfs.Ino]*Node   // by what is undone; all others are as they are now
-	wanted  map[lcfs.Ino]want    // what is to be described
-	places  map[lcfs.Ino][]Place // of directories, and of what is wanted; Path is not set
-	changes map[nameKey]ends     // of names, by what is undone
-	got     map[lcfs.Ino]int     // how many more names that gave an inode than it took away
-	old     map[lcfs.Ino]Place   // that directories had before
+	touched map[lcfs.Ino]*Node   // inodes that undone batches touched; the cache has the others
+	wanted  map[lcfs.Ino]want    // inodes to describe
+	places  map[lcfs.Ino][]Place // names of directories and wanted inodes; Path is not set
+	changes map[nameKey]ends     // names that undone batches changed
+	got     map[lcfs.Ino]int     // names that the batches gave an inode, minus names removed
+	old     map[lcfs.Ino]Place   // former names of directories
 	dirs    map[string]meta.Inode
 	paths   map[lcfs.Ino]string
 }
 
-// ends is what a name stood for before all changes and after them; 0: nothing.
+// ends holds a name's entry before and after all undone changes. Ino 0 means that the name did not
+// exist.
 type ends struct{ before, after meta.Dentry }
 
-// want says why somebody has to hear of an inode: data of it was lost or copied, extended
-// attributes had been set, or something else.
+// want says why an inode is described: its data was lost or copied, its extended attributes were
+// set, or neither.
 type want struct{ data, xattrs bool }
 
-// snapshot describes what the batches had made, and the files that the Keeper asks for, and forgets
-// the batches.
+// snapshot describes the result of the batches and the files that the UndoneHandler asks for, and
+// drops the batches.
 func (u *undoneBatches) snapshot() *Undone {
 	batches := u.batches
 	u.batches = nil
@@ -172,7 +175,7 @@ func (u *undoneBatches) snapshot() *Undone {
 			p.wanted[k.ino] = want{p.wanted[k.ino].data, true}
 		}
 		for k, c := range b.extents {
-			if c.has && c.after.Origin != (lcfs.FID{}) { // nothing was written, so no data is lost
+			if c.has && c.after.Origin != (lcfs.FID{}) { // a copy: nothing was written, so Files does not list it
 				p.wanted[k.Ino] = want{true, p.wanted[k.Ino].xattrs}
 			}
 		}
@@ -184,7 +187,7 @@ func (u *undoneBatches) snapshot() *Undone {
 	p.index()
 	all := &Undone{Names: p.renamed(), Dirs: p.dirs}
 	for _, ino := range slices.Sorted(maps.Keys(p.wanted)) {
-		// numbers grow: what was made first comes first
+		// inode numbers grow, so the inodes come in order of creation
 		all.Inodes = append(all.Inodes, p.seen(ino))
 	}
 	return all
@@ -195,13 +198,13 @@ func (p *undoneTree) node(ino lcfs.Ino) *Node {
 	if n == nil {
 		n = p.cache.nodes[ino]
 	}
-	if n == nil || n.gone && n.Rec.Ino == 0 { // it is known not to exist, and no more
+	if n == nil || n.gone && n.Rec.Ino == 0 { // a negative entry, without a record
 		return nil
 	}
 	return n
 }
 
-// change adds the names of a batch to those before it.
+// change merges the changed names of a batch into the changes of earlier batches.
 func (p *undoneTree) change(b *batch) {
 	for k, c := range b.names {
 		e, again := p.changes[k]
@@ -218,8 +221,8 @@ func (p *undoneTree) change(b *batch) {
 	}
 }
 
-// index finds the names of all directories, and of what is wanted. A directory that was read again
-// after a first change of it had been refused lacks that one; so changes come first.
+// index finds the names of all directories and wanted inodes. The undone changes take precedence
+// over the cache: a directory that was fetched again after a refusal lacks the refused change.
 func (p *undoneTree) index() {
 	note := func(k nameKey, e *meta.Dentry) {
 		_, wanted := p.wanted[e.Ino]
@@ -250,10 +253,10 @@ func (p *undoneTree) index() {
 	}
 }
 
-// path returns the way to a directory, also to one that was removed. ok is false if it is not in
-// memory.
+// path returns the path of a directory, even of a removed one. ok is false if the path is not
+// cached.
 func (p *undoneTree) path(dir lcfs.Ino) (path string, ok bool) {
-	const unknown = "\x00" // or being looked for
+	const unknown = "\x00" // also marks a search in progress
 	if path, ok = p.paths[dir]; ok {
 		return path, path != unknown
 	}
@@ -285,14 +288,14 @@ func (p *undoneTree) place(at Place) Place {
 	return at
 }
 
-// renamed returns what has lost or got names, but for inodes that the masters never had.
+// renamed returns the inodes that lost or gained names, except inodes that the masters never had.
 func (p *undoneTree) renamed() (list []Renamed) {
 	order := slices.SortedFunc(maps.Keys(p.changes),
 		func(a, b nameKey) int { return cmp.Or(cmp.Compare(a.dir, b.dir), cmp.Compare(a.name, b.name)) })
 	at := map[lcfs.Ino]int{}
 	entry := func(ino lcfs.Ino) *Renamed {
 		if n := p.node(ino); ino == 0 || n == nil || p.told(n) == 0 {
-			return &Renamed{} // is not listed
+			return &Renamed{} // a dummy outside the list
 		}
 		if _, ok := at[ino]; !ok {
 			at[ino] = len(list)
@@ -312,7 +315,7 @@ func (p *undoneTree) renamed() (list []Renamed) {
 	return list
 }
 
-// told is Seen.Told.
+// told computes Seen.Told.
 func (p *undoneTree) told(n *Node) uint64 {
 	if !n.Rec.IsDir() && n.Rec.Nlink > 0 && p.got[n.Rec.Ino] == int(n.Rec.Nlink) {
 		return 0
@@ -351,7 +354,7 @@ func (p *undoneTree) seen(ino lcfs.Ino) Seen {
 	return s
 }
 
-// heard notes which version of the inode the masters have, now that they have answered a batch.
+// heard updates n.told after the masters have answered a batch.
 func (n *Node) heard(b *batch, err error, now uint64) {
 	if err == nil {
 		n.toldAt = now

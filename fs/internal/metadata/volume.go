@@ -17,18 +17,18 @@ import (
 
 const (
 	batchAge    = 20 * time.Millisecond // a change waits at most this long before it is sent
-	maxInFlight = 256                   // batches without an answer; more changes wait
-	maxSent     = 1 << 15               // inodes in them; likewise
-	// of one operation; more means that the master answers nonsense
+	maxInFlight = 256                   // unanswered batches; further changes wait
+	maxSent     = 1 << 15               // inodes in unanswered batches; further changes wait
+	// runs of one operation; more are needed only if the masters answer nonsense
 	maxTries  = 10_000
-	turnPause = 5 * time.Millisecond // between two looks whether operations may go on
-	// bytes that an extended attribute takes beside name and value, amply
+	turnPause = 5 * time.Millisecond // between two checks whether operations may continue
+	// upper bound for the bytes that an extended attribute takes beside its name and value
 	xattrCost = 512
-	// bytes of all names, each with a 0: more the kernel does not list, XATTR_LIST_MAX
+	// bytes of all attribute names, each with a NUL; the kernel lists no more (XATTR_LIST_MAX)
 	xattrNames = 64 << 10
 )
 
-// Master is what this package needs of the session; see package session for the meaning of each.
+// Master is the part of the session that this package uses. Package session documents the methods.
 type Master interface {
 	Get(context.Context, *wire.Get) (*wire.Rows, error)
 	Submit(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error))
@@ -43,31 +43,31 @@ type Master interface {
 	Restart(why error)
 }
 
-// Config of a Volume.
+// Config configures a DB.
 type Config struct {
 	Ring *keys.Ring
 	Root lcfs.FID // fid that the root directory must have
-	// inodes kept in memory, about; many more than one operation needs; 0 = 200,000
+	// approximate limit of cached inodes, far more than one operation needs; 0 = 200,000
 	MaxNodes int
-	// names of one directory kept in memory, about, those included that do not exist: a little more
-	// than rm reads before it begins to remove them; 0 = 131,072
+	// approximate limit of cached names per directory, including names known not to exist; a little
+	// more than rm reads before it begins to remove them; 0 = 131,072
 	MaxNames int
 	ReadOnly bool          // refuses every change
-	Losses   *losses.Log   // gets changes that were refused after they had returned
-	Keep     UndoneHandler // nil: what is undone is forgotten
+	Losses   *losses.Log   // records changes refused after their operations had returned
+	Keep     UndoneHandler // receives undone changes; nil: they are dropped
 	Log      *slog.Logger
-	// nil but for tests; point: names.current, which fails where memory is not to be believed
+	// nil except in tests; the fault point names.current makes reads trust old cached records
 	Fault *fault.Set
 }
 
-// Volume is safe for concurrent use.
+// DB is the metadata of one volume as a mount sees it. It is safe for concurrent use.
 type DB struct {
 	master   Master
 	readOnly bool
 	fault    *fault.Set
-	renewed  chan struct{} // a session has ended
+	renewed  chan struct{} // signals that a session has ended
 
-	*cache   // mu guards what follows, too
+	*cache   // cache.mu also guards the fields below
 	journal  *journal
 	fetch    *fetcher
 	promises promises
@@ -75,13 +75,13 @@ type DB struct {
 	began    atomic.Uint64 // moment of the last Reset
 }
 
-// inoRange has numbers for new inodes, from next to end. The session was given count at once.
+// inoRange holds the unused inode numbers from next to end. count is the size of the whole range.
 type inoRange struct {
 	next, end uint64
 	count     uint32
 }
 
-// New makes the view of a volume in through mode. Start Run beside it.
+// New returns a DB in through mode. The caller starts Run in a goroutine.
 func New(cfg Config, m Master) *DB {
 	if cfg.MaxNodes == 0 {
 		cfg.MaxNodes = 200_000
@@ -98,8 +98,8 @@ func New(cfg Config, m Master) *DB {
 		journal: j, fetch: f}
 }
 
-// Run sends batches that are old enough, looks after what is open when a session has ended, and
-// asks for inodes that are about to be wanted, until ctx ends.
+// Run sends batches that are old enough, rechecks open inodes after a session has ended, and
+// prefetches inodes, until ctx ends.
 func (v *DB) Run(ctx context.Context) error {
 	var looking sync.WaitGroup
 	defer looking.Wait()
@@ -111,40 +111,41 @@ func (v *DB) Run(ctx context.Context) error {
 // errMiss is returned by a Tx's methods when the function has to start again.
 var errMiss = errors.New("row not in memory")
 
-// errReadOnly is for who wants a change without the kernel, which refuses all that programs want.
+// errReadOnly is for callers that bypass the kernel; the kernel refuses the changes of programs
+// itself.
 var errReadOnly = lcfs.Errorf("change the volume", lcfs.NotPermitted, "this mount is read-only")
 
-// View runs fn, which only reads. The errors are fn's, and those of reading from the master.
+// View runs fn, which only reads. It returns the error of fn, or of a fetch from the masters.
 func (v *DB) View(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v}, fn)
 }
 
-// Peek is View that takes inode records as they are in memory, if they are, even in through mode:
-// for what follows closely on a call that has read them anew.
+// Peek is like View, but trusts cached inode records even in through mode. It is for calls that
+// closely follow a call that has fetched the records.
 func (v *DB) Peek(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, peek: true, bytes: true}, fn)
 }
 
-// ViewBytes is View for what moves the bytes of files: it does not wait for promises, as these may
-// wait for it.
+// ViewBytes is like View, but does not wait for promises. Code that moves file data uses it,
+// because a promise may be waiting for that code.
 func (v *DB) ViewBytes(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, bytes: true}, fn)
 }
 
-// Change runs fn, which may write. With the lease it returns as soon as the change is in the
-// journal.
+// Change runs fn, which may write. Under write leases it returns as soon as the change is in the
+// journal; otherwise it waits for the masters.
 func (v *DB) Change(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, writes: true}, fn)
 }
 
-// Apply is Change that returns when the masters have the change.
+// ChangeAndWait is like Change, but always waits until the masters have applied the change.
 func (v *DB) ChangeAndWait(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, writes: true, alone: true}, fn)
 }
 
-// Start is Apply that does not wait for the masters: done is called once with the outcome, by the
-// goroutine that brings their answer, and must not block. If the change needs anything else first,
-// a new goroutine waits for that. The change leaves when the caller calls send; see
+// StartChange is like ChangeAndWait, but does not wait. The goroutine that receives the masters'
+// answer calls done once with the outcome; done must not block. If the change must first wait for
+// anything else, a new goroutine does so. The change is sent when the caller calls send; see
 // chunkio.Starter.
 func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(error)) (send func(attend bool)) {
 	tx := &Tx{v: v, writes: true, alone: true, bytes: true}
@@ -168,8 +169,8 @@ func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(erro
 	}
 }
 
-// submit runs fn for the first time, and reports whether its change is on its way. If
-// not, nothing has happened.
+// submit runs fn for the first time, and reports whether its change is queued. If not, nothing has
+// changed.
 func (v *DB) submit(tx *Tx, fn func(*Tx) error, answered func(error)) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -182,7 +183,7 @@ func (v *DB) submit(tx *Tx, fn func(*Tx) error, answered func(error)) bool {
 	return true
 }
 
-// run runs fn until it has all that it needs, and the masters take what it changes.
+// run repeats fn until fn has all the rows that it needs and the masters accept its change.
 func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	if v.readOnly && tx.writes {
 		return errReadOnly
@@ -190,9 +191,9 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if tx.begin == 0 {
-		// a change may be made from old rows: it names their versions
+		// a change may be built from old rows, because it names their versions
 		tx.begin, tx.strict = v.tick(), !tx.writes && !tx.peek && v.fault.At("names.current") == nil
-	} else if tx.b != nil && tx.b.err != nil { // what Start has sent was refused
+	} else if tx.b != nil && tx.b.err != nil { // the masters refused the try of StartChange
 		if err := v.refused(ctx, tx); err != nil {
 			return err
 		}
@@ -216,7 +217,8 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			if tx.strict || tx.journaled || !tx.writes {
 				return nil
 			}
-			tx.begin, tx.strict = v.tick(), true // that there was nothing to do may be old news
+			// the cached rows may be old: check on current rows that there is nothing to change
+			tx.begin, tx.strict = v.tick(), true
 		case tx.journaled:
 			v.journal.grew()
 			return nil
@@ -238,12 +240,12 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
-// refused readies tx for another try, after the masters have refused what it made from old rows, or
-// because of the leases of others. mu is held, but not while waiting.
+// refused prepares tx for another try after the masters have refused its change, because of old
+// rows or another mount's lease. mu is held, but not while waiting.
 func (v *DB) refused(ctx context.Context, tx *Tx) (err error) {
-	tx.begin, tx.strict = tx.b.sent, true // the answer had the present records
+	tx.begin, tx.strict = tx.b.sent, true // the refusal carried the current records
 	if !tx.b.leased {
-		tx.chunksDone = true // they take effect even then
+		tx.chunksDone = true // chunk lengths take effect despite the conflict
 		if tx.late++; tx.late == 1 {
 			return nil
 		}
@@ -252,8 +254,8 @@ func (v *DB) refused(ctx context.Context, tx *Tx) (err error) {
 	return err
 }
 
-// mayWork waits while leases cannot be trusted, or too much is under way.
-// mu is held, but not while waiting.
+// mayWork waits while leases cannot be trusted or too many changes are in flight. mu is held, but
+// not while waiting.
 func (v *DB) mayWork(ctx context.Context, tx *Tx) error {
 	for v.mustWait(tx) {
 		err := v.unlocked(func() error { return pause(ctx, turnPause) })

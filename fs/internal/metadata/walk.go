@@ -13,23 +13,24 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// A directory is vast if it has more than half as many names as are kept in memory of one. It is
-// read in pages of pagePart of that: 4,096 names.
+// A directory is vast if it has more than Config.MaxNames/2 names. Each of its pages has
+// MaxNames/pagePart names, 4,096 by default.
 const pagePart = 32
 
-// Walk is where somebody is who reads a directory, and what he has read last. The zero value is at
-// the beginning. Positions are cookies, so any can be the first; what comes and goes meanwhile
-// moves no other name.
+// DirCursor is a position in the listing of a directory, with the page that was read last. The zero
+// value is at the beginning. Positions are cookies, so a listing can start at any position, and
+// creating or removing a name moves no other name.
 type DirCursor struct {
-	From   uint64   // Page begins behind it
+	From   uint64   // Page begins after this cookie
 	Page   []Entry  // in the order of their cookies; may be empty before the end
 	End    bool     // nothing follows Page
 	Parent lcfs.Ino // of the directory
 
-	// of all names since the beginning, while the directory is in the same version; else 0
+	// sum covers all names so far, as long as the directory stays at version; otherwise version is
+	// 0
 	version uint64
 	sum     seal.Digest
-	found   int // what the directory had for ahead.found
+	found   int // the directory's ahead.found at the last page
 }
 
 // Entry is one line of a listing.
@@ -37,12 +38,13 @@ type Entry struct {
 	Name   string
 	Ino    lcfs.Ino
 	Type   uint8  // mode >> 12
-	Plain  bool   // nobody seems to want more than the name; see next
-	Cookie uint64 // from 1<<31 on, the same as long as the name exists; the order of listings
-	Off    uint64 // behind it, for programs; set by package fusefs
+	Plain  bool   // the program seems to want only the name, no attributes; see fetcher.next
+	Cookie uint64 // orders the listing; at least 1<<32, and fixed while the name exists
+	Off    uint64 // offset after this entry, for programs; set by package fusefs
 }
 
-// cookie is the first 63 bits of the sealed name: a position that outlives changes around it.
+// cookie returns the first 63 bits of a sealed name. Changes to other names do not affect this
+// position.
 func cookie(sealed []byte) uint64 {
 	var c uint64
 	for _, b := range sealed[:8] {
@@ -51,8 +53,8 @@ func cookie(sealed []byte) uint64 {
 	return max(c>>1, 1<<32)
 }
 
-// sealedBehind is what the masters are asked for to get the names behind a cookie: it is smaller
-// than all of them.
+// sealedBehind returns the lower bound with which a request gets the names after a cookie. The
+// bound sorts before all these names.
 func sealedBehind(at uint64) []byte {
 	if at < 3 {
 		return nil
@@ -67,15 +69,15 @@ func (w *DirCursor) at() uint64 {
 	return w.Page[len(w.Page)-1].Cookie
 }
 
-// Has reports whether w was read from a cookie on, or before it.
+// Has reports whether a listing can continue from cookie at with w.
 func (w *DirCursor) Has(at uint64) bool { return w.From <= at && (at <= w.at() || w.End) }
 
-// Behind returns the part of Page behind a cookie.
+// Behind returns the entries of Page after a cookie.
 func (w *DirCursor) Behind(at uint64) []Entry {
 	return w.Page[sort.Search(len(w.Page), func(i int) bool { return w.Page[i].Cookie > at }):]
 }
 
-// Next reads what stands in a directory behind w: all of it, or a page of a vast directory.
+// Next advances w. It reads the rest of the directory, or the next page if the directory is vast.
 func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	read := false
 	return v.View(ctx, func(tx *Tx) error {
@@ -87,7 +89,7 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 		case p != nil:
 			return p.awaited(tx)
 		case read:
-		case w.at() == math.MaxInt64: // the last position that there is
+		case w.at() == math.MaxInt64: // the last possible position
 			w.From, w.Page, w.End = math.MaxInt64, nil, true
 		case n.complete:
 			at := w.at()
@@ -105,7 +107,7 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	})
 }
 
-// entries returns the names that exist behind a cookie, in the order of theirs.
+// entries returns the existing names after a cookie, sorted by cookie.
 func entries(names map[string]entry, at uint64) []Entry {
 	list := make([]Entry, 0, len(names))
 	for name, e := range names {
@@ -117,11 +119,12 @@ func entries(names map[string]entry, at uint64) []Entry {
 	return list
 }
 
-// next reads a page of a vast directory. false: the operation has to start again.
+// next reads a page of a vast directory. It returns false if the operation must start again.
 //
-// The inodes behind the names come along if programs have looked names up since the last page, as
-// ls -l does. It would not have to when it gets their attributes with the names, so the last of a
-// page is always plain, and looked up if they are still wanted.
+// The page includes the inode records if programs have looked up names since the last page, as ls
+// -l does. A listing with attributes makes these lookups unnecessary, and would hide that the
+// program still wants attributes. So the last entry of a page is always Plain, and such a program
+// has to look it up.
 func (f *fetcher) next(ctx context.Context, ino lcfs.Ino, w *DirCursor) (read bool, err error) {
 	err = f.quiesce(ctx, ino, func(n *Node) error {
 		f.cache.mu.Lock()
@@ -158,7 +161,7 @@ func (f *fetcher) next(ctx context.Context, ino lcfs.Ino, w *DirCursor) (read bo
 	return read, err
 }
 
-// remember keeps names of a vast directory, which the caller keeps busy.
+// remember caches names of a vast directory, which the caller keeps busy.
 func (f *fetcher) remember(n *Node, page map[string]entry, all bool) {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()

@@ -2,13 +2,13 @@ package metadata
 
 import "errors"
 
-// A master could leave a name out of what it says of a directory, or tell what stood there
-// before a rename replaced it. The digest in the directory's record shows that, but only to
-// who has all names. So they come along with the first look-up, and with the next one after
-// others have changed them.
+// A master could omit a name from its answers, or report the inode that a name had before a rename.
+// The digest in the directory's record reveals both, but only with all names at hand. So the first
+// lookup in a directory fetches all its names, as does the next lookup after another mount has
+// changed them.
 
-// maxWhole is how many names that may be. Those of larger directories are believed one by one
-// until somebody lists them.
+// maxWhole is the largest number of names that a lookup fetches in this way. In a larger directory
+// the mount trusts single names until a program lists the directory.
 const maxWhole = 64
 
 func (q *lookup) openWhole(rows [][]byte) error {
@@ -16,14 +16,14 @@ func (q *lookup) openWhole(rows [][]byte) error {
 	if _, err := openNames(q.k, q.dir, q.fid, rows, nil, q.beside, &q.sum); err != nil {
 		return err
 	}
-	if q.more && len(rows) < maxWhole { // else any directory could pass for a large one
+	if q.more && len(rows) < maxWhole { // otherwise any directory could pass for a large one
 		return unfit(q.dir, errors.New("a list that ends too early"))
 	}
 	return nil
 }
 
-// takeWhole makes a directory complete, or notes that it is too large. false: its
-// digest was made of other names.
+// takeWhole marks a directory as complete or as too large. It returns false if the names do not
+// match the digest.
 func (n *Node) takeWhole(q *lookup) bool {
 	switch {
 	case n.complete:
@@ -37,7 +37,7 @@ func (n *Node) takeWhole(q *lookup) bool {
 	return true
 }
 
-// agrees reports whether a complete directory has what the masters say of some names.
+// agrees reports whether the answer to q matches a complete directory.
 func (n *Node) agrees(q *lookup) bool {
 	for i, name := range q.names {
 		if e, now := n.names[name], q.k.found(q.asked, i); e.Ino != now.Ino || e.FID != now.FID {
@@ -47,7 +47,7 @@ func (n *Node) agrees(q *lookup) bool {
 	return true
 }
 
-// large reports whether a directory had more than maxWhole names when this mount last knew.
+// large reports whether a directory had more than maxWhole names when this mount last saw it.
 func (n *Node) large() bool {
 	if n.complete {
 		return n.entries > maxWhole

@@ -11,19 +11,19 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// known is what is known of a file's windows as of one version of its record: all of them, but for
-// those that a refused change was about. rows is always the digest of just these windows, so
-// whatever makes it that of a record is what was written.
+// known holds the windows of a file as of one version of its record, except the windows that a
+// refused change touched. rows is always the digest of exactly these windows. So if an update makes
+// rows match a record, the windows are the ones that were written.
 type known struct {
 	fid     lcfs.FID
 	windows windows
 	rows    seal.Digest
 	v       uint64
-	part    bool // some were dropped
+	part    bool // some windows were dropped
 }
 
-// knows returns what is known of a file's windows: as of the present version, or of an earlier one;
-// nil: nothing.
+// knows returns the cached windows of a file, as of the current version or an earlier one. It
+// returns nil if there are none.
 func (n *Node) knows() *known {
 	if n.gone || !n.listed || !n.Rec.IsFile() {
 		return n.known
@@ -31,8 +31,8 @@ func (n *Node) knows() *known {
 	return &known{fid: n.Rec.FID, windows: n.windows, rows: n.sums.Rows, v: n.Rec.V}
 }
 
-// keep is called before a node is forgotten because others have changed its inode: the next one
-// gets what is known of the windows that the refused batch has not touched.
+// keep saves the windows of a node that is about to be dropped because another mount has changed
+// the inode. The next node of the inode inherits the windows that the refused batch did not touch.
 func (c *cache) keep(n *Node, b *batch) {
 	k := n.knows()
 	if k == nil || len(k.windows.of) <= 1 || n.batch != b || len(n.resealed) > 0 {
@@ -42,7 +42,8 @@ func (c *cache) keep(n *Node, b *batch) {
 		clear(c.kept)
 	}
 	if n.listed {
-		// older than what the batch was made from: some are missing, even if nobody changed it
+		// older than the batch's base version: the dropped windows are missing even if the file is
+		// unchanged
 		k.v = max(n.Rec.V, 2) - 2
 	}
 	for e := range b.extents {
@@ -72,8 +73,8 @@ func (k *known) drop(i uint32) {
 	k.part = true
 }
 
-// remember gives a file that has got a new record what was known before. With the same digest, the
-// windows are the same.
+// remember passes the earlier windows to a file that has a new record. If the digest is unchanged,
+// the windows are still current.
 func (n *Node) remember(k *known) {
 	if n.listed || k == nil || k.fid != n.Rec.FID {
 		return
@@ -85,8 +86,9 @@ func (n *Node) remember(k *known) {
 	}
 }
 
-// take gives a file windows that make the digest in its record. That may have got another key since
-// they were known: then window 0, which shares it, is empty, else the digest were not the same.
+// take gives a file windows that match the digest in its record. The record may have a newer key
+// than the windows. Window 0 shares that key, and must then be empty, or the digest would not
+// match.
 func (n *Node) take(ws windows) {
 	if w := ws.of[0]; w != nil {
 		w.key = n.key
@@ -94,21 +96,21 @@ func (n *Node) take(ws windows) {
 	n.windows, n.listed, n.known = ws, true, nil
 }
 
-// What is asked of a file's windows, each if the one before does not do.
+// Levels of a request for a file's windows. Each level is tried if the previous one is not enough.
 const (
-	askOne     = iota // the extents of the window that is wanted
-	askChanged        // and which windows were changed since the file was known
-	askFirst          // and the extents of window 0, which the digest of the file has, too
-	askAll            // nothing is known, or the masters do not remember what was changed
+	askOne     = iota // the extents of the wanted window
+	askChanged        // also the list of windows that changed since the cached version
+	askFirst          // also the extents of window 0, which are part of the file's digest
+	askAll            // everything: nothing is cached, or the masters no longer know the changes
 )
 
-const maxAll = 4 // times that everything is asked for, before the answers count as wrong
+const maxAll = 4 // requests for everything, before the answers count as corrupt
 
-// look brings up to date what is known of a file's windows, and reads the extents of one. Answers
-// may come from different moments, as others may change the file again and again: what was changed
-// meanwhile is asked for until nothing is missing, and that is less each time. No answer has to be
-// complete or true, since nothing of them is used before it makes, together with what was
-// known, the digest in the last record. For one goroutine, which keeps the node busy.
+// windowFetch updates the cached windows of a file, and reads the extents of one window. Other
+// mounts may keep changing the file, so the answers may come from different moments. windowFetch
+// asks for the changes in between, fewer each time, until nothing is missing. No answer has to be
+// complete or true: the rows are used only once they and the cached windows match the digest in the
+// latest record. One goroutine uses a windowFetch, and keeps the node busy.
 type windowFetch struct {
 	f       *fetcher
 	n       *Node
@@ -116,16 +118,16 @@ type windowFetch struct {
 	fid     lcfs.FID
 	want    uint32
 	ask     int
-	all     int    // times that everything was asked for
+	all     int    // number of requests for everything
 	known   known  // not changed before install
-	since   uint64 // what was changed after this version may be missing
+	since   uint64 // changes after this version may be missing
 	changed map[uint32]*window
-	rows    seal.Digest   // of known with changed
-	extents []meta.Extent // of the window that is wanted, if that is not window 0
-	read    uint64        // version as of which they are
+	rows    seal.Digest   // digest of known, updated with changed
+	extents []meta.Extent // of the wanted window, unless that is window 0
+	read    uint64        // version of the file when extents was read
 }
 
-// window reads the extents of one window, and if that is not known which others there are.
+// window reads the extents of one window, and the list of all windows unless it is cached.
 func (f *fetcher) window(ctx context.Context, ino lcfs.Ino, i uint32) error {
 	return f.quiesce(ctx, ino, func(n *Node) error {
 		l := &windowFetch{f: f, n: n, ino: ino, want: i, ask: askAll}
@@ -156,7 +158,8 @@ func (l *windowFetch) wrong(why string) error {
 	return &lcfs.Error{Op: "read extents", Kind: lcfs.Corrupt, Ino: l.ino, Err: errors.New(why)}
 }
 
-// once asks once. done: that did, or the operation has to start again in any case.
+// once makes one attempt. done is true if the attempt succeeded, or if the operation must start
+// again anyway.
 func (l *windowFetch) once(ctx context.Context) (done bool, err error) {
 	if l.ask == askAll {
 		if l.all++; l.all > maxAll {
@@ -201,7 +204,7 @@ func (l *windowFetch) once(ctx context.Context) (done bool, err error) {
 	}
 }
 
-// question is whose extents l.ask asks for.
+// question returns the windows whose extents are requested at level l.ask.
 func (l *windowFetch) question() (windows []*wire.WindowRef) {
 	if l.ask < askAll {
 		windows = append(windows, &wire.WindowRef{Ino: uint64(l.ino), Index: l.want})
@@ -212,8 +215,8 @@ func (l *windowFetch) question() (windows []*wire.WindowRef) {
 	return windows
 }
 
-// get asks for the extents of windows and for what else l.ask says. Extents of small files in the
-// same directory may come with them. nil: the operation has to start again.
+// get requests the extents of windows, and the list of windows if l.ask needs it. It may prefetch
+// the extents of small files in the same directory. rows is nil if the operation must start again.
 func (l *windowFetch) get(ctx context.Context, windows []*wire.WindowRef) (rows *wire.Rows, at uint64, err error) {
 	g := &wire.Get{Inodes: []uint64{uint64(l.ino)}, Windows: slices.Clone(windows)}
 	if l.ask > askOne {
@@ -244,13 +247,13 @@ func (l *windowFetch) get(ctx context.Context, windows []*wire.WindowRef) (rows 
 	return rows, at, nil
 }
 
-// moreExtents reads on if windows have more extents than one answer may have. It reports whether
-// the file stayed the same meanwhile.
+// moreExtents reads the remaining extents if they did not fit into one answer. It reports whether
+// the file stayed unchanged meanwhile.
 func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef,
 	rows *wire.Rows) (same bool, err error) {
 	for rows.More && len(rows.Extents) > 0 {
 		end := rows.Extents[len(rows.Extents)-1]
-		if lcfs.Ino(end.Ino) != l.ino { // what is missing is of others
+		if lcfs.Ino(end.Ino) != l.ino { // only prefetched extents are missing
 			return true, nil
 		}
 		last, err := meta.ParseExtent(end.Row)
@@ -273,13 +276,14 @@ func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef
 	return true, nil
 }
 
-// list asks for the windows from one on that were changed since, or with since = 0 for all.
+// list requests the windows from number from on that changed after l.since; all of them if l.since
+// is 0.
 func (l *windowFetch) list(from uint32) []*wire.WindowRef {
 	return []*wire.WindowRef{{Ino: uint64(l.ino), Index: from, From: int64(l.since)}}
 }
 
-// refresh takes in the record of the file, and returns the keys for its rows; nil: the operation
-// has to start again.
+// refresh installs the record of the file and returns the keys for its rows. It returns nil if the
+// operation must start again.
 func (l *windowFetch) refresh(rows *wire.Rows, at uint64) (rowKeys, error) {
 	c := l.f.cache
 	c.mu.Lock()
@@ -291,7 +295,7 @@ func (l *windowFetch) refresh(rows *wire.Rows, at uint64) (rowKeys, error) {
 	return c.keys(&l.n.Rec)
 }
 
-// at returns a window as far as it is known by now.
+// at returns the latest known state of window i.
 func (l *windowFetch) at(i uint32) *window {
 	if w := l.changed[i]; w != nil {
 		return w
@@ -299,7 +303,7 @@ func (l *windowFetch) at(i uint32) *window {
 	return l.known.windows.of[i]
 }
 
-// takeExtents takes in the extents of window i that are among rows.
+// takeExtents collects the extents of window i from rows.
 func (l *windowFetch) takeExtents(i uint32, rows []*wire.FileRow, key *seal.Keys, v uint64) error {
 	var list []meta.Extent
 	for _, r := range rows {
@@ -329,8 +333,8 @@ func (l *windowFetch) takeExtents(i uint32, rows []*wire.FileRow, key *seal.Keys
 	return nil
 }
 
-// takeWindows opens records of windows from 1 on, and puts them into the digest instead of those
-// that were known. It returns the number behind the last, 0 if there are none.
+// takeWindows verifies the records of windows from 1 on, and substitutes them in the digest. It
+// returns the number after the last window, or 0 if rows is empty.
 func (l *windowFetch) takeWindows(keys rowKeys, rows [][]byte) (next uint32, err error) {
 	for _, b := range rows {
 		row, err := meta.ParseWindow(b)
@@ -358,8 +362,8 @@ func (l *windowFetch) takeWindows(keys rowKeys, rows [][]byte) (next uint32, err
 	return next, nil
 }
 
-// install has the operation use what was read, if it makes the digest of the last record. If not,
-// more has to be asked.
+// install caches the fetched windows if they match the digest of the latest record. Otherwise it
+// prepares the next request.
 func (l *windowFetch) install(began uint64) (done bool, err error) {
 	w, whole := l.at(l.want), false
 	if w != nil && !w.loaded {

@@ -9,19 +9,19 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// How many inode numbers a session asks for: at first the fewest that masters give, then twice as
-// many each time. Many programs of 32 bits have no room for numbers from 2^32 on, and those that a
-// session has not used are lost.
+// A session first requests the smallest range of inode numbers that the masters give, then twice as
+// many each time. Numbers that a session does not use are lost, and many 32-bit programs cannot
+// handle numbers from 2^32 on.
 const (
 	firstRange = 1 << 12
 	maxRange   = 1 << 16
 )
 
-// chunkCost is how many bytes a chunk's new length takes in a commit, about, without redo.
+// chunkCost is the approximate size of a chunk's new length in a commit, in bytes, without redo.
 const chunkCost = 512
 
-// Edit marks an inode as changed and gives its record to be changed. The master sets Nlink by
-// itself, to the same value.
+// Edit marks an inode as changed and returns its record for the caller to modify. The masters
+// compute Nlink themselves, with the same result.
 func (tx *Tx) Edit(n *Node) *meta.Inode {
 	tx.wrote = true
 	if n.batch != tx.b {
@@ -31,7 +31,7 @@ func (tx *Tx) Edit(n *Node) *meta.Inode {
 	return &n.Rec
 }
 
-// Reserve makes sure that New has a number to give. To be called before the first write.
+// Reserve makes sure that New has an inode number. Call it before the first write.
 func (tx *Tx) Reserve() error {
 	v := tx.v
 	if v.inos.next < v.inos.end {
@@ -40,7 +40,7 @@ func (tx *Tx) Reserve() error {
 	return tx.fetch(v.refill)
 }
 
-// ReserveSome is Reserve for n inodes, a few thousand at most.
+// ReserveSome is like Reserve, for n inodes. n is a few thousand at most.
 func (tx *Tx) ReserveSome(n uint64) error {
 	v := tx.v
 	if v.inos.next+n <= v.inos.end {
@@ -48,7 +48,7 @@ func (tx *Tx) ReserveSome(n uint64) error {
 	}
 	return tx.fetch(func(ctx context.Context) error {
 		v.mu.Lock()
-		v.inos.next = v.inos.end // the rest is too little
+		v.inos.next = v.inos.end // too few numbers are left
 		v.mu.Unlock()
 		return v.refill(ctx)
 	})
@@ -66,14 +66,14 @@ func (v *DB) refill(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.inos.next >= v.inos.end && at > v.began.Load() {
-		// else they were for a session that has ended
+		// otherwise the numbers belong to a session that has ended, or are not needed
 		v.inos = inoRange{r.First, r.First + uint64(count), count}
 	}
 	return nil
 }
 
-// New makes an inode without a name in the key domain of dir. rec has mode, owner and times; it
-// gets its other fields here.
+// New creates an inode without a name in the key domain of dir. The caller sets mode, owner and
+// times in rec; New sets the other fields.
 func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 	v := tx.v
 	rec.Ino, rec.FID = lcfs.Ino(v.inos.next), lcfs.NewFID()
@@ -82,15 +82,15 @@ func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 	return v.nodes[rec.Ino]
 }
 
-// Hold counts a handle on an inode that New has just made, or that loses its last name, so that it
-// can be without one. After it the Tx must not fail. Volume.Close ends it.
+// Hold counts a handle on an inode that New has just created or that loses its last name, so that
+// the inode survives without a name. The Tx must not fail after Hold. DB.Close releases the handle.
 func (tx *Tx) Hold(n *Node) {
 	tx.held = n.Rec.Ino
 	o := tx.v.opens.hold(tx.held, n)
 	o.dir, o.firm = n.Rec.Home(), true
 }
 
-// NewRoot makes the root directory of a new volume.
+// NewRoot creates the root directory of a new volume.
 func (tx *Tx) NewRoot(rec meta.Inode) {
 	rec.Ino, rec.FID = lcfs.RootIno, tx.v.root
 	rec.Nlink = 2
@@ -104,20 +104,20 @@ func (tx *Tx) add(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {
 	v.sweep()
 	k, err := v.ring.Keys(rec.D, rec.E)
 	if err != nil {
-		panic("names: there is no key to write with: " + err.Error())
+		panic("metadata: there is no key to write with: " + err.Error())
 	}
 	n := &Node{key: k, checked: v.clock, complete: true, listed: true, xattrs: map[string]xattr{}, used: true}
 	n.hold(*rec)
 	v.nodes[rec.Ino] = n
 	if up := v.leases.held[parent]; rec.IsDir() && tx.journaled && up != nil {
-		// nobody else can know of it yet
+		// no other mount can know the new directory yet
 		v.leases.held[rec.Ino] = &lease{write: true, since: v.clock, began: up.began}
 	}
 	tx.use(n)
 	tx.Edit(n)
 }
 
-// Link puts an inode under a name, which must be free, and counts the link.
+// Link gives an inode a name, which must be free, and raises the link count.
 func (tx *Tx) Link(dir *Node, name string, n *Node) error {
 	e, err := tx.entry(dir, name, n)
 	if err != nil {
@@ -132,7 +132,7 @@ func (tx *Tx) Link(dir *Node, name string, n *Node) error {
 		dir.sieve.add(name)
 	}
 	tx.Edit(n).Nlink++
-	if n.Rec.IsDir() { // it has "." too, and its parent ".."
+	if n.Rec.IsDir() { // count "." in the directory and ".." in its parent
 		n.Rec.Nlink++
 		rec.Nlink++
 		n.Rec.Parent, n.Rec.ParentFID = rec.Ino, rec.FID
@@ -140,7 +140,7 @@ func (tx *Tx) Link(dir *Node, name string, n *Node) error {
 	return nil
 }
 
-// entry seals a name that is to stand for n.
+// entry seals a name for n.
 func (tx *Tx) entry(dir *Node, name string, n *Node) (e entry, err error) {
 	e = entry{meta.Dentry{Parent: dir.Rec.Ino, Ino: n.Rec.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)},
 		tx.v.sealer(dir)}
@@ -153,7 +153,7 @@ func (tx *Tx) entry(dir *Node, name string, n *Node) (e entry, err error) {
 	return e, nil
 }
 
-// Unlink takes a name away from the inode that has it, and uncounts the link.
+// Unlink removes a name of n and lowers the link count.
 func (tx *Tx) Unlink(dir *Node, name string, n *Node) error {
 	old := dir.names[name]
 	rec := tx.Edit(dir)
@@ -172,8 +172,8 @@ func (tx *Tx) Unlink(dir *Node, name string, n *Node) error {
 	return nil
 }
 
-// SetXattr sets an extended attribute, or with a nil value removes it. kind is that of package
-// seal's values. The attributes of n must have been read in this Tx.
+// SetXattr sets an extended attribute, or removes it if value is nil. kind is seal.ValueXattr or
+// seal.ValueSymlink. This Tx must have read the attributes of n.
 func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err error) {
 	k := tx.v.sealer(n)
 	old, existed := n.xattrs[name]
@@ -204,7 +204,8 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	return nil
 }
 
-// AddChunks makes the lengths of chunks part of the change. It must be one that Apply runs.
+// AddChunks adds the new lengths of chunks to the change. The Tx must come from ChangeAndWait or
+// StartChange.
 func (tx *Tx) AddChunks(chunks []meta.ChunkCommit) {
 	if !tx.chunksDone && len(chunks) > 0 {
 		tx.wrote = true
