@@ -13,37 +13,38 @@ import (
 )
 
 const (
-	beside   = 2   // at once: much of the time each waits for the masters
-	together = 128 // inodes of which one command may have all: whoever uses them waits for it
-	page     = 512 // inodes that are asked for at a time
+	beside   = 2   // goroutines: each spends much of its time waiting for the masters
+	together = 128 // inodes in one command: programs that use them wait for it
+	page     = 512 // inodes in one request to the masters
 	longest  = time.Second
-	// before the next pass, if something could not be sealed again; twice as long each time
+	// pause before the next pass after a failure; it doubles each time
 	firstRest = 100 * time.Millisecond
 	lastRest  = time.Minute
 )
 
-// Config of a Worker; all fields are needed.
+// Config configures a Worker. All fields are required.
 type Config struct {
-	// Older gives inodes that are sealed under an epoch before this one; see package session.
+	// Older lists inodes that are sealed under an earlier epoch; see package session.
 	Older func(ctx context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error)
-	// Renew seals one again, Small many that need little, and gives the others; see package names.
+	// Renew reseals one inode. Small reseals many small inodes and returns the rest. See package
+	// metadata.
 	Renew func(ctx context.Context, ino lcfs.Ino, epoch uint32) error
 	Small func(ctx context.Context, inos []lcfs.Ino, epoch uint32) (left []lcfs.Ino, err error)
-	// Epoch is the one to bring all to. It may rise at any time.
+	// Epoch returns the target epoch. It may rise at any time.
 	Epoch func() uint32
 	Log   *slog.Logger
 }
 
-// Progress is how far a pass over all inodes has come.
+// Progress describes the current pass over all inodes.
 type Progress struct {
 	Epoch   uint32
-	Looked  uint64 // inodes that the masters have looked at; of how many, StatFS says
-	Renewed uint64 // those that were sealed again, in all passes
-	Failed  int    // those that could not be in the last whole pass; the next one tries again
-	Err     error  // why one of them could not
+	Looked  uint64 // inodes that the masters have scanned; StatFS gives the total
+	Renewed uint64 // inodes resealed, in all passes
+	Failed  int    // inodes that failed in the last complete pass; the next pass retries them
+	Err     error  // the error of one failed inode
 }
 
-// Worker is safe for concurrent use, but for Run.
+// Worker reseals inodes. Progress is safe for concurrent use; only one Run may be active.
 type Worker struct {
 	cfg Config
 
@@ -51,7 +52,7 @@ type Worker struct {
 	now Progress
 }
 
-// New makes a Worker.
+// New returns a Worker.
 func New(cfg Config) *Worker { return &Worker{cfg: cfg} }
 
 // Progress returns how far Run has come.
@@ -61,8 +62,8 @@ func (w *Worker) Progress() Progress {
 	return w.now
 }
 
-// Run returns when nothing older than the present epoch is left, or with an error when ctx ends.
-// Kind Unsupported: the masters are of an older release.
+// Run reseals inodes until none is older than the current epoch. It returns an error if ctx ends
+// first. Kind Unsupported means that the masters are of an older release.
 func (w *Worker) Run(ctx context.Context) error {
 	for pause := firstRest; ; {
 		epoch := w.cfg.Epoch()
@@ -87,7 +88,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 }
 
-// pass goes over all inodes once and tells how many were old, and how many of these still are.
+// pass scans all inodes once. It returns how many were old, and how many of these still are.
 func (w *Worker) pass(ctx context.Context, epoch uint32) (found, failed int, err error) {
 	w.note(func(p *Progress) { p.Epoch, p.Looked = epoch, 0 })
 	t := &turn{w: w, ctx: ctx, epoch: epoch, places: make(chan struct{}, beside)}
@@ -129,7 +130,7 @@ type turn struct {
 	why     error // guarded by w.mu
 }
 
-// begin runs f beside others.
+// begin runs f in a goroutine, as soon as one of the places is free.
 func (t *turn) begin(f func()) {
 	t.places <- struct{}{}
 	t.working.Go(func() {
@@ -142,18 +143,18 @@ func (t *turn) begin(f func()) {
 func (t *turn) work(f func() error) error {
 	began := time.Now()
 	err := f()
-	_ = rest(t.ctx, min(time.Since(began), longest)) // the end of ctx shows elsewhere
+	_ = rest(t.ctx, min(time.Since(began), longest)) // the callers check ctx
 	return err
 }
 
-// some seals inodes again, those together that need little.
+// some reseals the small inodes of list together, and the other inodes one by one.
 func (t *turn) some(list []lcfs.Ino) {
 	var left []lcfs.Ino
 	err := t.work(func() (err error) {
 		left, err = t.w.cfg.Small(t.ctx, list, t.epoch)
 		return err
 	})
-	if err != nil { // one of them may be to blame
+	if err != nil { // a single inode may be the cause
 		left = list
 	}
 	t.w.note(func(p *Progress) { p.Renewed += uint64(len(list) - len(left)) })

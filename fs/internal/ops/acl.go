@@ -9,16 +9,16 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Names of the extended attributes that the kernel keeps access control lists in. It checks them,
-// we see to it that they and the mode agree, and that new files get theirs.
+// The kernel keeps access control lists in these extended attributes, and enforces them. This
+// package keeps the lists consistent with the mode, and gives new inodes their inherited lists.
 const (
 	aclAccess  = "system.posix_acl_access"
-	aclDefault = "system.posix_acl_default" // of a directory, for what is made in it
+	aclDefault = "system.posix_acl_default" // of a directory; new inodes in it inherit the list
 )
 
 func isACL(name string) bool { return name == aclAccess || name == aclDefault }
 
-// aclFlag is the flag of inode records that says whether there may be such a list.
+// aclFlag returns the inode flag that says whether the inode may have the named list.
 func aclFlag(name string) uint32 {
 	if name == aclAccess {
 		return metadata.FlagACL
@@ -26,7 +26,7 @@ func aclFlag(name string) uint32 {
 	return metadata.FlagDefaultACL
 }
 
-// Tags of entries, in the order that they come in.
+// Tags of entries, in their order in a list.
 const (
 	aclUserObj  = 0x01
 	aclUser     = 0x02
@@ -47,7 +47,7 @@ type aclEntry struct {
 
 const aclVersion = 2
 
-// parseACL reads a list. Kind Invalid. An empty one is nil: no list.
+// parseACL parses a list. An empty list gives nil. Kind Invalid.
 func parseACL(b []byte) (a acl, err error) {
 	bad := lcfs.Errorf("read access control list", lcfs.Invalid, "%d bytes", len(b))
 	if len(b) < 4 || len(b)%8 != 4 || binary.LittleEndian.Uint32(b) != aclVersion {
@@ -80,7 +80,7 @@ func (a acl) bytes() []byte {
 	return b
 }
 
-// plain reports whether a mode says the same.
+// plain reports whether the mode alone can express the list.
 func (a acl) plain() bool { return len(a) == 3 }
 
 // classes returns the entries that stand for a mode's three digits.
@@ -103,13 +103,13 @@ func (a acl) classes() [3]*aclEntry {
 	return c
 }
 
-// mode puts what a list says into a mode.
+// mode returns mode with the permission bits of the list.
 func (a acl) mode(mode uint32) uint32 {
 	c := a.classes()
 	return mode&^0o777 | uint32(c[0].perm)<<6 | uint32(c[1].perm)<<3 | uint32(c[2].perm)
 }
 
-// follow changes a list as chmod has changed the mode.
+// follow returns the list as it is after a chmod to mode.
 func (a acl) follow(mode uint32) acl {
 	a = slices.Clone(a)
 	for i, e := range a.classes() {
@@ -118,7 +118,8 @@ func (a acl) follow(mode uint32) acl {
 	return a
 }
 
-// inherit makes the list of a new file from its directory's: it grants nothing that mode does not.
+// inherit derives the list of a new inode from the directory's default list. The result grants
+// nothing that mode does not.
 func (a acl) inherit(mode uint32) acl {
 	a = slices.Clone(a)
 	for i, e := range a.classes() {
@@ -127,8 +128,8 @@ func (a acl) inherit(mode uint32) acl {
 	return a
 }
 
-// list reads one of an inode's lists; nil if there is none. It costs a look at the
-// flags if there never was one.
+// list reads one of an inode's lists, and returns nil if there is none. If the inode never had the
+// list, a check of its flags is enough.
 func list(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
 	if n.Rec.Flags&aclFlag(name) == 0 {
 		return nil, nil
@@ -143,8 +144,8 @@ func list(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
 	return parseACL(b)
 }
 
-// putList sets one of an inode's lists. One that a mode can say is kept there alone; nil removes
-// it. The inode's attributes must have been read.
+// putList sets one of an inode's lists, or removes it if a is nil. An access list that the mode can
+// express is stored only in the mode. The Tx must have read the inode's extended attributes.
 func putList(tx *metadata.Tx, n *metadata.Node, name string, a acl) error {
 	if name == aclAccess && a != nil {
 		rec := tx.Edit(n)

@@ -11,8 +11,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Whoever goes through a directory of small files for the first time does not ask for each of them:
-// neither the masters for its name and its extents, nor the chunkservers for its bytes.
+// A program that reads a directory of small files for the first time causes fewer requests than
+// there are files: to the masters for names and extents, and to the chunkservers for bytes.
 func TestSmallFilesComeTogether(t *testing.T) {
 	const files = 1000
 	w := newWorld(t).withData(t)

@@ -8,16 +8,16 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Change says which attributes SetAttr sets; nil means as it is. Times are nanoseconds since 1970;
-// Now stands for the present.
+// Change says which attributes SetAttr sets. A nil field leaves its attribute unchanged. Times are
+// nanoseconds since 1970, or Now.
 type Change struct {
 	Mode, UID, GID *uint32
 	Size           *int64
 	Atime, Mtime   *int64
-	DropPrivileges bool // take away what a write by another than the owner may not leave
+	DropPrivileges bool // clear the set-ID bits, as a write by a user other than the owner does
 }
 
-// Now is a time that SetAttr replaces with the present.
+// Now is a time that SetAttr replaces with the current time.
 const Now int64 = -1 << 63
 
 // SetAttr changes attributes. Kinds TooLarge, Invalid.
@@ -28,7 +28,8 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 		}
 	}
 	if c.Mtime != nil && !v.names.Owns(ino) {
-		// else others could not tell the file with these bytes from the one without
+		// commit first: otherwise other mounts would see this mtime both without and with the new
+		// bytes
 		if err := v.data.WriteOut(ctx, ino); err != nil {
 			return a, err
 		}
@@ -85,8 +86,8 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 	return a, err
 }
 
-// plain is a mode without the right to run as the owner or, where the group may execute, as the
-// group.
+// plain returns mode without the set-user-ID bit and, if the group may execute, without the
+// set-group-ID bit.
 func plain(mode uint32) uint32 {
 	mode &^= modeSetUID
 	if mode&0o010 != 0 {
@@ -95,9 +96,9 @@ func plain(mode uint32) uint32 {
 	return mode
 }
 
-// DropPrivileges takes away what a file may not keep that is written to by somebody without
-// privileges; without a request if that is nothing. The kernel looks for a capability only before
-// the first write, and another mount may have set one since.
+// DropPrivileges removes the set-ID bits and capabilities of a file that an unprivileged user
+// writes to. If the file has none, it sends no change. The kernel checks for capabilities only
+// before the first write, and another mount may have set some since.
 func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool, err error) {
 	var n *metadata.Node
 	var capable bool
@@ -112,7 +113,7 @@ func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool
 		dropped = capable || plain(n.Rec.Mode) != n.Rec.Mode
 		return nil
 	}
-	// each write of an ordinary user comes here, and a change may have to wait for others
+	// check first: every write of an ordinary user comes here, and a change may have to wait
 	if err := v.names.View(ctx, look); err != nil || !dropped {
 		return false, err
 	}

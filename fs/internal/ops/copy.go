@@ -9,40 +9,42 @@ import (
 )
 
 const (
-	mostCopied = 32 * lcfs.WindowSize // by one call: the kernel asks for the rest
-	// Extents that one change puts, and those that it replaces, so that it fits a command together
-	// with what is in the journal.
+	mostCopied = 32 * lcfs.WindowSize // bytes per call: the kernel asks for the rest
+	// The extents that one change adds, and the extents that it replaces, are limited so that the
+	// change fits into a command together with the journal's batch.
 	copyRows     = 500
 	replacedRows = 1000
-	// Uncommitted bytes that are read and written again rather than waited for.
+	// A copy of at most this many bytes from a file with uncommitted data is left to the kernel: to
+	// read and write them is faster than to wait for the commit.
 	littleDirty = 1 << 20
-	copyTries   = 10 // while others remove what is to be shared
+	copyTries   = 10 // tries while other mounts remove the source's chunks
 )
 
 // Source is a file whose bytes Copy shares.
 type Source struct {
 	Ino lcfs.Ino
 	FID lcfs.FID
-	// Extents returns those that touch a range, and the file's size. nil: it is a file of the
-	// volume as it is now.
+	// Extents returns the extents that overlap a range, and the file's size. It is nil for a file
+	// of the live volume.
 	Extents func(context.Context, lcfs.Ino, lcfs.Range) ([]meta.Extent, int64, error)
 }
 
-// copying is a Copy under way; its ranges are what is left.
+// copying is a Copy in progress. src and dst describe the part that is left.
 type copying struct {
 	v    *Volume
 	from Source
 	to   File
 	src  lcfs.Range
 	dst  int64 // offset
-	some int64 // bytes to look at in one step: fewer if they have many extents
-	end  int64 // of the source as it was at first: a copy within one file may make that longer
+	some int64 // bytes to examine in one step: fewer if they have many extents
+	end  int64 // initial size of the source: a copy within one file may extend it
 }
 
-// Copy is copy_file_range(2): n bytes from offset off of a file on become those of another, or of
-// the same one, from offset at on. Both have the same extents then; nothing is read or sealed, and
-// holes stay holes. It returns how many bytes it has copied: fewer than n at the end of the source,
-// and where a single call should not do more. Kind Unsupported: to read and write them is better.
+// Copy implements copy_file_range(2). It copies n bytes from offset off of one file to offset at of
+// another file, or of the same file. The files then share extents: no data is read or sealed, and
+// holes stay holes. Copy returns the number of bytes copied, which is less than n at the end of the
+// source or at the limit for one call. Kind Unsupported means that the caller should read and write
+// the bytes instead.
 func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, n int64) (int64, error) {
 	c := &copying{v: v, from: from, to: to, src: lcfs.Range{Off: off, Len: min(n, mostCopied)}, dst: at}
 	fail := func(kind lcfs.Kind) (int64, error) { return 0, &lcfs.Error{Op: "copy", Kind: kind, Ino: to.Ino} }
@@ -85,13 +87,13 @@ func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, 
 
 func (c *copying) present() bool { return c.from.Extents == nil }
 
-// presentExtents is a Source's Extents for files as they are now.
+// presentExtents is Source.Extents for the live volume.
 func (v *Volume) presentExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64,
 	err error) {
 	return extents(ctx, v.names.View, ino, r)
 }
 
-// step copies as much as one change should, and leaves the target as a copy that ends there.
+// step copies as much as suits one change. The target then looks like a copy that ends there.
 func (c *copying) step(ctx context.Context) (done int64, err error) {
 	src := lcfs.Range{Off: c.src.Off, Len: min(c.src.Len, c.some)}
 	look, change := c.from.Extents, c.v.names.ChangeAndWait
@@ -110,7 +112,7 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 			if err != nil {
 				return err
 			}
-			if tx.Owns(n) { // else this is not for the journal, where it would have to fit what is before it
+			if tx.Owns(n) { // otherwise the change bypasses the journal, and need not match the changes in it
 				size = n.Rec.Size
 				if extents, err = tx.Extents(n, src); err != nil {
 					return err
@@ -130,14 +132,14 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 		}
 		done, err = c.share(tx, r, extents)
 		if err == nil && nameless != nil {
-			tx.Edit(nameless) // so that the masters hear of its close, and free it, after this
+			tx.Edit(nameless) // the masters then hear of its close, and free it, only after this change
 		}
 		return err
 	})
 	return done, err
 }
 
-// share puts the extents of r into the target, as many as fit, and tells how many bytes that were.
+// share puts as many extents of r into the target as fit, and returns the number of bytes covered.
 func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (int64, error) {
 	n, err := tx.Inode(c.to.Ino)
 	if err != nil {
@@ -147,7 +149,7 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		r.Len = min(r.Len, extents[copyRows].Off-r.Off)
 	}
 	to := lcfs.Range{Off: c.dst, Len: r.Len}
-	front := min(1, to.Off%lcfs.WindowSize) // to see what is in front
+	front := min(1, to.Off%lcfs.WindowSize) // include the preceding extent
 	old, err := tx.Extents(n, lcfs.Range{Off: to.Off - front, Len: to.Len + front})
 	if err != nil {
 		return 0, err
@@ -175,8 +177,8 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 	return to.Len, nil
 }
 
-// joined returns b with a in front of it, if they are parts of one extent of the source: whoever
-// copies a file in small pieces gets no more extents than it has.
+// joined merges a and b if they are adjacent parts of one extent of the source, and otherwise
+// returns b. So a file that is copied in small pieces has no more extents than its source.
 func joined(a, b meta.Extent) meta.Extent {
 	whole := a
 	whole.Len += b.Len
@@ -187,7 +189,7 @@ func joined(a, b meta.Extent) meta.Extent {
 	return b
 }
 
-// moved returns the extents of r as the target has them, and how many bytes they have.
+// moved returns the extents of r at their offsets in the target, and their total length.
 func (c *copying) moved(extents []meta.Extent, r lcfs.Range) (list []meta.Extent, stored int64) {
 	for _, e := range extents {
 		part := e.Range().Intersect(r)
@@ -195,7 +197,7 @@ func (c *copying) moved(extents []meta.Extent, r lcfs.Range) (list []meta.Extent
 			continue
 		}
 		e = e.Slice(part)
-		if e.Origin == (lcfs.FID{}) { // also within one file: package names tells by it what was copied
+		if e.Origin == (lcfs.FID{}) { // even within one file: package metadata recognises copies by Origin
 			e.Origin = c.from.FID
 		}
 		list, stored = append(list, e), stored+part.Len

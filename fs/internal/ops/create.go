@@ -16,7 +16,8 @@ const (
 	modeBits   = 0o7777
 )
 
-// Create makes an inode of any type but a symbolic link. mode has type and permissions. Kind Exist.
+// Create creates an inode of any type except a symbolic link. mode has the type and the
+// permissions. Kind Exist.
 func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (a Attr,
 	err error) {
 	err = v.create(ctx, parent, name, mode, rdev, who, func(tx *metadata.Tx, n *metadata.Node) error {
@@ -26,8 +27,8 @@ func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode,
 	return a, err
 }
 
-// CreateFile makes a regular file and opens it in one step, as Create and Open do: another
-// mount may remove it at once.
+// CreateFile creates a regular file and opens it in one step. Between Create and Open, another
+// mount could remove the file.
 func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (a Attr, f File, err error) {
 	err = v.create(ctx, parent, name, mode, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
@@ -41,7 +42,7 @@ func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, m
 	return a, f, err
 }
 
-// Symlink makes a symbolic link. Kinds Exist, NameTooLong.
+// Symlink creates a symbolic link. Kinds Exist, NameTooLong.
 func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target string, who Caller) (a Attr, err error) {
 	if len(target) > lcfs.MaxSymlink {
 		return a, &lcfs.Error{Op: "symlink", Kind: lcfs.NameTooLong, Ino: parent}
@@ -78,7 +79,8 @@ func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode,
 	})
 }
 
-// newInode makes an inode as it has to be in dir, without a name.
+// newInode creates an inode without a name. It applies the set-group-ID bit and the default access
+// control list of dir.
 func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller) (*metadata.Node, error) {
 	inherited, err := list(tx, dir, aclDefault)
 	if err != nil {
@@ -112,8 +114,8 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller
 	return n, putList(tx, n, aclAccess, inherited.inherit(mode))
 }
 
-// Tmpfile makes a file without a name and opens it; it needs a Release. Link may give it a name
-// later.
+// Tmpfile creates and opens a file without a name. The file needs a Release. Link may give it a
+// name later.
 func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (a Attr, f File,
 	err error) {
 	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
@@ -136,8 +138,8 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 	return a, f, err
 }
 
-// vacant refuses names that no file may get (the kernel never sends them), and directories that
-// were removed while somebody stood in them.
+// vacant refuses invalid names, which the kernel never sends. It also refuses a directory that was
+// removed while a program still used it.
 func vacant(dir *metadata.Node, name string) error {
 	if len(name) > lcfs.MaxName {
 		return &lcfs.Error{Op: "create", Kind: lcfs.NameTooLong, Ino: dir.Rec.Ino}

@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Store is the metadata core as filedata sees it: where bytes are, and how they become part of
-// files.
+// ExtentStore is the metadata as package filedata sees it: it finds the extents of files, and
+// commits new extents.
 type ExtentStore struct {
 	Names      *metadata.DB
 	BlockSize  int
@@ -26,13 +26,13 @@ var (
 	_ chunkio.Starter = ExtentStore{}
 )
 
-// Extents returns the committed extents that touch r, and the committed size.
+// Extents returns the committed extents that overlap r, and the committed size.
 func (s ExtentStore) Extents(ctx context.Context, ino lcfs.Ino,
 	r lcfs.Range) (list []meta.Extent, size int64, err error) {
 	return extents(ctx, s.Names.Peek, ino, r)
 }
 
-// extents is Store.Extents by one of the ways to look that package names has.
+// extents implements ExtentStore.Extents. look is DB.Peek or DB.View.
 func extents(ctx context.Context, look func(context.Context, func(*metadata.Tx) error) error, ino lcfs.Ino,
 	r lcfs.Range) (list []meta.Extent, size int64, err error) {
 	err = look(ctx, func(tx *metadata.Tx) error {
@@ -51,18 +51,18 @@ func (s ExtentStore) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*w
 	return s.Names.Chunk(ctx, id, fresh)
 }
 
-// Session is a number that changes when a session ends.
+// Session returns a number that changes when a session ends.
 func (s ExtentStore) Session() uint64 { return s.Names.Session() }
 
-// Commit makes cuts and chunk lengths part of the volume; see chunkio.Committer.
+// Commit commits file updates and chunk lengths; see chunkio.Committer.
 func (s ExtentStore) Commit(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit) error {
 	done := make(chan error, 1)
 	s.Start(ctx, cuts, chunks, func(err error) { done <- err })(false)
 	return <-done
 }
 
-// Start is Commit for those who do not wait; see chunkio.Starter. Only a cut that goes over very
-// many old extents takes more than one command.
+// Start is like Commit, but does not wait; see chunkio.Starter. It needs more than one command only
+// for an update that replaces very many extents.
 func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(attend bool)) {
 	var rest []filedata.FileUpdate
@@ -88,7 +88,7 @@ func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chun
 	})
 }
 
-// piece is what one command does to one file.
+// piece is the change that one command makes to one file.
 type piece struct {
 	n       *metadata.Node
 	extents []meta.Extent
@@ -97,8 +97,8 @@ type piece struct {
 	appends bool
 }
 
-// plan reads all that the cuts need, and gives what one command can do and what is left. Files
-// that are gone are left out.
+// plan reads all rows that the updates need. It returns the pieces that fit into one command, and
+// the remaining updates. It skips files that are gone.
 func (s ExtentStore) plan(tx *metadata.Tx,
 	cuts []filedata.FileUpdate) (plan []piece, rest []filedata.FileUpdate, err error) {
 	inos, room := make([]lcfs.Ino, len(cuts)), cutRows
@@ -144,7 +144,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 		}
 		p := piece{n: n, size: c.Size, mtime: c.Mtime, appends: cuts[i].Append}
 		for j, e := range c.Extents {
-			var taken int64 // up to here this cut replaces what is in memory
+			var taken int64 // up to here, this update replaces the cached extents
 			if len(p.extents) > 0 {
 				taken = p.extents[len(p.extents)-1].Range().End()
 			}
@@ -174,8 +174,9 @@ func divide(e meta.Extent, at int64) (head, tail meta.Extent) {
 	return e.Slice(lcfs.Range{Off: e.Off, Len: at - e.Off}), e.Slice(lcfs.Range{Off: at, Len: e.Range().End() - at})
 }
 
-// joined makes one row of e and the one in front of it, if e continues it in the chunk too, and
-// gives the rows that will go. A row that begins before taken has been written over.
+// joined merges e with the preceding extent if e also continues that extent in the chunk. It also
+// returns the old extents that e overlaps or follows. An extent that begins before taken is being
+// overwritten, and is not merged.
 func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
 	taken int64) (meta.Extent, []meta.Extent, error) {
 	r := e.Range()
@@ -191,8 +192,7 @@ func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
 	return e, old, err
 }
 
-// shift moves extents that begin at offset 0 to the end of a file, cut anew at the borders of
-// windows.
+// shift moves extents by an offset, and splits them at the borders of windows.
 func shift(extents []meta.Extent, by int64) []meta.Extent {
 	out := make([]meta.Extent, 0, len(extents)+1)
 	for _, e := range extents {

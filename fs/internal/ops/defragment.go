@@ -15,41 +15,43 @@ import (
 )
 
 const (
-	// Each time that a window of a file has manyRows extents more, it is looked at. It is
-	// defragmented once the file rests: a program that syncs each write should not wait for that.
+	// A window is checked each time it has gained manyRows extents. It is defragmented once the
+	// file has had no write for the time resting, so that a program that syncs each write is not
+	// slowed.
 	manyRows = 256
 	resting  = 3 * time.Second
-	// While the file is written to, a window with busyRows extents waits until a burst of writes
-	// would be over. One with more extents than writes of whole pages can make does not wait.
+	// While writes continue, a window with busyRows extents waits for the time burst. A window with
+	// more extents than writes of whole pages can produce (pageRows) does not wait.
 	busyRows = 16 * manyRows
 	burst    = 30 * time.Second
 	pageRows = lcfs.WindowSize / 4096
 
 	smallExtent = 64 << 10 // bytes; shorter extents are small
-	fewSmall    = 16       // that follow one another: not worth it
-	// times as long as it took to seal some of it again, until the next: programs write too,
+	fewSmall    = 16       // a shorter run of small extents is not worth joining
+	// after a run, pause this many times as long as the run took, to leave room for programs
 	breaks    = 8
-	mostBreak = 5 * time.Second // but not longer
-	mostBytes = 4 << 20         // sealed again at once
-	mostRows  = 1000            // that one extent takes the place of
-	// windows that are taken out of chunks side by side: with small files, most is waiting
+	mostBreak = 5 * time.Second // the longest pause
+	mostBytes = 4 << 20         // bytes in one run
+	mostRows  = 1000            // extents in one run
+	// windows compacted in parallel: with small files, most of the time is spent waiting
 	compactAtOnce = 8
 )
 
-// Fragmented are the windows of files that have very many small extents, as synced appends and
-// random writes leave them. defragment seals their bytes again, so that one extent takes the place
-// of many: otherwise a log with a million synced lines would have a million rows. Each byte is
-// sealed again a few times at most.
+// Fragmented queues the windows that have very many small extents, as synced appends and random
+// writes leave them. The defragmenter reseals their bytes, so that one extent replaces many.
+// Otherwise a log with a million synced lines would have a million rows. Each byte is resealed a
+// few times at most.
 type Fragmented chan window
 
 type window struct {
 	ino    lcfs.Ino
 	index  int64
-	chunks map[lcfs.ChunkID]bool // to be emptied; nil: small extents are to be joined
-	noted  time.Time             // when it was found to have many of these
+	chunks map[lcfs.ChunkID]bool // chunks to compact; nil: join small extents
+	noted  time.Time             // when the window was found to be fragmented
 }
 
-// NewFragmented has room for some files; others are noted again when they have grown.
+// NewFragmented returns a short queue. A window that finds the queue full is queued when it has
+// grown again.
 func NewFragmented() Fragmented { return make(Fragmented, 64) }
 
 func rowsAt(p piece) int {
@@ -59,7 +61,8 @@ func rowsAt(p piece) int {
 	return p.n.Rows(p.extents[0].Off)
 }
 
-// note looks at a window that had so many extents before a commit.
+// note queues the window of p if a commit has taken its number of extents from before past a
+// multiple of manyRows.
 func (c Fragmented) note(p piece, before int) {
 	if rowsAt(p)/manyRows <= before/manyRows {
 		return
@@ -74,17 +77,18 @@ func (c Fragmented) put(w window) {
 	}
 }
 
-// defragmenter has bytes sealed again where that saves rows or frees chunks.
+// defragmenter reseals file data to save rows (defragmentation) or to free chunks (compaction).
+// Both use filedata.Data.Reseal.
 type defragmenter struct {
 	names      *metadata.DB
 	data       *filedata.Data
 	fragmented Fragmented
-	compact    chan *wire.Compact // what the masters want emptied next
+	compact    chan *wire.Compact // the masters' next request for compaction
 	log        *slog.Logger
 }
 
-// Compact empties chunks that have little else than what was deleted, as far as it finds the
-// time: the masters ask again.
+// Compact moves the live data out of chunks that hold mostly garbage, in the background. It drops
+// the request if another one is already waiting: the masters ask again.
 func (d *defragmenter) Compact(c *wire.Compact) {
 	select {
 	case d.compact <- c:
@@ -92,7 +96,7 @@ func (d *defragmenter) Compact(c *wire.Compact) {
 	}
 }
 
-// defragmentOn joins the extents of one window after another until ctx ends.
+// defragmentOn defragments and compacts windows until ctx ends.
 func (d *defragmenter) defragmentOn(ctx context.Context) {
 	one := func(w window) {
 		if err := d.defragment(ctx, w); err != nil && ctx.Err() == nil && lcfs.KindOf(err) != lcfs.Stale {
@@ -124,8 +128,8 @@ func (d *defragmenter) defragmentOn(ctx context.Context) {
 	}
 }
 
-// defragment puts one extent in the place of many in one window of a file. What changes meanwhile
-// is left for the next round, and a window that changes all the time for later.
+// defragment reseals the runs of extents in one window of a file. A run that changes meanwhile is
+// left for the next round. A window that keeps changing is queued again.
 func (d *defragmenter) defragment(ctx context.Context, w window) error {
 	for range 10 {
 		fid, runs, later, err := d.fragmentsIn(ctx, w)
@@ -144,7 +148,7 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 			if err != nil {
 				return err
 			}
-			if w.chunks == nil && len(d.compact) > 0 { // that frees space, and comes first
+			if w.chunks == nil && len(d.compact) > 0 { // compaction frees space, so it comes first
 				d.fragmented.put(w)
 				return nil
 			}
@@ -154,7 +158,7 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 	return nil
 }
 
-// join has the small extents sealed again that are now where run was found, and takes a break.
+// join reseals the small extents that the file now has in the range of run, and then pauses.
 func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run []meta.Extent) error {
 	began, r := time.Now(), run[0].Range()
 	r.Len = run[len(run)-1].Range().End() - r.Off
@@ -174,7 +178,7 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 	return err
 }
 
-// extents returns the record of a file, and what it has in r.
+// extents returns the record of a file and its extents in r.
 func (d *defragmenter) extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (rec meta.Inode, extents []meta.Extent,
 	err error) {
 	err = d.names.ViewBytes(ctx, func(tx *metadata.Tx) error {
@@ -188,8 +192,8 @@ func (d *defragmenter) extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) 
 	return rec, extents, err
 }
 
-// fragmentsIn returns the runs of extents that are worth sealing again. later: there are many, and
-// some are too young for that.
+// fragmentsIn returns the runs of extents that are worth resealing. later is true if the window has
+// many extents and some are too recent for that.
 func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (fid lcfs.FID, runs [][]meta.Extent, later bool,
 	err error) {
 	rec, extents, err := d.extents(ctx, w.ino, lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize})
@@ -204,14 +208,14 @@ func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (fid lcfs.FID,
 	return fid, fragments(old), len(extents) >= manyRows && len(old) < len(extents), err
 }
 
-// waits reports whether a window is left for later. Its file was last written to quiet ago, and it
-// has waited for so long.
+// waits reports whether a window is left for later. quiet is the time since the last write to the
+// file, and waited the time since the window was first queued.
 func waits(rows int, quiet, waited time.Duration) bool {
 	return rows >= manyRows && quiet < resting && (rows < busyRows || rows <= pageRows && waited < burst)
 }
 
-// synced leaves out small extents whose bytes the replicas may not have yet: the masters would
-// have to send each by itself, beside commits that somebody waits for.
+// synced leaves out small extents whose bytes the replicas may not have synced yet. The masters
+// would have to send each of them separately, which delays commits that programs wait for.
 func (d *defragmenter) synced(ctx context.Context, extents []meta.Extent) ([]meta.Extent, error) {
 	ends := map[lcfs.ChunkID]uint32{}
 	out := make([]meta.Extent, 0, len(extents))
@@ -232,8 +236,7 @@ func (d *defragmenter) synced(ctx context.Context, extents []meta.Extent) ([]met
 	return out, nil
 }
 
-// fragments returns the runs of small extents that follow one another without a gap and are worth
-// joining.
+// fragments returns the contiguous runs of small extents that are worth joining.
 func fragments(extents []meta.Extent) (runs [][]meta.Extent) {
 	for len(extents) > 0 {
 		n, size := 0, int64(0)
@@ -250,8 +253,7 @@ func fragments(extents []meta.Extent) (runs [][]meta.Extent) {
 	return runs
 }
 
-// leftovers returns the extents in some chunks, in runs without a gap; what is large is cut in
-// parts.
+// leftovers returns the extents that lie in chunks, as contiguous runs. It splits large extents.
 func leftovers(extents []meta.Extent, chunks map[lcfs.ChunkID]bool) (runs [][]meta.Extent) {
 	size := int64(0)
 	for _, e := range extents {
@@ -271,8 +273,9 @@ func leftovers(extents []meta.Extent, chunks map[lcfs.ChunkID]bool) (runs [][]me
 	return runs
 }
 
-// same plans a cut whose bytes have only been sealed again, and tells how many rows it takes: 0 if
-// the file has changed there, or other cuts of it come at the same time.
+// same plans an update that only reseals bytes, and returns the number of rows that the update
+// needs. rows is 0 if the file has changed in that range, or if the commit has other updates of the
+// file.
 func same(tx *metadata.Tx, n *metadata.Node, cuts []filedata.FileUpdate,
 	c filedata.FileUpdate) (p piece, rows int, err error) {
 	others := 0

@@ -1,22 +1,22 @@
-// Package ops has the operations of a mounted volume, free of FUSE: what POSIX says of look-up,
-// create, rename, read, write and the rest, one file per family. Metadata operations are functions
-// of a names.Tx; content goes through package filedata.
+// Package ops implements the POSIX operations of a mounted volume, independent of FUSE: lookup,
+// create, rename, read, write and the rest, with one file for each family. A metadata operation is
+// a function of a metadata.Tx. File content goes through package filedata.
 //
-// Volume joins its parts: inodes (what there is), xattrs, openFiles (content, and when it is
-// committed), heldLocks and defragmenter. What changes names, attributes and sizes is its own.
+// Volume embeds its parts: inodes (lookups and attributes), xattrs, openFiles (file content and
+// when it is committed), heldLocks and defragmenter. Volume's own methods change names, attributes
+// and sizes.
 //
-// The masters decide about locks. For a file whose locks programs use often, and no other mount
-// does, heldLocks gets a lease and decides itself (locklease.go; package locks has the rules).
+// The masters decide about locks. If programs often lock a file that no other mount locks,
+// heldLocks gets a lease and decides locally (locklease.go). Package locks has the rules.
 //
-// The kernel checks permissions (default_permissions) and holds the locks of a directory or file
-// that an operation changes, so the functions here check only what depends on the volume: what
-// exists, of which type, what a name may be.
+// The kernel checks permissions (default_permissions) and locks the directories and files that an
+// operation changes. So this package checks only facts of the volume: whether an inode exists,
+// which type it has, and whether a name is valid.
 //
-// Size and mtime of a file with data that is not committed yet are those that filedata tells
-// (Pending); the record gets them with the commit that brings the data. So no size is ever
-// committed without its bytes. Where others could look at the file meanwhile, its times are those
-// of the commit (Written).
+// While a file has uncommitted data, its size and mtime come from filedata (Pending). The record
+// gets them in the commit that brings the data, so no size is ever committed without its bytes. If
+// other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
 //
-// Times: mtime and ctime as POSIX says; atime changes only when it is set (as with the mount option
-// noatime).
+// mtime and ctime follow POSIX. atime changes only when a program sets it, as with the mount option
+// noatime.
 package ops

@@ -17,24 +17,24 @@ import (
 type File struct {
 	Ino   lcfs.Ino
 	FID   lcfs.FID
-	Heard *losses.Handle // what was lost of it
-	// writes go to the end of the file, wherever the kernel believes that to be: other mounts may
-	// append too. It keeps no pages then
+	Heard *losses.Handle // reports lost writes of the file
+	// Append sends writes to the real end of the file, not to the end that the kernel knows,
+	// because other mounts may append too. The kernel caches no pages for such a File.
 	Append bool
-	Alone  bool // of one with Append: no other mount worked on the volume when it was opened
-	// Content tells whether pages that were read through an earlier File are still good:
-	// they are if it is the same.
+	Alone  bool // Append is set, and no other mount used the volume at the open
+	// Content is the content version. Pages cached through an earlier File are still valid if that
+	// File has the same Content.
 	Content uint64
-	// Read and Size are those of Attr, when the file was opened.
+	// Read and Size are the values of Attr at the open.
 	Read uint64
 	Size int64
-	// Quiet says that the last word on a write need not wait for close: FlushFile may be left out.
-	// If that has changed, Write flushes what it wrote.
+	// Quiet says that close need not commit data, so the caller may skip FlushFile. If that changes
+	// later, Write commits its data itself.
 	Quiet bool
 }
 
-// openFiles are the files and directories that programs have open: their content, and what has to
-// be committed before the next one opens them, here or elsewhere.
+// openFiles serves the open files and directories: it reads and writes their content, and commits
+// the content in time for the next open on any mount.
 type openFiles struct {
 	inodes  *inodes
 	names   *metadata.DB
@@ -44,7 +44,7 @@ type openFiles struct {
 	appends appends
 }
 
-// Open opens a regular file; every Open needs a Release. appends says that it is for O_APPEND.
+// Open opens a regular file. Every Open needs a Release. appends stands for O_APPEND.
 func (o *openFiles) Open(ctx context.Context, ino lcfs.Ino, appends bool) (f File, err error) {
 	if err := o.names.Open(ctx, ino); err != nil {
 		return f, err
@@ -55,11 +55,11 @@ func (o *openFiles) Open(ctx context.Context, ino lcfs.Ino, appends bool) (f Fil
 // OpenDir opens a directory; every OpenDir needs a CloseDir.
 func (o *openFiles) OpenDir(ino lcfs.Ino) File { return File{Ino: ino, Heard: o.losses.Open(ino)} }
 
-// CloseDir ends an OpenDir.
+// CloseDir closes a directory that OpenDir has opened.
 func (o *openFiles) CloseDir(ino lcfs.Ino) { o.losses.Close(ino) }
 
-// file describes a file that has just been opened. It may have to wait, so what the kernel is
-// told of it, a, is as of here.
+// file returns the File for an inode that has just been opened. It may have to wait, so it also
+// updates a, the attributes for the kernel.
 func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, err error) {
 	ino := a.Ino
 	heard := o.losses.Open(ino)
@@ -80,33 +80,33 @@ func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, er
 	return f, err
 }
 
-// Mapped commits what came through mappings after the last close, if it has to be committed then
-// (FlushFile). It comes before Release: who holds no file open must have nothing to write that
-// could wait for another mount.
+// Mapped commits data that came through memory mappings after the last close, if FlushFile would
+// have committed it. Call it before Release: a mount without open files must have no unwritten data
+// that could wait for another mount.
 func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
 	if _, _, dirty := o.data.Pending(ino); dirty && !o.mayCommitLater(ino) {
 		_ = o.data.WriteOut(ctx, ino)
 	}
 }
 
-// Release ends an Open.
+// Release closes a file that Open, CreateFile or Tmpfile has opened.
 func (o *openFiles) Release(ino lcfs.Ino) {
 	o.losses.Close(ino)
 	o.letGo(ino)
 }
 
-// letGo ends what keeps an inode. A file without names is gone with its last handle.
+// letGo releases one handle of an inode. A file without names is gone with its last handle.
 func (o *openFiles) letGo(ino lcfs.Ino) {
 	if o.names.Close(ino) {
 		o.data.Forget(ino)
 	}
 }
 
-// Read reads at off; fewer bytes than dst has mean the end of the file.
+// Read reads into dst from offset off. A short read means the end of the file.
 func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
 	look := o.names.Peek // the kernel has just asked for the attributes
 	if f.Append {
-		look = o.names.View // through such a handle it does not
+		look = o.names.View // the kernel does not ask before a read through such a handle
 	}
 	for tries := 1; ; tries++ {
 		var size int64
@@ -124,18 +124,18 @@ func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (in
 		if lcfs.KindOf(err) != lcfs.NotFound || tries == maxReads {
 			return n, err
 		}
-		// a chunk has gone since it was looked up, as while this mount was cut off: somebody has
-		// written to the file, or removed it
+		// a chunk was erased after the lookup, for example while this mount was cut off: another
+		// mount has overwritten or removed the file
 		look = o.names.View
 	}
 }
 
-// maxReads is how often one read looks up a file whose chunks go meanwhile.
+// maxReads limits the tries of one read while the file's chunks are being erased.
 const maxReads = 5
 
-// Write writes at off. It returns when the bytes are in the mount's memory, which is bounded. Kind
-// TooLarge. If something was lost since f was written to last, it says so once (NoSpace, for
-// example) and does nothing.
+// Write writes p at offset off. It returns when the bytes are in the mount's memory, which is
+// bounded. If data of the file was lost since the last write through f, Write writes nothing and
+// reports the loss once, for example as NoSpace. Kind TooLarge.
 func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) error {
 	if off < 0 || off+int64(len(p)) > lcfs.MaxFileSize {
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: f.Ino}
@@ -151,7 +151,7 @@ func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) erro
 	}
 	o.space.written.Store(true)
 	if err == nil && f.Quiet && !o.mayCommitLater(f.Ino) {
-		// asked after the write: a recall flushes what came before it
+		// checked after the write: a recall flushes only earlier writes
 		if err = o.commit(ctx, f.Ino); err == nil {
 			err = f.Heard.Write()
 		}
@@ -159,8 +159,8 @@ func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) erro
 	return err
 }
 
-// append writes at the end: as it is now if nobody else can move it, else as it is
-// when the bytes are committed.
+// append writes at the end of a file. Under a write lease that is the current end; otherwise it is
+// the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
 	done := o.appends.begin()
 	if !o.names.Owns(f.Ino) {
@@ -175,8 +175,8 @@ func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
 	return o.data.Write(ctx, f.Ino, f.FID, a.Size, p, o.names.Now())
 }
 
-// appends are writes under way that find the end of a file, which may take a request, and write
-// there, under a lease. Each has a channel that is closed at its end.
+// appends tracks the appends in progress under a lease. An append first finds the end of the file,
+// which may take a request, and then writes there. Its channel is closed when it is done.
 type appends struct {
 	mu    sync.Mutex
 	under map[chan struct{}]struct{} // guarded by mu
@@ -198,8 +198,9 @@ func (a *appends) begin() (done func()) {
 	}
 }
 
-// Appended returns when no append is under way that found the end of its file under a lease that
-// has gone since. Its data has to be flushed before the lease is given back.
+// Appended waits for the appends in progress, which may have found the end of their file under a
+// lease that has been recalled since. Their data must be flushed before the mount returns the
+// lease.
 func (o *openFiles) Appended() {
 	o.appends.mu.Lock()
 	under := slices.Collect(maps.Keys(o.appends.under))
@@ -209,9 +210,9 @@ func (o *openFiles) Appended() {
 	}
 }
 
-// FlushFile is called at each close(2), and says what was lost. In through mode the
-// file's data is committed first, so that whoever opens it next, wherever, sees it; and
-// when the disks are nearly full.
+// FlushFile is called at each close(2), and reports lost data. In through mode it first commits the
+// file's data, so that the next open on any mount sees the data. It also commits when the disks are
+// nearly full.
 func (o *openFiles) FlushFile(ctx context.Context, f File) error {
 	err := o.commit(ctx, f.Ino)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
@@ -223,7 +224,7 @@ func (o *openFiles) FlushFile(ctx context.Context, f File) error {
 	return err
 }
 
-// commit has others see what was written to a file, if there may be any, or little room.
+// commit commits the data of a file, unless that may wait (mayCommitLater).
 func (o *openFiles) commit(ctx context.Context, ino lcfs.Ino) error {
 	if o.mayCommitLater(ino) {
 		return nil
@@ -236,13 +237,12 @@ func (o *openFiles) commit(ctx context.Context, ino lcfs.Ino) error {
 }
 
 // mayCommitLater reports whether data may be committed after the program has closed its file: no
-// other mount has to see it, and there is room.
+// other mount has to see the data, and the cluster has space.
 func (o *openFiles) mayCommitLater(ino lcfs.Ino) bool {
 	return !o.space.nearlyFull.Load() && o.names.Owns(ino)
 }
 
-// FsyncFile makes a file's content, its attributes and its names durable, or says what was lost of
-// them.
+// FsyncFile makes a file's content, attributes and names durable, or reports their loss.
 func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 	if err := o.data.WriteOut(ctx, f.Ino); err != nil {
 		return err
@@ -253,8 +253,8 @@ func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 	return o.exists(ctx, f.Ino)
 }
 
-// FsyncDir makes all changes of names and attributes durable, wherever. It says what was lost of f,
-// and if anything is lost while it waits.
+// FsyncDir makes all changes of names and attributes durable, in all directories. It reports
+// earlier losses of f, and any loss that occurs while it waits.
 func (o *openFiles) FsyncDir(ctx context.Context, f File) error {
 	err := o.names.Flush(ctx)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
@@ -266,8 +266,8 @@ func (o *openFiles) FsyncDir(ctx context.Context, f File) error {
 	return err
 }
 
-// whole makes a file's content durable before it gets a name that outlives a crash, or takes
-// another file's place. It fails, once, if there is a loss of which nobody has heard.
+// whole makes a file's content durable before the file gets a durable name or replaces another
+// file. It fails once if the file has a loss that no program has been told of.
 func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 	err := o.data.Flush(ctx, ino)
 	if err != nil && lcfs.KindOf(err) != lcfs.Interrupted {
@@ -276,9 +276,9 @@ func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 	return err
 }
 
-// exists returns an error of Kind Stale if an open file has gone, with all that was written to
-// it: that happens only if the session ended before the masters knew of the file, or of the
-// handle on one without a name.
+// exists returns an error of Kind Stale if an open file is gone, with all its data. That happens
+// only if the session ended before the masters knew of the file, or of the handle on a file without
+// a name.
 func (o *openFiles) exists(ctx context.Context, ino lcfs.Ino) error {
 	return o.names.Peek(ctx, func(tx *metadata.Tx) error {
 		_, err := tx.Inode(ino)
@@ -286,17 +286,17 @@ func (o *openFiles) exists(ctx context.Context, ino lcfs.Ino) error {
 	})
 }
 
-// Flush is FlushFile for whoever opens an inode just for that.
+// Flush is FlushFile for a caller that has no File.
 func (o *openFiles) Flush(ctx context.Context, ino lcfs.Ino) error {
 	return o.with(ctx, ino, o.FlushFile)
 }
 
-// Fsync is FsyncFile in the same way.
+// Fsync is FsyncFile for a caller that has no File.
 func (o *openFiles) Fsync(ctx context.Context, ino lcfs.Ino) error {
 	return o.with(ctx, ino, o.FsyncFile)
 }
 
-// SyncNames is FsyncDir in the same way.
+// SyncNames is FsyncDir for a caller that has no File.
 func (o *openFiles) SyncNames(ctx context.Context, ino lcfs.Ino) error {
 	return o.with(ctx, ino, o.FsyncDir)
 }

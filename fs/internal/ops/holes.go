@@ -7,22 +7,23 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// How much one change of a truncation may remove: extents, with their remainders below the limit
-// of a command; and windows.
+// One change of a truncation removes at most this many extents and windows. With the remainders of
+// split extents, the change stays below the limit of a command.
 const (
 	cutRows    = 1500
 	cutWindows = 16
 )
 
-const seekWindows = 64 // that are read at a time to find data or a hole
+const seekWindows = 64 // windows read at a time to find data or a hole
 
-// truncate sets the size of a file. What lies behind it is removed from the end in steps, so
-// that each fits a command.
+// truncate sets the size of a file. It removes extents from the end in steps, so that each step
+// fits into a command.
 func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if size < 0 || size > lcfs.MaxFileSize {
 		return &lcfs.Error{Op: "truncate", Kind: lcfs.TooLarge, Ino: ino}
 	}
-	if err := metadata.Settled(ctx, v.names, ino); err != nil { // a linked file gets its name with what is cut here
+	// a promised name must get the file as it was before the cut
+	if err := metadata.Settled(ctx, v.names, ino); err != nil {
 		return err
 	}
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
@@ -30,7 +31,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	}
 	if _, _, dirty := v.data.Pending(ino); dirty {
 		if err := v.data.WriteOut(ctx, ino); err != nil {
-			// the new size must not come before these bytes
+			// the new size must not be committed before these bytes
 			return err
 		}
 	}
@@ -63,8 +64,8 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	return nil
 }
 
-// cutBehind removes extents from the end of a file until it has no more than size bytes, or a
-// command's worth is removed. It gives the size that the file has then.
+// cutBehind removes extents from the end of a file, down to size bytes or up to the limit of one
+// command. It returns the resulting size.
 func cutBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
 	behind := func() lcfs.Range { return lcfs.Range{Off: size, Len: n.Rec.Size - size} }
 	windows, err := tx.Windows(n, behind())
@@ -91,9 +92,9 @@ const (
 	AllocateZeroRange = 0x10
 )
 
-// Allocate is fallocate(2): it extends the file, or makes a range read as zeros. Space is not
-// reserved: chunks take it when bytes come. Kinds: Unsupported for other modes, NoSpace if the file
-// would grow by more than there is room for.
+// Allocate implements fallocate(2): it extends the file, or makes a range read as zeros. It
+// reserves no space: chunks take space when data is written. Kinds: Unsupported for other modes,
+// NoSpace if the file would grow by more than the available space.
 func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) error {
 	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	if mode&^(AllocateKeepSize|AllocatePunchHole|AllocateZeroRange) != 0 || mode == AllocatePunchHole {
@@ -105,7 +106,7 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 	if err := v.data.WriteOut(ctx, ino); err != nil {
 		return err
 	}
-	if !zeroes && r.Len > lcfs.MaxChunkSize { // what is less is not worth the question
+	if !zeroes && r.Len > lcfs.MaxChunkSize { // a smaller range is not worth a request
 		if err := v.fits(ctx, ino, r.End()); err != nil {
 			return err
 		}
@@ -155,8 +156,8 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 	return nil
 }
 
-// fits reports whether there is room for a file to grow to end. If the masters do not
-// answer, there is. Kind NoSpace.
+// fits checks that the cluster has space for a file to grow to end. It assumes so if the masters do
+// not answer. Kind NoSpace.
 func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
 	var size int64
 	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
@@ -175,8 +176,8 @@ func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
 	return nil
 }
 
-// Seek finds the next data or hole at or behind off, as lseek(2) with SEEK_DATA and SEEK_HOLE. Kind
-// RangeInvalid stands for ENXIO: nothing there.
+// Seek finds the next data or hole at or after off, like lseek(2) with SEEK_DATA and SEEK_HOLE.
+// Kind RangeInvalid stands for ENXIO: there is none.
 func (v *Volume) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
 	if err := v.data.WriteOut(ctx, ino); err != nil {
 		return 0, err
@@ -184,7 +185,7 @@ func (v *Volume) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (
 	return v.seek(ctx, ino, off, hole)
 }
 
-// seek is Seek for a file of which all is committed.
+// seek is Seek for a file without uncommitted data.
 func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
 	nothing := &lcfs.Error{Op: "seek", Kind: lcfs.RangeInvalid, Ino: ino}
 	if off < 0 {
@@ -208,7 +209,7 @@ func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) 
 	return found, err
 }
 
-// seek is Seek for an offset within the file; its end is where no data follows.
+// seek is Seek for an offset within the file. It returns the file's size if no data follows.
 func seek(tx *metadata.Tx, n *metadata.Node, off int64, hole bool) (int64, error) {
 	windows, err := tx.Windows(n, lcfs.Range{Off: off, Len: n.Rec.Size - off})
 	if err != nil {

@@ -9,17 +9,16 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Attr is what stat(2) tells of an inode, and how long the kernel may believe it.
+// Attr holds the attributes that stat(2) returns. Trust is how long the kernel may cache them.
 type Attr struct {
 	meta.Inode
 	Trust time.Duration
 	Holes int64 // bytes of a file for which nothing is stored
-	// Read is the same as before if only this mount has changed the inode in between.
+	// Read stays the same as long as no other mount changes the inode.
 	Read uint64
 }
 
-// inodes tells programs what there is: attributes, names and the targets of links. It changes
-// nothing.
+// inodes reads attributes, names and the targets of symbolic links. It changes nothing.
 type inodes struct {
 	names *metadata.DB
 	data  uncommitted
@@ -33,7 +32,7 @@ type uncommitted interface {
 	Told(lcfs.Ino) bool
 }
 
-// attr adds what uncommitted data makes of a record.
+// attr returns the attributes of n, with the size and times of uncommitted data.
 func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
 	a := Attr{Inode: n.Rec, Trust: tx.KernelTrust(), Read: tx.ReadVersion(n)}
 	a.Auth = nil
@@ -48,10 +47,11 @@ func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
 	return a
 }
 
-// stat is attr with the holes. It may have to read, so a change asks it before it writes.
+// stat is like attr, and also counts the holes. It may have to fetch, so a change calls it before
+// its first write.
 func (in *inodes) stat(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
 	a := in.attr(tx, n)
-	// by writes that are not committed; if they have fewer bytes, there is a hole before them
+	// growth by uncommitted writes; if they have fewer bytes than that, they leave a hole
 	grown := a.Size - n.Rec.Size
 	if n.Rec.Flags&metadata.FlagHoles == 0 && (grown == 0 || grown <= in.data.PendingBytes(n.Rec.Ino)) {
 		return a, nil
@@ -59,14 +59,14 @@ func (in *inodes) stat(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
 	stored, err := tx.Stored(n)
 	a.Holes = max(0, a.Size-stored-in.data.PendingBytes(n.Rec.Ino))
 	if a.Holes > 0 && a.Holes == a.Size && tx.Opens(n.Rec.Ino) > 0 {
-		// what was stored through a mapping comes later: who copies the file has to look
+		// data written through a mapping arrives later: a program that copies the file must read it
 		a.Holes--
 	}
 	return a, err
 }
 
-// Lookup finds a name in a directory. Kind NotFound; then the attributes have nothing but Trust:
-// how long the kernel may believe that.
+// Lookup finds a name in a directory. With Kind NotFound, only Trust is set: it says how long the
+// kernel may cache the negative result.
 func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a Attr, err error) {
 	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		_, n, err := existing(tx, "lookup", parent, name)
@@ -80,7 +80,7 @@ func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a A
 	return a, err
 }
 
-// existing resolves a name that has to be there.
+// existing resolves a name that must exist.
 func existing(tx *metadata.Tx, op string, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if len(name) > lcfs.MaxName {
 		return nil, nil, &lcfs.Error{Op: op, Kind: lcfs.NameTooLong, Ino: parent}
@@ -107,7 +107,7 @@ func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error)
 	return a, err
 }
 
-// Attrs reads the attributes of many inodes at once; what is gone is missing.
+// Attrs reads the attributes of many inodes at once. The result omits inodes that are gone.
 func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.Ino]Attr, err error) {
 	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		if err := tx.Inodes(inos); err != nil {
@@ -128,8 +128,8 @@ func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.In
 	return attrs, err
 }
 
-// HasHoles reports whether there is a part of a file for which nothing is stored. The kernel
-// has just looked the file up.
+// HasHoles reports whether a file has holes. It trusts the cache, because the kernel has just
+// looked the file up.
 func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err error) {
 	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
@@ -143,7 +143,7 @@ func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err e
 	return holes, err
 }
 
-// Readlink returns the target of a symbolic link. Kind Invalid if it is none.
+// Readlink returns the target of a symbolic link. Kind Invalid for any other inode.
 func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, err error) {
 	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
@@ -159,7 +159,7 @@ func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, er
 	return target, err
 }
 
-// Next reads on in a directory; "." and ".." are not among the entries.
+// Next reads the next entries of a directory into w, without "." and "..".
 func (in *inodes) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
 	return in.names.Next(ctx, dir, w)
 }
@@ -175,9 +175,9 @@ func (in *inodes) List(ctx context.Context, ino lcfs.Ino) (list []metadata.Entry
 	return list, parent, nil
 }
 
-// Present returns the attributes of what stands now under the names of a part of a directory's
-// listing, which may be older; Ino 0 where nothing does any more. Trust is for the name too. What
-// is damaged has no Mode: who looks it up hears of it, and the others can be listed.
+// Present returns the current attributes for part of a directory's listing, which may be old. Ino
+// is 0 for a name that no longer exists. Trust applies to the name, too. A damaged inode has no
+// Mode, so that the other names can still be listed; a lookup of its name returns the error.
 func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) (attrs []Attr, err error) {
 	err = in.names.View(ctx, func(tx *metadata.Tx) error {
 		attrs = make([]Attr, len(part))
@@ -202,9 +202,9 @@ func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Ent
 	return attrs, nil
 }
 
-// Listing is a number that stays the same as long as what the kernel keeps of a directory's names
-// is right; 0: it must not keep any.
+// Listing returns a number that stays the same as long as the kernel's cached listing of a
+// directory is valid. 0 means that the kernel must not cache the listing.
 func (in *inodes) Listing(dir lcfs.Ino) uint64 { return in.names.Listing(dir) }
 
-// Known returns the inode under a name as far as this mount remembers it, else 0.
+// Known returns the inode under a cached name, or 0 if the name is not cached.
 func (in *inodes) Known(dir lcfs.Ino, name string) lcfs.Ino { return in.names.Known(dir, name) }

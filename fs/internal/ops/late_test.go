@@ -241,9 +241,9 @@ func TestInterruptedOpen(t *testing.T) {
 	}
 }
 
-// TestRemovedWhileAway has another mount remove a file while the session of one that has it open is
-// over: what that one would still read may not be all that the other had written. What had no name
-// before, or is removed later, stays as long as it is open.
+// TestRemovedWhileAway has another mount remove a file after the session of a mount that has it
+// open has ended. The file counts as gone, because it may lack data that the other mount had
+// written. A file that had no name before, or is removed later, stays as long as it is open.
 func TestRemovedWhileAway(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)

@@ -7,12 +7,12 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// soonDurable is how much of a file may wait to be written when link promises it a name: others may
-// have to wait for that long.
+// soonDurable is the most uncommitted data, in bytes, with which a file gets a promised name. Other
+// operations may have to wait until that data is durable.
 const soonDurable = 1 << 20
 
-// Link gives an inode another name. After a crash that has the file as it is now, or is not there.
-// Kinds Exist, NotPermitted (directories).
+// Link gives an inode another name. After a crash, the name either does not exist or has at least
+// the data written before Link. Kinds Exist, NotPermitted (directories).
 func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, err error) {
 	if v.isSoonDurable(ino) {
 		a, promised, err := v.promise(ctx, ino, parent, name)
@@ -39,7 +39,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 	return a, err
 }
 
-// linkable finds a directory and the inode that is to get a free name there.
+// linkable returns the directory and the inode for a link, and checks that the link is allowed.
 func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if n, err = tx.Inode(ino); err != nil {
 		return nil, nil, err
@@ -59,7 +59,7 @@ func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metad
 	return dir, n, err
 }
 
-// addName gives an inode another name, at a time.
+// addName gives an inode another name. at is the time of the change.
 func addName(tx *metadata.Tx, dir *metadata.Node, name string, n *metadata.Node, at int64) error {
 	if err := tx.Link(dir, name, n); err != nil {
 		return err
@@ -69,15 +69,15 @@ func addName(tx *metadata.Tx, dir *metadata.Node, name string, n *metadata.Node,
 	return nil
 }
 
-// isSoonDurable reports whether a file has a few bytes that are not durable yet, and no loss of
-// which link has to tell.
+// isSoonDurable reports whether Link may promise a file its name: the file has a little uncommitted
+// data, and no loss that Link must report.
 func (v *Volume) isSoonDurable(ino lcfs.Ino) bool {
 	_, _, dirty := v.data.Pending(ino)
 	return dirty && v.data.PendingBytes(ino) <= soonDurable && v.mayCommitLater(ino) && v.losses.Untold(ino) == nil
 }
 
-// promise answers link before the file's bytes are durable, and makes the name when they are. It is
-// false if link has to wait for them.
+// promise answers Link before the file's bytes are durable, and creates the name once they are.
+// promised is false if Link must wait for the bytes.
 func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, promised bool, err error) {
 	var p *metadata.Promise
 	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {

@@ -11,7 +11,8 @@ import (
 	"lcfs/pkg/locks"
 )
 
-// Locker decides about locks: the session with the masters; see there.
+// Locker decides about locks. The session implements it with the masters; package session documents
+// the methods.
 type Locker interface {
 	Lock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error
 	Unlock(context.Context, locks.Lock) error
@@ -26,26 +27,26 @@ type LockLeaser interface {
 	Trust() time.Duration
 }
 
-// heldLocks are the locks that the masters have given to programs of this mount. A new leader
-// learns them from here.
+// heldLocks holds the locks that programs of this mount have. A new leader learns the locks from
+// here.
 type heldLocks struct {
 	master Locker
 	files  *openFiles
 
-	mu    sync.Mutex // guards what follows, and is not held while the masters are asked
+	mu    sync.Mutex // guards the fields below; not held during a request to the masters
 	table *locks.Table
-	// those without an answer; of one that was interrupted it may come late, or never
+	// unanswered requests; the answer to an interrupted request may come late, or never
 	asked map[*request]struct{}
-	// closed once the locks of a closed file have been given back
+	// each channel is closed once the locks of a closed file have been released
 	dropping  map[lcfs.Ino][]<-chan struct{}
 	uses      map[locks.File]*lockUse
-	unlocking map[locks.File]int // calls of Unlock that ask the masters
+	unlocking map[locks.File]int // unlock requests in flight to the masters
 }
 
 // request is a lock that a program wants.
 type request struct {
 	locks.Lock
-	ctx context.Context // ends when it is interrupted
+	ctx context.Context // ends when the program is interrupted
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
@@ -54,13 +55,12 @@ func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 		unlocking: map[locks.File]int{}}
 }
 
-// Lock gets a lock of fcntl(2) or flock(2), for this mount's programs and all others. What
-// others wrote before they gave it back can be read when it returns. Kinds Locked,
-// Deadlock, NoLocks, Interrupted.
+// Lock acquires an fcntl(2) or flock(2) lock, which holds across all mounts. When Lock returns, the
+// writes of earlier holders are visible. Kinds Locked, Deadlock, NoLocks, Interrupted.
 //
-// A request that does not wait is refused without the masters if a program of this mount holds the
-// lock. A program that has closed a file has no lock of it left, though the masters may not have
-// heard of that yet: such a request still waits for them to hear.
+// If wait is false and a program of this mount holds a conflicting lock, Lock fails without asking
+// the masters. A program that has closed a file holds no lock on it, but the masters may not know
+// that yet. Lock waits until they do, even if wait is false.
 func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
 	dropping := h.drops(l.Ino)
 	if !wait && len(dropping) == 0 && h.refuses(l) {
@@ -73,9 +73,9 @@ func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
 	return h.lock(ctx, l, false)
 }
 
-// refuses reports whether another program of this mount holds a lock that conflicts with l. A
-// program that has a lock of flock(2) loses it when it asks for one of the other kind in vain, so
-// the masters have to hear of that.
+// refuses reports whether another program of this mount holds a lock that conflicts with l. It is
+// false for the conversion of a flock(2) lock: a failed conversion drops the old lock, and the
+// masters must hear of that.
 func (h *heldLocks) refuses(l locks.Lock) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -83,7 +83,7 @@ func (h *heldLocks) refuses(l locks.Lock) bool {
 	return found && !(l.Flock && h.table.Has(l))
 }
 
-// ended waits until locks have been given back. false: ctx ended first.
+// ended waits until all channels are closed. It returns false if ctx ends first.
 func ended(ctx context.Context, dropping []<-chan struct{}) bool {
 	for _, done := range dropping {
 		select {
@@ -103,7 +103,7 @@ func (h *heldLocks) lock(ctx context.Context, l locks.Lock, wait bool) error {
 	return err
 }
 
-// ask has a request decided, here under a lease or by the masters.
+// ask decides a request locally under a lease, or sends it to the masters.
 func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 	h.mu.Lock()
 	if h.leased(ctx, &l, wait) {
@@ -119,16 +119,16 @@ func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 		_, wanted := h.asked[r]
 		delete(h.asked, r)
 		switch {
-		case !wanted: // it has been given back
+		case !wanted: // DropLocks has released it meanwhile
 		case err == nil:
 			h.table.Put(l)
-		case l.Flock: // what it had before is gone, or there was nothing
+		case l.Flock: // a failed flock(2) drops the owner's earlier lock, if any
 			h.table.Unlock(l)
 		}
 	})
 }
 
-// Unlock gives locks back. What was written under them can be read by others who get them.
+// Unlock releases locks. The next holder sees the data that was written under them.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	err := h.files.commit(ctx, l.Ino)
 	h.mu.Lock()
@@ -140,7 +140,7 @@ func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	return cmp.Or(err, h.unlockThere(ctx, l))
 }
 
-// unlockThere gives locks back to the masters. mu is held, but not while it waits.
+// unlockThere releases locks at the masters. mu is held, but not while waiting.
 func (h *heldLocks) unlockThere(ctx context.Context, l locks.Lock) error {
 	file := l.File()
 	h.unlocking[file]++
@@ -156,14 +156,14 @@ func (h *heldLocks) unlockThere(ctx context.Context, l locks.Lock) error {
 	return err
 }
 
-// drops returns what is closed once the locks that are being dropped now are free.
+// drops returns channels that are closed once the current DropLocks calls on ino are done.
 func (h *heldLocks) drops(ino lcfs.Ino) []<-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.dropping[ino])
 }
 
-// drop notes that locks are being dropped until the function that it returns is called.
+// drop records that locks on ino are being released, until end is called.
 func (h *heldLocks) drop(ino lcfs.Ino) (end func()) {
 	done := make(chan struct{})
 	h.mu.Lock()
@@ -180,8 +180,8 @@ func (h *heldLocks) drop(ino lcfs.Ino) (end func()) {
 	}
 }
 
-// abandoned reports whether an owner has been interrupted while it wanted such a lock, and does not
-// know that it has it, or soon will. Nobody wants it any more.
+// abandoned removes the interrupted requests of the owner of l, and reports whether there were any.
+// The masters may grant such a request although the owner no longer wants the lock.
 func (h *heldLocks) abandoned(l locks.Lock) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -194,7 +194,7 @@ func (h *heldLocks) abandoned(l locks.Lock) (found bool) {
 	return found
 }
 
-// DropLocks is Unlock for all that an owner has on a file.
+// DropLocks releases all locks that an owner has on a file.
 func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) error {
 	defer h.drop(ino)()
 	for _, flock := range []bool{false, true} {
@@ -218,8 +218,8 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 	return nil
 }
 
-// TestLock returns a lock that conflicts with l, nil if there is none. One whose program has closed
-// the file does not count.
+// TestLock returns a lock that conflicts with l, or nil. It ignores the locks of a program that has
+// closed the file.
 func (h *heldLocks) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
 	ended(ctx, h.drops(l.Ino))
 	h.mu.Lock()
@@ -250,8 +250,8 @@ func (h *heldLocks) Locked(ino lcfs.Ino) bool {
 	return h.table.Any(ino)
 }
 
-// Locks lists what programs of this mount have, for a hello. It returns all leases: the masters
-// would not hear of locks that were taken under them afterwards.
+// Locks lists the locks of this mount's programs, for a hello. It also gives back all lock leases,
+// because the masters would not hear of later locks taken under them.
 func (h *heldLocks) Locks() []locks.Lock {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -261,7 +261,7 @@ func (h *heldLocks) Locks() []locks.Lock {
 	return h.table.Held()
 }
 
-// LoseLocks forgets them, as the masters have with the end of the session.
+// LoseLocks forgets all locks, as the masters have done at the end of the session.
 func (h *heldLocks) LoseLocks() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

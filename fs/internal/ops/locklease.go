@@ -8,22 +8,23 @@ import (
 )
 
 const (
-	leaseAt   = 8    // requests for locks on a file within a second, at which the mount asks for a lease
+	leaseAt   = 8    // lock requests on a file within a second, at which the mount asks for a lease
 	maxLeases = 1024 // files whose requests are counted
 )
 
-// lockUse is how programs have used the locks of a file since the last call of returnIdle.
+// lockUse records how programs have used the locks of a file since the last returnIdle.
 type lockUse struct {
 	requests int
 	leased   bool          // this mount decides about the file's locks; see package locks
-	asked    chan struct{} // closed when the masters have answered about a lease; nil if they have
-	// an interrupted unlock may reach the masters behind the request for the lease
+	asked    chan struct{} // closed when the masters answer the request for a lease; nil: no request
+	// an interrupted unlock may reach the masters after the request for the lease
 	overtaken bool
 }
 
-// leased counts a request, and reports whether this mount may decide about it. Otherwise the
-// request goes to the masters, and a lease goes back first. mu is held, but not while the mount
-// waits for a lease: a request that the masters got behind the lease would have it recalled.
+// leased counts a request, and reports whether this mount may decide it locally. If not, the
+// request must go to the masters, and leased first returns any lease. While a request for a lease
+// is in flight, leased waits for the answer: a lock request that reached the masters after it would
+// recall the lease. mu is held, but not while waiting.
 func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 	file := l.File()
 	use := h.uses[file]
@@ -84,7 +85,7 @@ func (h *heldLocks) RecallLocks(file locks.File) {
 // returnLease is RecallLocks with mu held.
 func (h *heldLocks) returnLease(file locks.File) {
 	if use := h.uses[file]; use != nil && use.leased {
-		use.leased, use.requests = false, leaseAt // it is asked for once a second at most
+		use.leased, use.requests = false, leaseAt // ask for the lease at most once a second
 		h.master.ReturnLocks(file, h.table.HeldOn(file))
 	}
 }

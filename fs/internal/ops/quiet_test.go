@@ -7,8 +7,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// A file that was opened under the lease has no Flush when it is closed. What is written after the
-// lease has gone must be seen elsewhere all the same.
+// A file that was opened under the lease gets no Flush when it is closed. Other mounts must still
+// see data that is written after the lease has ended.
 func TestWriteAfterRecall(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m, other := w.mount(t, false), w.mount(t, false)

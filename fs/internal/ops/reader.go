@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Reader is what programs can read of a volume that nobody changes, as a snapshot is one. Its
-// methods do what those of Volume with the same names do.
+// Reader reads a volume that never changes, such as a snapshot. Its methods behave like the methods
+// of Volume with the same names.
 type Reader struct {
 	*inodes
 	*readXattrs
@@ -18,13 +18,13 @@ type Reader struct {
 	key   func(lcfs.Ino) lcfs.Ino
 }
 
-// NewReader makes a Reader. key gives the number by which d knows a file.
+// NewReader returns a Reader. key maps an inode to the number under which d knows the file.
 func NewReader(n *metadata.DB, d *filedata.Data, key func(lcfs.Ino) lcfs.Ino) *Reader {
 	return &Reader{inodes: &inodes{names: n, data: committed{}}, readXattrs: &readXattrs{names: n}, names: n, data: d,
 		key: key}
 }
 
-// committed is the uncommitted of those who have nothing.
+// committed implements uncommitted for a volume without uncommitted data.
 type committed struct{}
 
 func (committed) Pending(lcfs.Ino) (size, mtime int64, dirty bool) { return 0, 0, false }
@@ -32,7 +32,7 @@ func (committed) PendingBytes(lcfs.Ino) int64                      { return 0 }
 func (committed) Tell(lcfs.Ino)                                    {}
 func (committed) Told(lcfs.Ino) bool                               { return true }
 
-// Open says what there is to know of an open file. Nothing has to follow.
+// Open returns the File for an inode. It needs no Release.
 func (r *Reader) Open(ctx context.Context, ino lcfs.Ino, _ bool) (f File, err error) {
 	err = r.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
@@ -47,7 +47,8 @@ func (r *Reader) Open(ctx context.Context, ino lcfs.Ino, _ bool) (f File, err er
 // Release does nothing.
 func (r *Reader) Release(lcfs.Ino) {}
 
-// Read reads at off; fewer bytes than dst has mean the end of the file. Of f it needs only Ino.
+// Read reads into dst from offset off. A short read means the end of the file. Read uses only
+// f.Ino.
 func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
 	var fid lcfs.FID
 	var size int64
@@ -64,7 +65,7 @@ func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, 
 	return r.data.Read(ctx, r.key(f.Ino), fid, off, dst, size)
 }
 
-// Seek finds the next data or hole at or behind off.
+// Seek finds the next data or hole at or after off.
 func (r *Reader) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
 	return r.seek(ctx, ino, off, hole)
 }

@@ -10,7 +10,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Unlink removes a name that is not a directory's. Kinds NotFound, IsDir.
+// Unlink removes the name of any inode except a directory. Kinds NotFound, IsDir.
 func (v *Volume) Unlink(ctx context.Context, parent lcfs.Ino, name string) error {
 	return v.remove(ctx, "unlink", parent, name, func(n *metadata.Node) error {
 		if n.Rec.IsDir() {
@@ -77,8 +77,8 @@ const (
 	RenameWhiteout  = 4
 )
 
-// replaced are files whose names others have taken. They stay open for a second or two: a program
-// that reads what another replaces may have looked the name up before, and has to find either file.
+// replaced holds the files that a rename has replaced. They stay open for a second or two: a
+// program may have looked the name up before the rename, and must find the old file or the new one.
 type replaced struct {
 	mu       sync.Mutex
 	old, new []lcfs.Ino // guarded by mu
@@ -90,7 +90,7 @@ func (r *replaced) add(ino lcfs.Ino) {
 	r.new = append(r.new, ino)
 }
 
-// next is called every second, and gives those that can go.
+// next is called every second, and returns the files to release.
 func (r *replaced) next() (old []lcfs.Ino) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,9 +98,9 @@ func (r *replaced) next() (old []lcfs.Ino) {
 	return old
 }
 
-// Rename moves a name, over one that is there unless the flags forbid it. RenameWhiteout leaves a
-// whiteout in its place, which hides what an overlayfs has below. Kinds NotFound, Exist, NotDir,
-// IsDir, NotEmpty, Invalid (a directory into itself, unknown flags).
+// Rename moves a name, and replaces an existing target unless the flags forbid that. RenameWhiteout
+// leaves a whiteout under the old name, which hides the lower layers of an overlayfs. Kinds
+// NotFound, Exist, NotDir, IsDir, NotEmpty, Invalid (a directory into itself, unknown flags).
 func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string,
 	flags uint32) error {
 	if flags > RenameExchange && flags&^RenameNoReplace != RenameWhiteout {
@@ -170,8 +170,8 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	return err
 }
 
-// successor returns what gets the name that a rename takes from something in dir, nil if nothing
-// does. A whiteout is a device without number, and has the owner of the directory.
+// successor returns the inode that takes over the old name in dir after a rename, or nil. A
+// whiteout is a character device with number 0, and has the owner of the directory.
 func successor(tx *metadata.Tx, dir, old *metadata.Node, flags uint32) (*metadata.Node, error) {
 	switch {
 	case flags == RenameExchange:
@@ -182,9 +182,9 @@ func successor(tx *metadata.Tx, dir, old *metadata.Node, flags uint32) (*metadat
 	return nil, nil
 }
 
-// flushBeforeRename commits the data of a file that is about to take another's place, so that
-// no crash leaves an empty file under a name that had a full one (the pattern: write a new
-// file, rename it over the old).
+// flushBeforeRename commits the data of a file that is about to replace another file. Programs
+// write a new file and rename it over the old one, and no crash may leave an empty file under that
+// name.
 func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string) error {
 	var dirty lcfs.Ino
 	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
@@ -234,9 +234,9 @@ func mayRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) e
 	return nil
 }
 
-const maxDepth = 1 << 16 // directories above one
+const maxDepth = 1 << 16 // ancestors of a directory
 
-// outside checks that dir does not lie in n, if that is a directory. The masters check it again.
+// outside checks that dir is not inside n, if n is a directory. The masters check this again.
 func outside(tx *metadata.Tx, n, dir *metadata.Node) error {
 	if !n.Rec.IsDir() {
 		return nil

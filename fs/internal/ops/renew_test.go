@@ -156,8 +156,8 @@ func TestLateQuestion(t *testing.T) {
 	must(t, err)
 }
 
-// TestNewKeyAtOnce writes to a directory, a link and a file that are there already, after somebody
-// was removed from the volume: he can open nothing of it, whatever the masters let him see.
+// TestNewKeyAtOnce writes to an existing directory, link and file after a member was removed from
+// the volume. That member can decrypt none of the new rows, even if the masters show them.
 func TestNewKeyAtOnce(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
@@ -200,8 +200,8 @@ func TestNewKeyAtOnce(t *testing.T) {
 	}
 }
 
-// TestRenewedWhileEmpty has another mount seal a large file again whose beginning is a hole. What
-// is then written there can be read, also if nothing else shows that the file has a new key.
+// TestRenewedWhileEmpty has another mount reseal a large file that begins with a hole. Data written
+// into the hole afterwards can be read, even if nothing else shows that the file has a new key.
 func TestRenewedWhileEmpty(t *testing.T) {
 	for _, rest := range []bool{false, true} {
 		w := newWorld(t)
@@ -361,9 +361,9 @@ func (w *world) renewPart(t *testing.T, ino lcfs.Ino) bool {
 	return err == nil
 }
 
-// TestRenewLarge seals a directory and a file again that take many commands, breaks off after each
-// few of them, and has another mount go on. What is half done is whole for all, also for a mount
-// that changes it meanwhile; nothing of it shows.
+// TestRenewLarge reseals a directory and a file that take many commands. It breaks off after every
+// few commands and has another mount continue. A half-resealed inode is consistent for all mounts,
+// even for a mount that changes it meanwhile, and programs notice nothing.
 func TestRenewLarge(t *testing.T) {
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, false)

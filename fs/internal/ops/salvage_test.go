@@ -389,8 +389,8 @@ func TestSalvageNoRoom(t *testing.T) {
 	wantKind(t, "fsync of the other", m.Fsync(bg, untold), lcfs.NoSpace)
 }
 
-// TestSalvageUnreadable writes to a file of which the old bytes cannot be read for a while. What
-// was written is kept all the same.
+// TestSalvageUnreadable writes to a file whose old bytes cannot be read for a while. The new bytes
+// are saved all the same.
 func TestSalvageUnreadable(t *testing.T) {
 	w := newWorld(t).withData(t)
 	var broken atomic.Bool

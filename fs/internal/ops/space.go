@@ -7,16 +7,16 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// nearFull is the free space, in bytes, below which data is committed before the close that ends
-// its writing returns: then the program that wrote it hears that the disk is full, and not nobody.
-// It is more than a mount can take in between two looks.
+// nearFull is the free space, in bytes, below which close commits a file's data before it returns.
+// The program that wrote the data then gets the error if the disks are full. nearFull is more than
+// a mount can accept between two checks.
 const nearFull = 1 << 30
 
-// freeSpace knows how much room the cluster has, and whether it is nearly full. It asks only while
-// files are written to, and then until there is room again.
+// freeSpace tracks whether the cluster is nearly full. It polls the masters only while programs
+// write, or while the cluster is nearly full.
 type freeSpace struct {
 	master     Master
-	written    atomic.Bool // since the last look
+	written    atomic.Bool // since the last check
 	nearlyFull atomic.Bool
 	last       atomic.Pointer[wire.StatFSReply] // nil: the masters have not answered yet
 }
@@ -38,8 +38,8 @@ func (s *freeSpace) ask(ctx context.Context) (*wire.StatFSReply, error) {
 	return room, err
 }
 
-// StatFS returns how much the cluster can take: what the masters said last if they do not answer
-// before ctx ends.
+// StatFS returns the capacity and free space of the cluster. If the masters do not answer before
+// ctx ends, it returns their last answer.
 func (s *freeSpace) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 	room, err := s.ask(ctx)
 	if last := s.last.Load(); err != nil && last != nil {

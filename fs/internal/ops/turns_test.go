@@ -345,8 +345,8 @@ func TestLateData(t *testing.T) {
 	}
 }
 
-// TestLostFile has a session end before the masters have heard of a new file. What is written to
-// the open handle is lost each time, and each fsync and close says so.
+// TestLostFile ends a session before the masters have heard of a new file. Every write to the open
+// handle is lost, and each fsync and close reports that.
 func TestLostFile(t *testing.T) {
 	w := newWorld(t).withData(t)
 	m := w.mount(t, false)

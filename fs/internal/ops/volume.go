@@ -14,14 +14,14 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Master is what the operations ask of the session themselves.
+// Master is the part of the session that the operations use directly.
 type Master interface {
 	StatFS(context.Context) (*wire.StatFSReply, error)
 	Locker
 }
 
-// Volume is a mounted volume. Safe for concurrent use. Its parts are embedded, as their operations
-// are the volume's; those of its own change names, attributes and sizes.
+// Volume is a mounted volume. It is safe for concurrent use. Its own methods change names,
+// attributes and sizes; the embedded parts provide the other operations.
 type Volume struct {
 	*inodes
 	*xattrs
@@ -39,8 +39,8 @@ type Volume struct {
 	stop     context.CancelFunc
 }
 
-// New joins the parts of a volume; Run goes beside it. d must have been made with a Store that has
-// the same Written and Fragmented, n and d with the same Losses.
+// New joins the parts of a volume. The caller starts Run in a goroutine. d must use an ExtentStore
+// with the same Written and Fragmented, and n and d must use the same losses.Log.
 func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmented Fragmented, lost *losses.Log,
 	log *slog.Logger) *Volume {
 	written.data = d
@@ -60,8 +60,8 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmente
 	}
 }
 
-// Run keeps an eye on the free space, returns idle leases on locks, lets go of replaced files, and
-// defragments others, until ctx ends.
+// Run watches the free space, returns idle lock leases, releases replaced files and defragments
+// files, until ctx ends.
 func (v *Volume) Run(ctx context.Context) error {
 	defer v.stop()
 	var defragmenting sync.WaitGroup
@@ -83,20 +83,23 @@ func (v *Volume) Run(ctx context.Context) error {
 	}
 }
 
-// Caller is who asks. Umask is taken from the mode of what it makes, unless the directory has a
-// list of its own for that.
+// Caller is the user who requests an operation. Umask is removed from the mode of a new inode,
+// unless the directory has a default access control list.
 type Caller struct{ UID, GID, Umask uint32 }
 
-// StatFS is freeSpace's.
+// StatFS returns the capacity and free space of the cluster. If the masters do not answer before
+// ctx ends, it returns their last answer.
 func (v *Volume) StatFS(ctx context.Context) (*wire.StatFSReply, error) { return v.space.StatFS(ctx) }
 
-// Persist returns when what was written to these files before, or without any to all, and all
-// changes of names and attributes are durable or lost. Who has to hear of a loss still does.
+// Persist waits until earlier writes to these files, and all changes of names and attributes, are
+// durable or lost. Without inos it covers all files. Programs still get the error of a loss from
+// their own calls.
 func (v *Volume) Persist(ctx context.Context, inos ...lcfs.Ino) error {
 	return errors.Join(v.data.WriteOut(ctx, inos...), v.names.Flush(ctx))
 }
 
-// Leave is Persist for a mount that ends: it says what was lost if nobody has heard of it.
+// Leave persists all files of a mount that is ending. It returns the losses that no program has
+// been told of.
 func (v *Volume) Leave(ctx context.Context) error {
 	err := v.Persist(ctx)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
@@ -105,7 +108,7 @@ func (v *Volume) Leave(ctx context.Context) error {
 	return v.losses.Unheard()
 }
 
-// SyncAll is Persist for all, and says what was lost since it was called last.
+// SyncAll persists all files, and returns the losses since its last call.
 func (v *Volume) SyncAll(ctx context.Context) error {
 	err := v.Persist(ctx)
 	if lcfs.KindOf(err) == lcfs.Interrupted {

@@ -75,7 +75,7 @@ func (w *world) withData(t testing.TB) *world {
 	return w
 }
 
-// volume has Apply under the name that tests written for the first release know, too.
+// volume also offers ChangeAndWait under the name that tests written for the first release use.
 type volume struct{ *metadata.DB }
 
 func (v volume) Settle(ctx context.Context, fn func(*metadata.Tx) error) error {

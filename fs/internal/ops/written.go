@@ -9,12 +9,12 @@ import (
 
 const justTold = time.Second
 
-// Written joins Store, which commits writes, to the data that is not committed yet: commits come in
-// another order than the writes. New fills it in.
+// Written gives ExtentStore the times of uncommitted writes, because commits may come in another
+// order than the writes. New initialises it.
 type Written struct{ data uncommitted }
 
-// last returns when a file was last written to, also if that is not committed yet; 0: the record
-// has a newer time. pending is false if nothing of it waits for a commit.
+// last returns the time of the last write to a file, even if that write is uncommitted. mtime is 0
+// if the record has a newer time. pending is false if the file has no uncommitted data.
 func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
 	if w.data == nil {
 		return 0, false
@@ -23,12 +23,12 @@ func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
 	return mtime, pending
 }
 
-// mtime returns what a commit makes of a file's time of change; 0: nothing.
+// mtime returns the mtime that a commit gives a file, or 0 to leave it unchanged.
 //
-// Where others may have looked at the file since it was written to, that is the present: who has
-// made something from the old content has to find the new one younger than that. So make and
-// backups that go by times miss nothing. But a program that has just been told the time finds it so
-// later: git and others know by it what they have written.
+// If other mounts may have read the file since the write, the mtime is the time of the commit. The
+// new content is then younger than anything built from the old content, so make and incremental
+// backups miss nothing. But if a program has just read the mtime, the mtime stays: git and similar
+// programs recognise their own writes by it.
 func (w *Written) mtime(tx *metadata.Tx, p piece) int64 {
 	last, pending := w.last(p.n.Rec.Ino)
 	switch {

@@ -46,9 +46,9 @@ func TestLastWrite(t *testing.T) {
 	}
 }
 
-// TestSeenLater has one mount make a file while another has written to an older one and not closed
-// it: what all see only later is younger, so that who goes by times does not miss it. What nobody
-// else could see has the time that its program was told.
+// TestSeenLater has one mount create a file while another mount has unflushed writes to an older
+// file. The writes become visible later and get a later time, so tools that compare times do not
+// miss them. A write that no other mount could see keeps the time that its program was told.
 func TestSeenLater(t *testing.T) {
 	w := newWorld(t).withData(t)
 	a, b := w.mount(t, false), w.mount(t, false)

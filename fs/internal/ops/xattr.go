@@ -9,13 +9,13 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// xattrs are the extended attributes of inodes, access control lists among them.
+// xattrs reads and changes extended attributes, including access control lists.
 type xattrs struct{ readXattrs }
 
-// readXattrs is what xattrs has for those who change nothing.
+// readXattrs is the read-only part of xattrs.
 type readXattrs struct{ names *metadata.DB }
 
-// attrName checks the name of an extended attribute. Kinds Unsupported (other name spaces than
+// attrName checks the name of an extended attribute. Kinds Unsupported (a namespace other than
 // user, trusted and security), Invalid.
 func attrName(name string) error {
 	space, rest, _ := strings.Cut(name, ".")
@@ -28,15 +28,15 @@ func attrName(name string) error {
 	return nil
 }
 
-// GetXattr returns an extended attribute. Kinds NoAttr, and those of attrName.
+// GetXattr returns an extended attribute. Kinds NoAttr; Unsupported or Invalid for a bad name.
 func (x *readXattrs) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (value []byte, err error) {
 	if err := attrName(name); err != nil && !isACL(name) {
 		return nil, err
 	}
 	view := x.names.View
 	if isACL(name) {
-		// the kernel has just looked at the inode, and asks for these whenever
-		// somebody else than its owner does
+		// the kernel has just read the inode, and asks for its lists at every access by a user
+		// other than the owner
 		view = x.names.Peek
 	}
 	err = view(ctx, func(tx *metadata.Tx) error {
@@ -71,7 +71,7 @@ const (
 )
 
 // SetXattr sets an extended attribute, or removes it if value is nil. Kinds Exist, NoAttr,
-// TooLarge, NoSpace if the inode would have too many, and those of attrName.
+// TooLarge; NoSpace if the inode has too many attributes; Unsupported or Invalid for a bad name.
 func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
 	fail := func(k lcfs.Kind) error { return &lcfs.Error{Op: "set attribute", Kind: k, Ino: ino} }
 	if isACL(name) {
@@ -109,8 +109,8 @@ func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value 
 	})
 }
 
-// SetACL sets an access control list, or removes it if value is nil. dropGroup takes away the right
-// to run as the group. Kind Invalid.
+// SetACL sets an access control list, or removes it if value is nil. dropGroup clears the
+// set-group-ID bit. Kind Invalid.
 func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []byte, dropGroup bool) error {
 	var a acl
 	if value != nil {
@@ -139,8 +139,8 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 
 const capability = "security.capability"
 
-// DropCapability takes away what a program may do by itself, before somebody changes it. It costs
-// no request if that is nothing.
+// DropCapability removes the capabilities of a file (security.capability) before the file is
+// changed. It costs no request if the file has none.
 func (x *xattrs) DropCapability(ctx context.Context, ino lcfs.Ino) error {
 	err := x.names.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)

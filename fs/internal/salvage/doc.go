@@ -1,60 +1,61 @@
-// Package salvage keeps what a mount has to undo: changes that programs had an answer to, and that
-// the masters then refused, or did not get before they ended the mount's session. It is put into
-// the volume, below lost+found, for people to look through.
+// Package salvage saves the changes that a mount has to undo. Programs were told that these changes
+// succeeded, but the masters refused them, or ended the mount's session before the changes arrived.
+// The package writes them into the volume, below lost+found, for people to look through.
 //
-// # What is kept
+// # Saved content
 //
-// HOST-TIME in lost+found has, under the paths that programs saw:
+// The directory HOST-TIME in lost+found holds, under the paths that programs saw:
 //
-//   - each file with bytes that are nowhere else, whole: the bytes that were lost over those that
-//     the file had, with its mode, owner, times and extended attributes, under all its names;
-//   - everything else that was made and does not exist now: directories, links, empty files,
-//     devices.
+//   - each file with bytes that exist nowhere else. The file is complete: the lost bytes lie over
+//     its old content, and it has its mode, owner, times, extended attributes and all its names;
+//   - every other inode that was created and does not exist now: directories, links, empty files
+//     and devices.
 //
-// undone.txt there lists the other changes: names that were moved, removed or added, and
-// attributes; and what is missing of the files beside it. What turns out to be in the volume after
-// all, since only the masters' answer was lost, or as a program has written it again, is left out.
-// If nothing else is left, there is no directory.
+// undone.txt in that directory lists the other changes: moved, removed and added names, and
+// attributes. missing.txt says which parts of the saved files are missing. The package omits
+// changes that are in the volume after all, because only the masters' answer was lost or a program
+// has written the data again. If no change is left, it creates no directory.
 //
-// Not kept: files without a name, what was removed, and bytes for which there was no room if a
-// program was told so. A process that dies takes with it what it has not written yet.
+// The package does not save files without a name, removed files, or bytes that found no space if a
+// program was told so. If the process dies, everything not yet written is lost.
 //
-// # When
+// # Steps
 //
-// Bytes are copied in memory when package filedata is about to drop them; names, records and
-// extents when package names forgets what it believed (names.Undone). That happens before the next
-// session begins, and with it before any program sees the older state. Up to here nothing waits and
-// nothing can fail but for memory: as much is kept as may be dirty, half of the mount's limit; of
-// what is beyond, undone.txt says that it is lost. What programs write meanwhile has its own half,
-// and waits when that is full.
+// Package filedata copies bytes in memory just before it drops them. Package metadata describes
+// names, records and extents just before it drops its cache (metadata.Undone). Both happen before
+// the next session begins, and thus before any program sees the older state. This step never waits,
+// and only memory limits it. The copies may take as much memory as dirty data may: half of the
+// mount's limit. missing.txt reports bytes beyond that as lost. New writes use the other half, and
+// wait when it is full.
 //
-// Then Run, beside everything else and once the masters answer: compares with what is there
-// (look.go), makes the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go) and
-// takes ".unfinished" away.
+// Run does the rest in the background, once the masters answer. It compares the changes with the
+// volume (look.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
+// and removes the suffix ".unfinished".
 //
-// # What may go wrong
+// # Failures
 //
-//   - The mount is cut off again: each step waits, or fails and is done again; all know what they
-//     have made before. They change nothing that could be flushed later, so what is being kept can
-//     itself not be undone. It stays in memory until it is durable.
-//   - The process dies: HOST-TIME.unfinished is left, with what had come so far.
-//   - Two mounts write at once: each has a directory of its own.
-//   - lost+found is there and is no directory: lost+found.2 takes its place, and so on.
-//   - Another mount has changed or removed a file: its version stays, ours is kept. Old bytes
-//     are shared, not copied: the new file has extents in the same chunks, so a large file
-//     with few new bytes takes no more than those. If the old ones are gone, there are zeros,
-//     and undone.txt says where.
-//   - There is no room: it is tried for some minutes, then given up, and the log says so.
+//   - The mount is cut off again: each step waits, or fails and is repeated, and recognises its
+//     earlier work. Every change waits for the masters, so the saved copy cannot be undone itself.
+//     The data stays in memory until it is durable.
+//   - The process dies: HOST-TIME.unfinished remains, with the files written so far.
+//   - Two mounts save at once: each has its own directory.
+//   - lost+found exists and is no directory: the mount uses lost+found.2, and so on.
+//   - Another mount has changed or removed a file: its version stays, and this mount's version is
+//     saved. The saved file shares the old extents, so a large file with few new bytes takes space
+//     only for the new bytes. If the old bytes are gone, the file has zeros there, and missing.txt
+//     says where.
+//   - The cluster is full: Run retries for some minutes, then gives up and logs an error.
 //
-// # Who may look
+// # Access
 //
-// HOST-TIME belongs to whoever runs the mount, who has the volume's keys, and is closed to all
-// others, as it tells names from directories that may have been closed to them. lost+found is made
-// in the same way, and opened for passing through if another user's mount has something to keep. No
-// name is in the log, and odd ones are escaped in undone.txt.
+// HOST-TIME belongs to the user who runs the mount, and who has the volume's keys anyway. It is
+// closed to all other users, because it shows names from directories that they may not be allowed
+// to read. lost+found is created in the same way, and gets search permission for everyone if
+// another user's mount has something to save. The log contains no file names, and undone.txt
+// escapes unusual ones.
 //
 // # Goroutines and locks
 //
-// Run, and a few under it that fill files; all end with it. Keeper.mu is taken below all locks of
-// packages names and filedata, and held for moments.
+// Run starts a few goroutines that fill files; they end with it. Salvager.mu is taken after all
+// locks of packages metadata and filedata, and is held only briefly.
 package salvage

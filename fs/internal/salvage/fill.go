@@ -29,7 +29,7 @@ func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 	errs := make(chan error, len(inodes))
 	places := make(chan struct{}, filling)
 	for _, r := range inodes {
-		if r.filled || r.ino == 0 { // somebody has removed the directory that it was to come into
+		if r.filled || r.ino == 0 { // ino 0: a user has removed its directory
 			continue
 		}
 		places <- struct{}{}
@@ -50,8 +50,8 @@ func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 	return <-errs
 }
 
-// content gives an inode its bytes and extended attributes. If somebody has removed it
-// meanwhile, that is no error.
+// content gives an inode its bytes and extended attributes. An inode that a user has removed
+// meanwhile is no error.
 func (k *Salvager) content(ctx context.Context, r *inode) error {
 	r.missing = nil
 	if len(r.lost) > 0 || len(r.Windows) > 0 {
@@ -69,7 +69,7 @@ func (k *Salvager) content(ctx context.Context, r *inode) error {
 				fmt.Sprintf("%d bytes that were written are lost, as there was no memory to keep them", l.Size))
 		}
 		mtime := l.Mtime
-		if r.Rec.Ctime > mtime { // somebody has set it after the last write, as cp -p does
+		if r.Rec.Ctime > mtime { // a program set the mtime after the last write, as cp -p does
 			mtime = r.Rec.Mtime
 		}
 		if err := k.data.Restore(ctx, r.ino, r.fid, l, mtime); err != nil {
@@ -106,7 +106,7 @@ func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
 	return nil
 }
 
-// old returns the extents of what the file had besides the bytes that were lost.
+// old returns the extents of the file outside the ranges of its lost bytes.
 func (k *Salvager) old(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	for _, list := range r.Windows {
 		extents = append(extents, list...)
@@ -125,8 +125,8 @@ func (k *Salvager) old(ctx context.Context, r *inode) (extents []meta.Extent, er
 	return extents, nil
 }
 
-// take gives an inode old bytes. Those that another file still has are shared; others are copied,
-// if they are not erased yet.
+// take gives an inode its old bytes. It shares extents in chunks that are still in use, and copies
+// the other extents unless they are already erased.
 func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) error {
 	var shared []meta.Extent
 	var holes []string
@@ -176,7 +176,7 @@ func (k *Salvager) copy(ctx context.Context, r *inode, e meta.Extent) error {
 	return nil
 }
 
-// unread returns the extents of which package names knew nothing: as the file has them now.
+// unread returns the file's current extents in the windows that package metadata had not cached.
 func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	if r.now.V == 0 {
 		r.missing = append(r.missing, "only what was written is here: others have removed the file with its old bytes")
@@ -213,7 +213,7 @@ func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent,
 	return extents, gone(err)
 }
 
-// without leaves out the parts of extents that were written over.
+// without removes the ranges of parts from extents.
 func without(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) {
 	for _, e := range extents {
 		for len(parts) > 0 && parts[0].Range().End() <= e.Off {
@@ -237,7 +237,7 @@ func without(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) 
 	return rest
 }
 
-// share makes extents of another file part of an inode: the bytes stay where they are.
+// share adds extents of another file to an inode. The bytes stay in their chunks.
 func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) error {
 	for group := range slices.Chunk(extents, shareRows) {
 		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
@@ -259,7 +259,7 @@ func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) e
 	return nil
 }
 
-// missing is missing.txt, nil if all inodes are whole.
+// missing returns the content of missing.txt, which is empty if all files are complete.
 func (p *plan) missing() []byte {
 	var b strings.Builder
 	for _, r := range p.inodes {

@@ -11,14 +11,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// dirPath is where a directory is now.
+// dirPath is the current path of a directory.
 type dirPath struct {
 	path  string
-	known bool // false: it is gone
+	known bool // false: the directory is gone
 }
 
-// where returns the paths of an inode. If its directory was not in memory, it is
-// looked for where it was made.
+// where returns the paths of an inode. If none of its names was cached, where searches the
+// directory in which the inode was created.
 func (k *Salvager) where(ctx context.Context, p *plan, s metadata.Seen) ([]string, error) {
 	if len(s.Names) == 0 && s.Rec.Parent != 0 {
 		name, err := k.name(ctx, s.Rec.Parent, s.Rec.Ino)
@@ -30,8 +30,8 @@ func (k *Salvager) where(ctx context.Context, p *plan, s metadata.Seen) ([]strin
 	return k.paths(ctx, p, s.Names)
 }
 
-// paths returns places as paths. Where no path was in memory, it is that which the directory has
-// now.
+// paths returns the paths of places. A place without a cached path gets the current path of its
+// directory.
 func (k *Salvager) paths(ctx context.Context, p *plan, places []metadata.Place) (list []string, err error) {
 	for _, at := range places {
 		if at.Path == "" {
@@ -48,12 +48,12 @@ func (k *Salvager) paths(ctx context.Context, p *plan, places []metadata.Place) 
 	return list, nil
 }
 
-// path finds a directory.
+// path returns the current path of a directory.
 func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
 	if at, ok := p.dirs[dir]; ok {
 		return at, nil
 	}
-	p.dirs[dir] = dirPath{} // also if its parents should have no end
+	p.dirs[dir] = dirPath{} // also ends the recursion if the parents form a cycle
 	var parent lcfs.Ino
 	err := k.names.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Dir(dir)
@@ -81,7 +81,7 @@ func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, er
 	return at, nil
 }
 
-// gone forgives an error that says that something does not exist.
+// gone returns nil if err says that an inode or directory does not exist, and otherwise err.
 func gone(err error) error {
 	if kind := lcfs.KindOf(err); kind == lcfs.Stale || kind == lcfs.NotDir {
 		return nil
@@ -89,7 +89,7 @@ func gone(err error) error {
 	return err
 }
 
-// name finds a name of an inode in a directory; "" if it has none there.
+// name returns a name of an inode in a directory, or "" if it has none there.
 func (k *Salvager) name(ctx context.Context, dir, ino lcfs.Ino) (name string, err error) {
 	for w := (metadata.DirCursor{}); !w.End && err == nil; {
 		err = k.names.Next(ctx, dir, &w)
@@ -102,7 +102,7 @@ func (k *Salvager) name(ctx context.Context, dir, ino lcfs.Ino) (name string, er
 	return "", gone(err)
 }
 
-// text is undone.txt.
+// text returns the content of undone.txt.
 func (k *Salvager) text(w *incident) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, `Programs on %s had been told that these changes were made. The servers did not get them in time, or refused them, and at
@@ -137,8 +137,8 @@ func list(paths []string) string {
 	return strings.Join(out, ", ")
 }
 
-// quote escapes what a terminal might obey or not show, and what could be taken for the end of the
-// path.
+// quote quotes a path that has control or invisible characters, or characters that could be taken
+// for the end of the path.
 func quote(path string) string {
 	q := strconv.Quote(path)
 	if q[1:len(q)-1] == path && !strings.ContainsAny(path, " ,;") {

@@ -15,36 +15,36 @@ import (
 )
 
 const (
-	atOnce  = 1000    // inodes that are looked at together
+	atOnce  = 1000    // inodes read together
 	compare = 1 << 20 // bytes
 )
 
-// plan is what is to be kept of an incident, after a look at what the volume has.
+// plan describes the parts of an incident that the volume lacks, and that are to be saved.
 type plan struct {
 	inodes []*inode
-	lines  []string // of undone.txt: what is not among the inodes
+	lines  []string // lines of undone.txt for changes that are not among the inodes
 	root   *node
 	home   lcfs.Ino             // lost+found
-	name   string               // of the directory in it
-	dir    string               // both, for people
+	name   string               // of the incident's directory
+	dir    string               // path of that directory, for the log
 	notes  *inode               // missing.txt
-	tried  map[lcfs.FID]bool    // ids of directories that may have been made for it
-	dirs   map[lcfs.Ino]dirPath // that are there now; see Keeper.path
+	tried  map[lcfs.FID]bool    // FIDs of directories that earlier tries may have created
+	dirs   map[lcfs.Ino]dirPath // current paths of directories; see Salvager.path
 }
 
-// inode is one that is made again in lost+found.
+// inode is an inode to recreate in lost+found.
 type inode struct {
 	metadata.Seen
-	lost    []*filedata.Lost // one over the other
-	now     meta.Inode       // that the volume has in its place; V = 0: none
+	lost    []*filedata.Lost // later entries overwrite earlier ones
+	now     meta.Inode       // the inode's current record in the volume; V = 0: none
 	id                       // of the copy
-	at      []string         // where it stands in its new directory
-	text    []byte           // content of a file for people; nil: it is none of these
+	at      []string         // its paths in the incident's directory
+	text    []byte           // content of undone.txt or missing.txt; nil for other inodes
 	filled  bool
-	missing []string // what people have to know of its content
+	missing []string // its lines in missing.txt
 }
 
-// look compares what programs had seen with what is there now.
+// look compares an incident with the current volume, and returns the plan.
 func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{lcfs.RootIno: {known: true}}}
 	now, err := k.present(ctx, w)
@@ -53,21 +53,21 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 	}
 	for _, s := range w.Inodes {
 		lost, is := w.lost[s.Rec.Ino], now[s.Rec.Ino]
-		if s.Rec.FID == (lcfs.FID{}) { // nothing was in memory
+		if s.Rec.FID == (lcfs.FID{}) { // the record was not cached
 			s.Rec = is
 		}
-		if is.FID != s.Rec.FID || s.Told == 0 && is.Nlink == 0 { // about to go: it never got a name there
+		if is.FID != s.Rec.FID || s.Told == 0 && is.Nlink == 0 { // about to be freed: the masters never got its name
 			is = meta.Inode{}
 		}
 		same, err := k.same(ctx, is, lost)
-		if lost == nil && len(s.Windows) > 0 { // it had got bytes of others
+		if lost == nil && len(s.Windows) > 0 { // it had received extents of another file
 			same = is.Size == s.Rec.Size && is.Mtime == s.Rec.Mtime
 		}
 		switch {
 		case err != nil:
 			return nil, err
 		case s.Rec.Nlink == 0 || is.V == 0 && s.Told > 0 && (lost == nil || !w.Ended):
-			// had no name, or nobody wants it any more
+			// the inode had no name, or was removed on purpose
 		case is.V == 0 || !same:
 			p.inodes = append(p.inodes, &inode{Seen: s, lost: lost, now: is})
 		default:
@@ -78,7 +78,7 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 	}
 	for _, r := range w.Names {
 		if now[r.Ino].V == 0 {
-			continue // others have removed it
+			continue // another mount has removed it
 		}
 		if err := k.renamed(ctx, p, r); err != nil {
 			return nil, err
@@ -90,8 +90,7 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 	return p, k.arrange(ctx, w, p)
 }
 
-// present reads the records of all inodes that something was undone of. Those that are gone are
-// missing.
+// present reads the current records of an incident's inodes. The result omits inodes that are gone.
 func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.Inode, error) {
 	var inos []lcfs.Ino
 	for _, s := range w.Inodes {
@@ -120,8 +119,8 @@ func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.
 	return now, nil
 }
 
-// same reports whether a file has all bytes that were lost of it: only the masters' answer was, or
-// a program has written them again. What cannot be read is not the same.
+// same reports whether a file contains all its lost bytes after all: only the masters' answer was
+// lost, or a program has written the bytes again. Unreadable bytes count as different.
 func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
 	if len(lost) == 0 {
 		return true, nil
@@ -151,8 +150,8 @@ func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Los
 	return true, nil
 }
 
-// attributes notes those that were undone of an inode that is there. If it was written to, size and
-// time are those of the bytes.
+// attributes lists the undone attributes of an existing inode in the plan. If the inode was written
+// to, size and mtime follow from the bytes and are not listed.
 func (k *Salvager) attributes(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
 	var were []string
 	if s.Rec.Mode != is.Mode {
@@ -201,7 +200,7 @@ func xattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 	return all, err
 }
 
-// renamed notes names that were undone of an inode that is there.
+// renamed lists the undone names of an existing inode in the plan.
 func (k *Salvager) renamed(ctx context.Context, p *plan, r metadata.Renamed) error {
 	undone := false
 	for i, at := range slices.Concat(r.Old, r.New) {
@@ -212,7 +211,7 @@ func (k *Salvager) renamed(ctx context.Context, p *plan, r metadata.Renamed) err
 			return err
 		})
 		if kind := lcfs.KindOf(err); err != nil && kind != lcfs.Stale && kind != lcfs.NotDir {
-			// else its directory never was, or is gone
+			// Stale and NotDir mean that the directory never existed or is gone
 			return err
 		}
 		undone = undone || stands == (i < len(r.Old))

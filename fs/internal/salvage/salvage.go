@@ -15,57 +15,57 @@ import (
 )
 
 const (
-	gather   = time.Second      // what is undone together should be kept together
+	gather   = time.Second      // delay, so that changes undone together are saved together
 	maxPause = 20 * time.Second // between two tries
-	// to keep something: ten minutes, not counting those without masters
+	// tries to save an incident: about ten minutes, not counting time without masters
 	maxTries = 30
 )
 
-// Config of a Keeper.
+// Config configures a Salvager.
 type Config struct {
 	Host     string
-	UID, GID uint32 // who runs the mount
+	UID, GID uint32 // the user who runs the mount
 	Losses   *losses.Log
-	Told     func(changes int) // called when that many have been kept
+	Told     func(changes int) // called with the number of changes after they are saved
 	Log      *slog.Logger
 }
 
-// Keeper is safe for concurrent use.
+// Salvager saves undone changes in lost+found. It is safe for concurrent use.
 type Salvager struct {
 	cfg   Config
 	names *metadata.DB
 	data  *filedata.Data
 	wake  chan struct{}
-	turn  chan struct{} // has room for who saves
+	turn  chan struct{} // held by the running Save
 
 	mu sync.Mutex
-	// of which the names are not known yet, the latest last; guarded by mu
+	// lost bytes of files whose names are not known yet, oldest first; guarded by mu
 	files     map[lcfs.Ino][]*filedata.Lost
 	incidents []*incident // guarded by mu
 }
 
-// incident is what was undone at one moment.
+// incident holds the changes that were undone at one moment.
 type incident struct {
 	*metadata.Undone
 	lost  map[lcfs.Ino][]*filedata.Lost
 	at    time.Time // by the masters' clock
 	tries int
-	plan  *plan // nil: nobody has looked yet
+	plan  *plan // nil: not compared with the volume yet
 }
 
 var _ metadata.UndoneHandler = (*Salvager)(nil)
 
-// New returns a Keeper for the configuration of the other parts, which it gets with Join before
-// anything happens.
+// New returns a Salvager. The metadata cache and the file data need it for their configuration, so
+// it gets them later, through Join.
 func New(cfg Config) *Salvager {
 	return &Salvager{cfg: cfg, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1),
 		files: map[lcfs.Ino][]*filedata.Lost{}}
 }
 
-// Join says of what the Keeper keeps.
+// Join connects the Salvager to the other parts of the mount. Call it before they run.
 func (k *Salvager) Join(n *metadata.DB, d *filedata.Data) { k.names, k.data = n, d }
 
-// Lost takes the bytes that are lost of a file; see filedata.Config.Keep.
+// Lost receives the lost bytes of a file; see filedata.Config.Keep.
 func (k *Salvager) Lost(l *filedata.Lost) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -73,10 +73,10 @@ func (k *Salvager) Lost(l *filedata.Lost) {
 	k.poke()
 }
 
-// Unmade has the bytes of files put by that never came to be.
+// Unmade has package filedata hand over the bytes of new files that the masters never accepted.
 func (k *Salvager) Unmade(inos []lcfs.Ino) { k.data.Keep(inos) }
 
-// Files returns the files of which names are wanted.
+// Files returns the files whose lost bytes are to be saved and whose names are not known yet.
 func (k *Salvager) Files() (now []lcfs.Ino) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -88,9 +88,10 @@ func (k *Salvager) Files() (now []lcfs.Ino) {
 	return now
 }
 
-// fate says whether to keep what was lost of a file, or to drop it: a program that was told that
-// there is no room knows best what to do, and nobody wants the rest of it to take what room there
-// is. Neither is so while one that has the file open may still be told.
+// fate decides whether to keep or drop the lost bytes of a file. Bytes that found no space are
+// dropped if a program got the error: that program knows best what to do, and the bytes would use
+// up the remaining space. Both results are false while a program that has the file open may still
+// get the error.
 func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	if slices.ContainsFunc(lost, func(l *filedata.Lost) bool { return !l.Full }) {
 		return true, false
@@ -99,7 +100,7 @@ func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	return !heard && !open, heard
 }
 
-// tidy drops what is not to be kept, and reports whether anything has yet to be decided.
+// tidy drops the lost bytes that are not to be saved, and reports whether any file is undecided.
 func (k *Salvager) tidy() (later bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -115,7 +116,7 @@ func (k *Salvager) tidy() (later bool) {
 	return later
 }
 
-// Undone takes what was undone.
+// Undone queues undone changes for Run to save.
 func (k *Salvager) Undone(u *metadata.Undone) {
 	if len(u.Inodes) == 0 {
 		return
@@ -140,7 +141,7 @@ func (k *Salvager) poke() {
 	}
 }
 
-// Run keeps what is undone, until ctx ends.
+// Run saves undone changes until ctx ends.
 func (k *Salvager) Run(ctx context.Context) error {
 	for {
 		select {
@@ -155,7 +156,7 @@ func (k *Salvager) Run(ctx context.Context) error {
 			if k.Save(ctx) == nil && !k.tidy() {
 				break
 			}
-			select { // what is undone meanwhile must not wait: its old bytes may be erased soon
+			select { // a new incident must not wait: its old bytes may be erased soon
 			case <-k.wake:
 				tries = -1
 			case <-time.After(min(gather<<min(tries, 10), maxPause) - gather):
@@ -177,7 +178,7 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Save keeps what has been undone so far. An error says that some of it is still in memory only.
+// Save saves all changes undone so far. An error means that some of them are still only in memory.
 func (k *Salvager) Save(ctx context.Context) error {
 	select {
 	case k.turn <- struct{}{}:
@@ -218,7 +219,7 @@ func (k *Salvager) Save(ctx context.Context) error {
 	return failed
 }
 
-// Finish is Save that tries a few times, for a mount that ends.
+// Finish is like Save, but tries a few times. A mount calls it when it ends.
 func (k *Salvager) Finish(ctx context.Context) (err error) {
 	for tries := range 3 {
 		if err = k.Save(ctx); err == nil || pause(ctx, gather<<tries) != nil {
@@ -228,7 +229,7 @@ func (k *Salvager) Finish(ctx context.Context) (err error) {
 	return err
 }
 
-// drop gives back the memory.
+// drop frees the lost bytes of an incident.
 func (k *Salvager) drop(w *incident) {
 	for _, list := range w.lost {
 		for _, l := range list {
@@ -237,7 +238,7 @@ func (k *Salvager) drop(w *incident) {
 	}
 }
 
-// save keeps one incident. It may be called again after an error.
+// save saves one incident. It may be called again after an error.
 func (k *Salvager) save(ctx context.Context, w *incident) error {
 	if w.plan == nil {
 		p, err := k.look(ctx, w)
@@ -249,10 +250,10 @@ func (k *Salvager) save(ctx context.Context, w *incident) error {
 	if len(w.plan.inodes)+len(w.plan.lines) > 0 {
 		err := k.write(ctx, w)
 		if w.plan.root.ino == 0 {
-			w.plan = nil // by the next time people may have tidied up
+			w.plan = nil // plan again: people may have tidied up before the next try
 			return err
 		}
-		if gone(err) != nil { // else somebody has removed the directory already
+		if gone(err) != nil { // otherwise a user has already removed the directory
 			return err
 		}
 		k.cfg.Log.Warn("changes that programs had made were undone; what they were is kept in the volume", "dir",

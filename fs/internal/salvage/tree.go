@@ -12,17 +12,17 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Names that people find.
+// Names that people find in lost+found.
 const (
-	ListName = "undone.txt" // in each directory of what was undone at one moment
-	// ends the name of one to which something is still to come, unless its mount has died
+	ListName = "undone.txt" // in the directory of each incident
+	// Unfinished ends the name of a directory that is still being written, or whose mount has died.
 	Unfinished = ".unfinished"
 
 	lostFound = "lost+found"
 )
 
-// Home is the directory in the root of the volume that has them: the first, or if somebody has a
-// file of that name, the next.
+// Home returns candidate i, from 1 on, for the name of lost+found in the volume's root. A mount
+// uses the first candidate that is free or a directory.
 func Home(i int) string {
 	if i == 1 {
 		return lostFound
@@ -33,21 +33,21 @@ func Home(i int) string {
 const (
 	notesName  = "missing.txt"
 	groupCost  = 100 << 10 // bytes of a command, about
-	recordCost = 700       // of an inode and a name without their variable parts
+	recordCost = 700       // bytes of an inode and a name, without their variable parts
 )
 
 // node is a name in the directory of an incident.
 type node struct {
 	name  string
-	rec   meta.Inode // what it becomes
-	inode *inode     // nil: a directory on the way to others
+	rec   meta.Inode // the record that the new inode imitates
+	inode *inode     // nil: a directory that only leads to other nodes
 	below []*node
 	named map[string]*node
 
 	id
 }
 
-// id is what stands for an inode that was made; 0: none yet.
+// id identifies a created inode. ino 0 means that the inode is not created yet.
 type id struct {
 	ino lcfs.Ino
 	fid lcfs.FID
@@ -55,7 +55,7 @@ type id struct {
 
 func idOf(n *metadata.Node) id { return id{n.Rec.Ino, n.Rec.FID} }
 
-// add puts a node under a name, or one like it if that is taken.
+// add adds a child under name, with a suffix if the name is taken.
 func (at *node) add(name string, rec meta.Inode, r *inode) *node {
 	free := name
 	for i := 2; at.named[free] != nil; i++ {
@@ -67,13 +67,13 @@ func (at *node) add(name string, rec meta.Inode, r *inode) *node {
 	return c
 }
 
-// mine is the record of a directory or file that only who runs the mount may look into.
+// mine returns the record of a directory or file that only the mount's user may access.
 func (c *Config) mine(w *incident, kind uint32) meta.Inode {
 	now := w.at.UnixNano()
 	return meta.Inode{Mode: kind | 0o700, UID: c.UID, GID: c.GID, Atime: now, Mtime: now, Btime: now}
 }
 
-// arrange finds a place for each inode: where it had been.
+// arrange builds the tree of names, with each inode under its former paths.
 func (k *Salvager) arrange(ctx context.Context, w *incident, p *plan) error {
 	p.root = &node{named: map[string]*node{}}
 	for _, r := range p.inodes {
@@ -94,8 +94,8 @@ func (k *Salvager) arrange(ctx context.Context, w *incident, p *plan) error {
 	return nil
 }
 
-// place adds an inode to the tree, with the directories above it, and tells where it has come to
-// stand.
+// place adds an inode and the directories above it to the tree, and returns the path that the inode
+// got.
 func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
 	var way []string
 	parts := strings.Split(path, "/")
@@ -119,7 +119,7 @@ func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
 	return strings.Join(append(way, last), "/")
 }
 
-// write makes all that is planned. It may be called again after an error, and goes on then.
+// write carries out the plan. After an error, another call continues the work.
 func (k *Salvager) write(ctx context.Context, w *incident) error {
 	p := w.plan
 	if p.root.ino == 0 {
@@ -151,7 +151,7 @@ func (k *Salvager) write(ctx context.Context, w *incident) error {
 	return k.finish(ctx, p)
 }
 
-// page adds a file for people.
+// page adds a text file for people to the plan.
 func (k *Salvager) page(w *incident, name string, text []byte) *inode {
 	r := &inode{Seen: metadata.Seen{Rec: k.cfg.mine(w, meta.TypeFile)}, text: text}
 	r.Rec.Mode &^= 0o100
@@ -159,7 +159,7 @@ func (k *Salvager) page(w *incident, name string, text []byte) *inode {
 	return r
 }
 
-// begin makes the directory, in lost+found, which is made too if it has to be.
+// begin creates the incident's directory, and lost+found if necessary.
 func (k *Salvager) begin(ctx context.Context, w *incident) error {
 	p := w.plan
 	home := ""
@@ -171,14 +171,14 @@ func (k *Salvager) begin(ctx context.Context, w *incident) error {
 				return err
 			}
 			if n.Rec.UID != k.cfg.UID && n.Rec.Mode&0o011 != 0o011 {
-				// what is in it is closed; its owner and ours must both get there
+				// both users must reach their directories, which stay closed
 				tx.Edit(n).Mode |= 0o011
 			}
 			p.home = n.Rec.Ino
 			return nil
 		})
 		if lcfs.KindOf(err) == lcfs.NotDir {
-			home = "" // somebody has a file there
+			home = "" // a file has this name
 		} else if err != nil {
 			return err
 		}
@@ -201,7 +201,7 @@ func (k *Salvager) begin(ctx context.Context, w *incident) error {
 	return nil
 }
 
-// root makes the directory if its name is free.
+// root creates the incident's directory if its name is free.
 func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	p := w.plan
 	_, done, err := tx.Resolve(p.home, p.name)
@@ -212,7 +212,7 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	if err != nil {
 		return id{}, err
 	}
-	if old != nil && p.tried[old.Rec.FID] { // by a try whose outcome was not known
+	if old != nil && p.tried[old.Rec.FID] { // created by a try with unknown outcome
 		return idOf(old), nil
 	}
 	if done != nil || old != nil {
@@ -227,14 +227,15 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	return idOf(n), tx.Link(dir, p.name+Unfinished, n)
 }
 
-// Plain reports whether a name has nothing in it that needs thought, as those in Home.
+// Plain reports whether a name has only harmless characters, like the names that mounts create in
+// lost+found.
 func Plain(name string) bool { return !strings.ContainsFunc(name, odd) }
 
 func odd(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '.' && r != '_'
 }
 
-// plain makes such a name of a machine's.
+// plain turns a host name into a Plain name.
 func plain(host string) string {
 	host = strings.Map(func(r rune) rune {
 		if odd(r) {
@@ -245,7 +246,7 @@ func plain(host string) string {
 	return cmp.Or(strings.TrimLeft(host[:min(len(host), 64)], ".-"), "mount")
 }
 
-// directory finds one, or makes it. Kind NotDir if something else is there.
+// directory finds or creates a directory. Kind NotDir if another inode has the name.
 func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*metadata.Node, error) {
 	dir, n, err := tx.Resolve(parent, name)
 	if err != nil || n != nil && n.Rec.IsDir() {
@@ -262,15 +263,15 @@ func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*
 	return n, tx.Link(dir, name, n)
 }
 
-// touch sets the times of a directory whose names change. By them the kernel knows whether those
-// that it keeps are still good.
+// touch sets the times of a directory whose names change. The kernel validates its cached names by
+// these times.
 func touch(tx *metadata.Tx, n *metadata.Node) {
 	now := tx.Now(n)
 	rec := tx.Edit(n)
 	rec.Mtime, rec.Ctime = now, now
 }
 
-// plant makes names of a directory that is there, and all below them.
+// plant creates the nodes of list in the existing directory at, and all nodes below them.
 func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
 	for rest := list; len(rest) > 0; {
 		n, cost := 0, 0
@@ -298,20 +299,20 @@ func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
 		}
 	}
 	for _, c := range list {
-		if err := k.plant(ctx, c, c.below); gone(err) != nil { // else somebody has removed this one
+		if err := k.plant(ctx, c, c.below); gone(err) != nil { // otherwise a user has removed this directory
 			return err
 		}
 	}
 	return nil
 }
 
-// plantGroup makes some names of a directory. What is there is from an earlier try; what that had
-// made and is gone, somebody has removed.
+// plantGroup creates some names in a directory. A name that exists comes from an earlier try. If an
+// inode of an earlier try is gone, a user has removed it, and it is not created again.
 func plantGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
 	var dir *metadata.Node
 	var err error
 	there := make([]*metadata.Node, len(group))
-	first := map[*inode]*metadata.Node{} // of the names of one inode
+	first := map[*inode]*metadata.Node{} // the inode that further names link to
 	removed := map[*inode]bool{}
 	for i, c := range group {
 		if dir, there[i], err = tx.Resolve(at.ino, c.name); err != nil {
@@ -363,13 +364,13 @@ func xattr(r *inode, name string) (value []byte, ok bool) {
 	return value, ok
 }
 
-// fresh is the record of a new inode that looks like an old one.
+// fresh returns the record for a new inode that imitates an old one.
 func fresh(old *meta.Inode) meta.Inode {
 	n := meta.Inode{Mode: old.Mode, UID: old.UID, GID: old.GID, Rdev: old.Rdev, Atime: old.Atime, Mtime: old.Mtime,
 		Ctime: old.Ctime, Btime: old.Btime,
 		Flags: old.Flags & (metadata.FlagACL | metadata.FlagDefaultACL)}
 	if n.IsDir() {
-		n.Mtime++ // until date sets it: so the kernel sees that names have come
+		n.Mtime++ // until date resets it, so that the kernel notices the new names
 	} else {
 		n.Size = old.Size
 	}
@@ -379,7 +380,7 @@ func fresh(old *meta.Inode) meta.Inode {
 	return n
 }
 
-// date gives directories back the times that they had before something was put into them.
+// date restores the original times of the directories below at.
 func (k *Salvager) date(ctx context.Context, at *node) error {
 	for _, c := range at.below {
 		if !c.rec.IsDir() {
@@ -403,11 +404,11 @@ func (k *Salvager) date(ctx context.Context, at *node) error {
 	return nil
 }
 
-// finish takes ".unfinished" away.
+// finish removes the suffix ".unfinished".
 func (k *Salvager) finish(ctx context.Context, p *plan) error {
 	err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		home, n, err := tx.Resolve(p.home, p.name+Unfinished)
-		if err != nil || n == nil { // an earlier try has done it, or somebody did not want it
+		if err != nil || n == nil { // an earlier try has renamed the directory, or a user has removed it
 			return err
 		}
 		_, other, err := tx.Resolve(p.home, p.name)

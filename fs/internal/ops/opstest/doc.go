@@ -1,3 +1,3 @@
-// Package opstest does random operations on volumes and knows what must come of each, for tests of
-// package ops and of what stands below and above it.
+// Package opstest runs random operations on volumes and compares the results with a model. The
+// tests of package ops, and of the layers below and above it, use it.
 package opstest

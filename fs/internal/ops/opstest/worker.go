@@ -17,7 +17,7 @@ import (
 
 const cell = 4096 // bytes of a file that the model looks at together
 
-// node is an inode as it should be.
+// node is an inode of the model.
 type node struct {
 	ino    lcfs.Ino
 	mode   uint32
@@ -25,7 +25,7 @@ type node struct {
 	size   int64
 	target string
 	xattrs map[string]string
-	// stamps of what was written, by offset; what is not there reads as zeros
+	// stamps of the writes, by offset; an offset without a stamp reads as zeros
 	cells    map[int64]uint32
 	parent   *node            // of a directory
 	children map[string]*node // of a directory
@@ -43,19 +43,19 @@ func (n *node) under(top *node) bool {
 	return false
 }
 
-// Worker does random operations on names that nobody else uses, in directories that others may use
-// too, and knows what must come of each.
+// Worker runs random operations and compares the results with its model. It uses names of its own,
+// in directories that other workers may share.
 type Worker struct {
 	rnd    *rand.Rand
 	Prefix string        // of its names
-	dirs   []*node       // all that exist; the first are shared and stay
+	dirs   []*node       // all that exist; the first ones are shared and never removed
 	stamp  uint32        // of the last write
 	vols   []*ops.Volume // each operation picks one
-	at     *ops.Volume   // what the present one has picked
+	at     *ops.Volume   // the volume of the current operation
 }
 
-// New makes a worker; id is its own among those at work. tops are directories that stay. Each
-// operation picks one of vols.
+// New returns a Worker. id must be unique among concurrent workers. tops are directories that are
+// never removed. Each operation picks one of vols.
 func New(seed uint64, id int, tops []lcfs.Ino, vols ...*ops.Volume) *Worker {
 	w := &Worker{rnd: rand.New(rand.NewPCG(seed, uint64(id))), Prefix: fmt.Sprintf("w%d-", id), vols: vols}
 	for _, ino := range tops {
@@ -64,9 +64,9 @@ func New(seed uint64, id int, tops []lcfs.Ino, vols ...*ops.Volume) *Worker {
 	return w
 }
 
-// pick returns a directory and a name there that may or may not exist. Among several volumes, the
-// one at hand is asked for both on the way from the top, as a kernel does: what was made under the
-// lease of another is known to nobody who has not.
+// pick returns a directory and a name in it, which may or may not exist. With several volumes, pick
+// first looks both up from the top, as a kernel does: only such a lookup reveals inodes that
+// another mount created under its lease.
 func (w *Worker) pick() (*node, string) {
 	dir, name := w.dirs[w.rnd.IntN(len(w.dirs))], fmt.Sprintf("%s%d", w.Prefix, w.rnd.IntN(6))
 	if len(w.vols) > 1 {
@@ -247,7 +247,7 @@ func (w *Worker) xattr(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 	return "setxattr", 0, err
 }
 
-// offset is mostly in the first windows, and sometimes far away.
+// offset returns a random offset: mostly in the first windows, sometimes far beyond.
 func (w *Worker) offset() int64 {
 	window := []int64{0, 0, 0, 1, 1, 2, 700, 1 << 31}[w.rnd.IntN(8)]
 	return window*lcfs.WindowSize + int64(w.rnd.IntN(40))*cell
@@ -321,7 +321,7 @@ func (n *node) compare(a ops.Attr) error {
 	return nil
 }
 
-// Check compares all that the worker has made with what a mount sees.
+// Check compares the worker's model with the files that a mount sees.
 func (w *Worker) Check(v *ops.Volume) error {
 	for _, d := range w.dirs {
 		list, _, err := v.List(context.Background(), d.ino)
