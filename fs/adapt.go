@@ -12,7 +12,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// dataPlane is the client of the chunkservers as chunkio sees it.
+// dataPlane adapts the chunkserver client to chunkio.Servers.
 type dataPlane struct{ *client.Data }
 
 func (d dataPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain, error) {
@@ -31,8 +31,8 @@ type chunks struct {
 	suite uint8
 }
 
-// Open opens a chunk of this session. Its header says with which key its blocks are sealed, so the
-// master has no choice in what it has.
+// Open opens a chunk for this session. The chunk's header names the key that seals its blocks, so
+// Open refuses any header other than the requested one.
 func (c chunks) Open(ctx context.Context, avoid []string, compact bool) (*wire.ChunkRow, error) {
 	want := seal.Header{E: c.ring.Write(0), Suite: c.suite, Salt: lcfs.NewSalt(), VID: [16]byte(c.vid[:16])}
 	r, err := c.s.Do(ctx, &wire.Command{Body: &wire.Command_OpenChunk{OpenChunk: &wire.OpenChunk{

@@ -7,18 +7,19 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Difference is a file or directory that is not the same in a snapshot as in another, or now.
+// Difference describes a file or directory that differs between two snapshots, or between a
+// snapshot and the present.
 type Difference = diff.Change
 
-// moment is the volume as it is or was.
+// moment is the present volume or a snapshot of it.
 type moment interface {
 	diff.Moment
 	finder
 }
 
-// Diff returns what differs below a directory between two snapshots, or with to = ""
-// between one and now. path is where the directory stands at one of the two, if possible
-// after the changes. Kind NotFound.
+// Diff returns the differences below a directory between the snapshots from and to. With to = "",
+// it compares from with the present. path names the directory at either moment; if it names one at
+// both, the moment to has precedence. Kind NotFound: a snapshot or the directory does not exist.
 func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference, error) {
 	before, err := v.Snapshot(ctx, from)
 	if err != nil {
@@ -27,7 +28,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	var after moment = v.ops
 	first, last := before.Number, uint64(0)
 	if to == "" {
-		err = v.ops.Persist(ctx) // as the masters say what has changed
+		err = v.ops.Persist(ctx) // the list of changed inodes comes from the masters
 	} else if s, e := v.Snapshot(ctx, to); e != nil {
 		err = e
 	} else {
@@ -47,8 +48,9 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	return diff.Compare(ctx, before, after, changed, dirs)
 }
 
-// standing returns the directory that path means at each of two moments, or 0 where there is none.
-// It is the same one wherever it stood, if it is there at both. Kind NotFound: path leads nowhere.
+// standing returns the directory that path names at each of two moments, or 0 where there is none.
+// If that directory exists at both moments, standing returns it for both, even if it has moved.
+// Kind NotFound: path leads nowhere at either moment.
 func standing(ctx context.Context, at [2]moment, path string) (dirs [2]lcfs.Ino, err error) {
 	for i, m := range at {
 		dirs[i], err = walkTo(ctx, m, path)
@@ -75,9 +77,9 @@ func standing(ctx context.Context, at [2]moment, path string) (dirs [2]lcfs.Ino,
 	return dirs, nil
 }
 
-// changed returns the inodes that differ between two snapshots, by their numbers, or with to = 0
-// between one and now: files whose record or content does, and directories in which names do. Some
-// may be the same again.
+// changed returns the inodes that changed between the snapshots numbered from and to (0 = the
+// present): files with a changed record or content, and directories with changed names. An inode
+// may be listed although a later change restored it.
 func (v *Volume) changed(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error) {
 	changed := map[lcfs.Ino]struct{}{}
 	var after []byte

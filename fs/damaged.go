@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Damaged lists the files at path and below it that have bytes in one of the chunks which cannot be
-// read: the chunks are those that Verify calls lost. Nothing is taken from memory.
+// Damaged lists the files at or below path that have unreadable bytes in one of the chunks. Pass
+// the chunks that Verify reports as lost. Damaged bypasses the block cache.
 func (in *inspector) Damaged(ctx context.Context, path string, chunks []lcfs.ChunkID) (files []string, err error) {
 	reader := chunkio.NewReader(chunkio.Config{Master: in.chunks, Servers: dataPlane{in.servers}, Keys: in.keys,
 		BlockSize: in.params.BlockSize})
@@ -19,12 +19,12 @@ func (in *inspector) Damaged(ctx context.Context, path string, chunks []lcfs.Chu
 	})
 }
 
-// FilesIn lists the files at path and below it that have bytes in one of the chunks.
+// FilesIn lists the files at or below path that have bytes in one of the chunks.
 func (in *inspector) FilesIn(ctx context.Context, path string, chunks []lcfs.ChunkID) ([]string, error) {
 	return in.filesIn(ctx, path, chunks, func(lcfs.FID, meta.Extent) bool { return true })
 }
 
-// filesIn is FilesIn for files with an extent in the chunks for which is says true.
+// filesIn is like FilesIn, but counts only the extents for which the function is returns true.
 func (in *inspector) filesIn(ctx context.Context, path string, chunks []lcfs.ChunkID,
 	is func(lcfs.FID, meta.Extent) bool) (files []string, err error) {
 	wanted := map[lcfs.ChunkID]bool{}

@@ -1,13 +1,16 @@
-// Package fs is a mounted volume: it joins the session with the masters, the metadata that the
-// mount knows, the content of files and the kernel's protocol. Whoever wants to use a volume
-// without the kernel takes a Volume and leaves Mount out.
+// Package fs opens a volume and mounts it. It joins the session with the masters, the metadata
+// cache, the content of files and the kernel's FUSE protocol. A program can also use a volume
+// without the kernel: it calls Volume.Files instead of Volume.Mount.
 //
-//	session ── names ── ops ── fusefs ── kernel
-//	   └────── filedata ─┘ └── chunkio ── chunkservers
+//	session ── metadata ── ops ── fusefs ── kernel
+//	   └───────── filedata ─┘
+//	                 └── chunkio ── chunkservers
 //
-// Open starts everything but the kernel's part, Close flushes and ends it; no goroutine outlives
-// it. The parts' own pages say who may block whom; here lies what joins them, and what has to
-// happen before a lease goes back (lease.go). Volume embeds two types that know nothing of the
-// kernel or of leases: currentKeyring, the keyring that it trusts, and inspector, which finds and
-// checks the bytes of files.
+// Open starts all parts except fusefs. Close flushes the volume and stops the parts; no goroutine
+// outlives Close. The doc.go of each part describes its goroutines and locks. This package holds
+// the code that joins the parts, and the steps that must finish before the mount returns a lease
+// (lease.go).
+//
+// Volume embeds two types that know nothing of the kernel or of leases: currentKeyring holds the
+// keyring that the mount trusts, and inspector locates and verifies the bytes of files.
 package fs

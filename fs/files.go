@@ -2,7 +2,8 @@ package fs
 
 import "lcfs/fs/internal/ops"
 
-// The operations of a volume without a kernel in front of them, and what they take and give.
+// These types give access to the files of a volume without the kernel. Files and File have the
+// operations; the other types are their arguments and results.
 type (
 	Files  = ops.Volume
 	File   = ops.File
@@ -12,6 +13,6 @@ type (
 	Source = ops.Source
 )
 
-// Files returns what a mount's programs do, as functions: for whoever brings the files to them
-// in another way than Mount.
+// Files returns the volume's file operations as Go methods, for a program that uses or serves the
+// files without Mount.
 func (v *Volume) Files() *Files { return v.ops }

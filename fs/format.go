@@ -12,17 +12,18 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// ErrMade is in the error of Format if the keys are those of a volume, whatever the masters say of
-// it.
+// ErrMade is in the error of Format if the keys already belong to a volume, even if the masters
+// report none.
 var ErrMade = lcfs.Errorf("format", lcfs.Exist, "this machine has the key of a volume already")
 
 var errHasVolume = lcfs.Errorf("format", lcfs.Exist, "the cluster has a volume")
 
-// Format makes the volume of a cluster that has none: keys, keyring and root directory. It draws
-// the volume's root key into cfg.Keys and calls save before anything leaves this machine, so that
-// no volume is ever made whose key is lost, and again with Keys.Volume set when all is there. One
-// that was interrupted can be repeated with the same keys until then. Kind Exist: there is a volume
-// already, or there has been one (ErrMade).
+// Format creates the volume of a cluster that has none: keys, keyring and root directory. It
+// generates the volume's root key in cfg.Keys and calls save twice. The first call comes before the
+// keyring leaves this machine, so that no volume exists whose key is lost. The second call comes
+// when the volume is complete, with Keys.Volume set. Until then, an interrupted Format can be
+// repeated with the same keys. Kind Exist: the cluster has a volume, or the keys belong to one
+// (ErrMade).
 func Format(ctx context.Context, cfg Config, save func(*keys.Identity) error) error {
 	if cfg.Keys.Volume != (lcfs.VolumeID{}) {
 		return ErrMade

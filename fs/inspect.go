@@ -50,23 +50,23 @@ type ReplicaInfo struct {
 	State  string `json:"state"`
 }
 
-// types are the names of inodes' types.
+// types maps the type bits of an inode to a name.
 var types = map[uint32]string{meta.TypeFIFO: "pipe", meta.TypeChar: "character device", meta.TypeDir: "directory",
 	meta.TypeBlock: "block device", meta.TypeFile: "file", meta.TypeSymlink: "symbolic link", meta.TypeSocket: "socket"}
 
-// An inspector finds where the bytes of a volume's files are, and checks what the chunkservers have
-// of them. Its fields are set once, before there is a Volume to use.
+// An inspector locates the bytes of a volume's files and verifies their replicas. Its fields are
+// set once, before Open returns the Volume.
 type inspector struct {
 	ops     *ops.Volume
 	names   *metadata.DB
 	past    *snapshotfs.Snapshots
 	chunks  chunks
 	servers *client.Data
-	keys    func(domain, epoch uint32) (*seal.Keys, error) // with which a chunk is sealed
+	keys    func(domain, epoch uint32) (*seal.Keys, error) // returns the keys that seal a chunk
 	params  keys.Params
 }
 
-// tree is the volume as it is, or a snapshot of it.
+// tree is the present volume or a snapshot of it.
 type tree struct {
 	lister
 	rows *metadata.DB
@@ -78,8 +78,8 @@ type lister interface {
 	List(context.Context, lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error)
 }
 
-// find walks down from the root, also into the snapshots of a directory. Symbolic links are not
-// followed.
+// find resolves path from the root directory, also into the snapshots of a directory. It does not
+// follow symbolic links.
 func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.Ino, err error) {
 	const op = "find file"
 	at, ino = tree{in.ops, in.names}, lcfs.RootIno
@@ -105,7 +105,7 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 	return at, ino, err
 }
 
-// finder is a volume as it is or was.
+// finder looks up names in the present volume or in a snapshot.
 type finder interface {
 	Lookup(ctx context.Context, dir lcfs.Ino, name string) (ops.Attr, error)
 }
@@ -125,8 +125,8 @@ func walkTo(ctx context.Context, in finder, path string) (lcfs.Ino, error) {
 	return ino, nil
 }
 
-// Info tells where the bytes of the file at path (below the mount point) are, after
-// writing what is not written yet.
+// Info flushes the file at path and returns where its bytes are. path is relative to the mount
+// point.
 func (in *inspector) Info(ctx context.Context, path string) (*Info, error) {
 	info, rows, err := in.layout(ctx, path)
 	if err != nil {
@@ -184,17 +184,17 @@ func (in *inspector) layout(ctx context.Context, path string) (*Info, []*wire.Ch
 	return info, rows, nil
 }
 
-// Contents are the chunks with the bytes of one file, or of all files below a directory.
+// Contents lists the chunks that hold the bytes of one file, or of all files below a directory.
 type Contents struct {
 	Files  int            `json:"files"`
 	Chunks []lcfs.ChunkID `json:"chunks"`
-	// a line for each name below which something cannot be read
+	// one line for each path that cannot be read
 	Faults []string `json:"faults"`
 	AtOnce int      `json:"at_once"` // how many chunks to verify at once, so that all disks have work
 }
 
-// Contents looks through everything at path and below it, after writing what is not written yet.
-// What is removed meanwhile is left out.
+// Contents flushes the mount, then lists the chunks of all files at or below path. It skips files
+// that are removed during the walk.
 func (in *inspector) Contents(ctx context.Context, path string) (*Contents, error) {
 	c := &Contents{AtOnce: verifyPerServer * max(in.servers.Count(), 1)}
 	seen := map[lcfs.ChunkID]bool{}
@@ -206,8 +206,8 @@ func (in *inspector) Contents(ctx context.Context, path string) (*Contents, erro
 	})
 }
 
-// walk calls do for the extents of each file at path and below it, one file after the other, and
-// counts in c.
+// walk calls do for the extents of each file at or below path, file by file. It counts the files
+// and records the faults in c.
 func (in *inspector) walk(ctx context.Context, path string, c *Contents,
 	do func(file string, fid lcfs.FID, e meta.Extent)) error {
 	if err := in.ops.Persist(ctx); err != nil {
@@ -245,8 +245,8 @@ func (in *inspector) walk(ctx context.Context, path string, c *Contents,
 	return nil
 }
 
-// eachExtent calls do for the extents of a file, a window at a time. It may come to the same one
-// again.
+// eachExtent calls do for the extents of a file, one window at a time. It may pass an extent more
+// than once.
 func (t *tree) eachExtent(ctx context.Context, ino lcfs.Ino, do func(meta.Extent)) error {
 	for off, size := int64(0), int64(1); off < size; {
 		var extents []meta.Extent

@@ -11,29 +11,29 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// A currentKeyring is the newest keyring that this mount trusts, with the keys that it gives this
-// machine. The masters show keyrings; only one that the volume's root key has signed, and that is
-// not older than the last one, takes its place.
+// A currentKeyring holds the newest keyring that this mount trusts, and the keys that this machine
+// has unlocked from it. The masters send keyrings. A keyring replaces the current one only if the
+// volume's root key has signed it and it is not older.
 type currentKeyring struct {
-	id       *keys.Identity // what opens it
+	id       *keys.Identity // unlocks the keyring
 	lastSeen string         // file for the last keyring that this machine has seen; "" = none
 	log      *slog.Logger
-	keyring  atomic.Pointer[keys.Keyring] // nil until it is unlocked
-	ring     *keys.Ring                   // has always what is in it
-	rekeyed  chan struct{}                // has one if it was replaced
+	keyring  atomic.Pointer[keys.Keyring] // nil until unlock has succeeded
+	ring     *keys.Ring                   // always holds the keys of keyring
+	rekeyed  chan struct{}                // signals that keyring was replaced
 
-	renewing sync.Mutex // held while the keyring is replaced; guards what follows
-	shown    []byte     // the last that the masters have shown
+	renewing sync.Mutex // held while the keyring is replaced; guards the fields below
+	shown    []byte     // the last keyring that the masters sent
 	newKey   func()     // called when data has to be sealed with another key
 
-	keeping sync.WaitGroup // copies of keyrings that are being written
+	keeping sync.WaitGroup // goroutines that write a keyring to lastSeen
 }
 
-// Keyring says who may open the volume.
+// Keyring returns the current keyring, which lists the members that may open the volume.
 func (c *currentKeyring) Keyring() *keys.Keyring { return c.keyring.Load() }
 
-// Rekeyed takes the keyring that the masters have: at first, and whenever it has changed. What is
-// written from then on is sealed with its newest key.
+// Rekeyed receives the masters' keyring from the session: at the start, and after each change. If
+// the keyring is valid, the mount seals all later writes with its newest key.
 func (c *currentKeyring) Rekeyed(b []byte) {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
@@ -43,7 +43,7 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 	c.shown = b
 	now := c.Keyring()
 	if now == nil {
-		return // unlock comes to it
+		return // unlock reads c.shown later
 	}
 	var ring *keys.Ring
 	k, err := keys.ParseKeyring(b)
@@ -51,13 +51,13 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 		err = k.Verify(now.VID(), now.Generation(), now.Serial())
 	}
 	if err == nil {
-		// the disk may take its time, and the session waits for this
+		// in the background: the disk may be slow, and the session waits for Rekeyed
 		c.keeping.Go(func() { c.keep(k) })
 		ring, err = k.Unlock(c.id)
 	}
 	if err != nil {
-		// somebody who has been taken out hears of it from the masters too, and
-		// hostile ones change nothing here
+		// Logging is enough: a removed member also gets an error from the masters, and hostile
+		// masters must have no effect here.
 		c.log.Error("the new keyring is not taken", "err", err)
 		return
 	}
@@ -73,8 +73,8 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 	}
 }
 
-// unlock opens the volume with the keyring that the masters have shown. join takes the keys into
-// use and returns newKey; until then no other keyring takes the place of this one.
+// unlock opens the volume with the last keyring that the masters sent. join puts the keys to use
+// and returns the callback newKey. The keyring cannot be replaced while join runs.
 func (c *currentKeyring) unlock(join func(*keys.Keyring, *keys.Ring) (newKey func())) error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
@@ -107,7 +107,7 @@ func (c *currentKeyring) open(b []byte) (*keys.Keyring, *keys.Ring, error) {
 	return k, ring, err
 }
 
-// why finds the reason for which the masters do not serve this machine, if the keyring has one.
+// why returns the reason why the masters refuse this machine, if the keyring reveals one.
 func (c *currentKeyring) why() error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
@@ -115,15 +115,15 @@ func (c *currentKeyring) why() error {
 		return nil
 	}
 	if c.id.Volume == (lcfs.VolumeID{}) {
-		// there is a volume, of which nobody has told this machine
+		// the cluster has a volume, but this machine was never given its id
 		return ErrNoSlot
 	}
 	_, _, err := c.open(c.shown)
 	return err
 }
 
-// believe checks a keyring, also against the last one that this machine has seen, which it then is
-// itself.
+// believe verifies a keyring, checks that it is not older than the last keyring that this machine
+// has seen, and stores it as the last one.
 func (c *currentKeyring) believe(k *keys.Keyring) error {
 	volume, path := c.id.Volume, c.lastSeen
 	if err := k.Verify(volume, 0, 0); err != nil || path == "" {
@@ -135,7 +135,7 @@ func (c *currentKeyring) believe(k *keys.Keyring) error {
 			return errors.Join(ErrOldKeyring, err)
 		}
 	}
-	if err != nil { // files matter more than what only hostile masters would use
+	if err != nil { // go on: access to the files matters more than this defence against hostile masters
 		c.log.Warn("the last keyring is not known", "file", path, "err", err)
 	}
 	c.keep(k)

@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Granted is told by the session that this mount has leases on directories.
+// Granted records that the masters have granted this mount leases on directories.
 func (v *Volume) Granted(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -20,10 +20,13 @@ func (v *Volume) Granted(dirs []lcfs.Ino, write bool) {
 	}
 }
 
-// Recalled is told by the session that others want leases on directories. Those to read go back as
-// soon as the kernel knows nothing of them, the others when changes and data are flushed too. What
-// is open without a lease to write, the masters know of, and nobody else gets one on it; so the
-// data that has to be flushed here never waits for a mount that waits for this one.
+// Recalled begins to return leases that another mount needs. A read lease goes back as soon as the
+// kernel's cached entries have expired. A write lease goes back after changes and data are flushed,
+// too.
+//
+// The flush cannot deadlock with another mount. The masters know every file that is open without a
+// write lease, and grant no other mount a write lease on it. So the data flushed here never waits
+// for a mount that waits for this one.
 func (v *Volume) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -54,7 +57,8 @@ func (v *Volume) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (fl
 	}
 }
 
-// Slept is told by the session that leases to read are over.
+// Slept ends the mount's read leases. The session calls it after the masters have heard nothing
+// from the mount for too long; programs should not.
 func (v *Volume) Slept() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -63,7 +67,8 @@ func (v *Volume) Slept() {
 	}
 }
 
-// Holdings tells the session what this mount has.
+// Holdings calls tell with the mount's open inodes and leases. The session calls it; programs
+// should not.
 func (v *Volume) Holdings(tell func(session.Holdings)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -80,8 +85,8 @@ func (v *Volume) Holdings(tell func(session.Holdings)) {
 	})
 }
 
-// Ended is told by the session that the masters have ended it: what was pending is lost, and a new
-// session begins.
+// Ended gives up all pending changes and calls renew, which begins a new session. The session calls
+// it when the masters have ended the session; programs should not.
 func (v *Volume) Ended(err error, renew func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

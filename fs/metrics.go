@@ -8,15 +8,15 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// Metrics are what programs do in all mounts of this process, lcfs_mount_…, as a
-// prometheus.Collector. nil shows nothing.
+// Metrics is a prometheus.Collector for the lcfs_mount_… metrics, summed over all mounts of this
+// process. A nil *Metrics in Config records nothing.
 type Metrics struct {
 	tally                       *tally.Metrics
 	connected, unwritten, cache *prometheus.Desc
 
 	mu     sync.Mutex
 	mounts map[*Volume]bool
-	gone   tally.Sum // of mounts that have gone
+	gone   tally.Sum // totals of mounts that have ended
 }
 
 // NewMetrics returns metrics for Config.Metrics.

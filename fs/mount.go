@@ -11,28 +11,28 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// cutOffAfter is how long after the end of all trust in leases the masters count as away: they may
-// take some seconds to find another leader.
+// cutOffAfter is how long after the leases have expired the masters count as unreachable. They may
+// need some seconds to elect another leader.
 const cutOffAfter = 12 * time.Second
 
-// Mount is a place where the kernel shows a volume.
+// Mount is a volume that is mounted on a directory.
 type Mount struct{ srv *fusefs.Server }
 
-// MountOptions say how the kernel shows a volume. In JSON they reach processes of other releases.
+// MountOptions say how a volume is mounted. Processes of different releases exchange them as JSON.
 type MountOptions struct {
-	Others bool   `json:"others"`           // lets other users look in, with the permissions that files give them
-	Source string `json:"source,omitempty"` // what /proc/mounts has as its source; "" = lcfs#VOLUME
-	// of mount(8), those for which KernelOption is true; "ro" comes with Config.ReadOnly
+	Others bool   `json:"others"`           // gives other users access, within the files' permissions
+	Source string `json:"source,omitempty"` // the source in /proc/mounts; "" = lcfs#VOLUME
+	// options of mount(8) for which KernelOption is true; Config.ReadOnly adds "ro"
 	Kernel []string `json:"kernel,omitempty"`
 	Debug  bool     `json:"debug,omitempty"` // log each request
 }
 
-// Mount is MountWith for who wants nothing special.
+// Mount calls MountWith with only the options Others and Debug.
 func (v *Volume) Mount(dir string, others, debug bool) (*Mount, error) {
 	return v.MountWith(dir, MountOptions{Others: others, Debug: debug})
 }
 
-// MountWith shows the volume at dir, which must be an empty or ordinary directory.
+// MountWith mounts the volume at dir, which must be an empty or ordinary directory.
 func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
 	options := slices.Clone(o.Kernel)
 	if v.cfg.ReadOnly {
@@ -49,16 +49,16 @@ func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
 	return &Mount{srv}, nil
 }
 
-// KernelOption reports whether the kernel does by itself what an option of mount(8) asks for.
+// KernelOption reports whether the kernel itself implements an option of mount(8).
 func KernelOption(option string) bool { return fusefs.KernelOption(option) }
 
-// Remount has the kernel use these options, all of them its own, for what is mounted at dir.
+// Remount applies options to the mount at dir. KernelOption must be true for all of them.
 func Remount(dir string, options []string) error { return fusefs.Remount(dir, options) }
 
-// Wait returns when the mount has gone, whoever unmounted it, or was taken from its programs.
+// Wait blocks until any process has unmounted the mount, or until Seize has taken it.
 func (m *Mount) Wait() { m.srv.Wait() }
 
-// Unmount takes the mount away. Kind Busy if a program still uses it.
+// Unmount removes the mount. Kind Busy: a program still uses it.
 func (m *Mount) Unmount() error {
 	if err := m.srv.Unmount(); err != nil {
 		return lcfs.E("unmount", lcfs.Busy, err)
@@ -66,22 +66,21 @@ func (m *Mount) Unmount() error {
 	return nil
 }
 
-// Abandon takes the mount out of the tree although programs use it; they go on with what
-// they have open. See Seize.
+// Abandon detaches the mount from the directory tree even if programs use it. Their open files go
+// on working. See also Seize.
 func (m *Mount) Abandon() { _ = m.srv.Detach() }
 
-// Seize takes the mount away although programs use it, and reports whether any did: they get
-// errors from then on, and so does what they are waiting for. What they have stored through
-// mappings is taken over first, if that takes no longer than patience. It is for a process that is
-// about to end, and called once.
+// Seize removes the mount even if programs use it, and reports whether any did. Their pending and
+// later calls fail. Seize first writes back their dirty memory mappings, for at most patience. Call
+// it once, in a process that is about to exit.
 func (m *Mount) Seize(patience time.Duration) (used bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	unmounted := make(chan error, 1)
-	go func() { // either step waits for servers, if there is a lot to write
+	go func() { // both steps wait for the servers if there is much to write
 		err := m.srv.Unmount()
 		if err != nil {
-			_ = m.srv.WriteBack(ctx) // Close says what is lost
+			_ = m.srv.WriteBack(ctx) // Close reports any loss
 		}
 		unmounted <- err
 	}()
@@ -92,17 +91,17 @@ func (m *Mount) Seize(patience time.Duration) (used bool) {
 		}
 	case <-ctx.Done():
 	}
-	_ = m.srv.Detach() // it fails if it has gone meanwhile
+	_ = m.srv.Detach() // fails if the mount has gone meanwhile
 	m.srv.Refuse()
 	return true
 }
 
-// Device is the mount's number, as the third field of /proc/self/mountinfo has it.
+// Device returns the mount's device number, as in the third field of /proc/self/mountinfo.
 func (m *Mount) Device() string { return m.srv.Device() }
 
-// Detach takes what lcfs has mounted at dir out of the tree, although its process has died.
+// Detach removes the lcfs mount at dir from the directory tree, even if its process has died.
 func Detach(dir string) error { return fusefs.Detach(dir) }
 
-// SyncAll has the mount that path lies in make everything durable, for whoever may read what is
-// there. Kind Unsupported: its process is of a release that cannot be asked.
+// SyncAll makes all changes durable in the mount that contains path. The caller needs only read
+// access to path. Kind Unsupported: the mount runs a release that lacks this request.
 func SyncAll(path string) error { return fusefs.Sync(path) }

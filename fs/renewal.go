@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	catchUpEvery = 2 * time.Second // between two questions whether all mounts have the new key
-	// between two looks whether another mount of this machine is done
+	catchUpEvery = 2 * time.Second // between checks whether all mounts have the new key
+	// between checks whether another mount of this machine has finished the renewal
 	turnEvery = time.Minute
 )
 
-// renewOn has everything sealed with the volume's present key that can be changed in place,
-// whenever there is another one. That is for a mount with the root key, as only it can have the
-// others refuse the old key in the end.
+// renewOn reseals, after each change of the volume's key, all data that can be resealed in place.
+// Only a mount with the root key does this, because only that key can retire the old key at the
+// end.
 func (v *Volume) renewOn(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
@@ -43,7 +43,8 @@ func (v *Volume) renewOn(ctx context.Context) {
 	}
 }
 
-// renew does it once, unless another mount of this machine is at it.
+// renew runs one renewal and retires the old keys, unless another mount of this machine is doing
+// so.
 func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 	if v.cfg.LastKeyring != "" {
 		f, err := os.OpenFile(v.cfg.LastKeyring+".renewal", os.O_CREATE|os.O_RDWR, 0o600)
@@ -64,14 +65,14 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 		return err
 	}
 	if err := w.Run(ctx); err != nil {
-		// what mounts have sent since that they had sealed before they had the new key
+		// the second run covers rows that other mounts sealed before they had the new key
 		return err
 	}
 	taken, err := v.past.All(ctx)
 	if err != nil {
 		return err
 	}
-	next := uint64(1) // the first snapshot that can have nothing of before
+	next := uint64(1) // the first snapshot that is free of the old keys
 	for _, s := range taken {
 		next = max(next, s.Number+1)
 	}
@@ -84,8 +85,8 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 	return err
 }
 
-// caughtUp waits until no mount can send anything any more that it has sealed with an old key. One
-// that sleeps may take its time.
+// caughtUp waits until no mount can still send data sealed with an old key. A sleeping mount can
+// make the wait long.
 func (v *Volume) caughtUp(ctx context.Context) error {
 	for {
 		r, err := v.session.Members(ctx)

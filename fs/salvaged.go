@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Salvaged lists the directories with what mounts had to undo, as long as nobody has removed them.
-// Paths are from the root directory.
+// Salvaged lists the directories in lost+found in which mounts have saved undone changes. The paths
+// are relative to the volume's root directory.
 func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 	for i := 1; ; i++ {
 		home := salvage.Home(i)
@@ -29,7 +29,7 @@ func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 			return nil, err
 		}
 		for _, d := range list {
-			if d.Type != meta.TypeDir>>12 || !salvage.Plain(d.Name) { // somebody else's
+			if d.Type != meta.TypeDir>>12 || !salvage.Plain(d.Name) { // not made by a mount
 				continue
 			}
 			_, err := in.ops.Lookup(ctx, d.Ino, salvage.ListName)

@@ -12,30 +12,30 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Slot is one way into the volume.
+// Slot is an entry of the keyring: a machine or a passphrase that can open the volume.
 type Slot struct {
 	Label string `json:"label"`
 	Kind  string `json:"kind"` // "machine" or "passphrase"
-	// number of the keyring that it came with; they are counted from 1
+	// number of the keyring that added the slot, counted from 1
 	Keyring   uint64     `json:"keyring"`
-	Since     *time.Time `json:"since,omitempty"` // not known of slots that the first release made
-	Recipient string     `json:"recipient"`       // as 'lcfs key show' has it on the machine
-	Here      bool       `json:"here"`            // this mount uses it
-	Owner     bool       `json:"owner"`           // it made the volume, and cannot be taken out
+	Since     *time.Time `json:"since,omitempty"` // nil for slots that the first release made
+	Recipient string     `json:"recipient"`       // as 'lcfs key show' prints it on the machine
+	Here      bool       `json:"here"`            // this mount uses the slot
+	Owner     bool       `json:"owner"`           // the slot created the volume and cannot be removed
 	ReadOnly  bool       `json:"read_only,omitempty"`
-	Mounts    []Place    `json:"mounts"` // that there are now
-	// where the volume was mounted last, if it is not now and the masters know
+	Mounts    []Place    `json:"mounts"` // the member's current mounts
+	// the member's last mount, if it has none now and the masters know one
 	Last *Place `json:"last,omitempty"`
 }
 
-// Place is where somebody has mounted the volume.
+// Place says where and since when a member has mounted the volume.
 type Place struct {
 	Host  string    `json:"host"`
 	Mount string    `json:"mount"`
 	Since time.Time `json:"since"`
 }
 
-// Slots lists who may open the volume now.
+// Slots lists the slots of the current keyring, each with its mounts.
 func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	k, err := v.newest(ctx)
 	if err != nil {
@@ -70,8 +70,8 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	return list, nil
 }
 
-// Nameless lists the mounts that do not say whose they are. They are of the first release, and end
-// when the volume's key is changed.
+// Nameless lists the mounts that name no member. They run the first release, and they end when the
+// volume's key changes.
 func (v *Volume) Nameless(ctx context.Context) (list []Place, err error) {
 	places, err := v.places(ctx)
 	for _, p := range places {
@@ -82,7 +82,7 @@ func (v *Volume) Nameless(ctx context.Context) (list []Place, err error) {
 	return list, err
 }
 
-// places are empty if the master that leads is of the first release.
+// places returns the members' mounts, or none if the leader runs the first release.
 func (v *Volume) places(ctx context.Context) ([]*wire.Place, error) {
 	if !v.session.Welcome().Members {
 		return nil, nil
@@ -95,29 +95,29 @@ func placeOf(p *wire.Place) Place {
 	return Place{Host: p.Host, Mount: p.Mount, Since: time.Unix(0, p.At)}
 }
 
-// AddSlot lets the holder of recipient ("age1…") open the volume too. cfg.Keys must hold the
-// volume's root key. Kinds as those of keys.Keyring.AddSlot.
+// AddSlot lets the holder of recipient ("age1…") open the volume. Config.Keys must hold the
+// volume's root key. The error kinds are those of keys.Keyring.AddSlot.
 func (v *Volume) AddSlot(ctx context.Context, label, recipient, member string) error {
 	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AddSlot(v.cfg.Keys, label, recipient, member)
 	})
 }
 
-// AddReader is AddSlot for a member who may read and change nothing.
+// AddReader is like AddSlot, but the new member may only read.
 func (v *Volume) AddReader(ctx context.Context, label, recipient, member string) error {
 	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AddSlotWith(v.cfg.Keys, keys.RightRead, label, recipient, member)
 	})
 }
 
-// OnlyReads reports whether this mount changes nothing: as Config.ReadOnly says, or as its member
-// may not.
+// OnlyReads reports whether this mount is read-only, because of Config.ReadOnly or because its
+// member may only read.
 func (v *Volume) OnlyReads() bool { return v.cfg.ReadOnly }
 
-// Rotate changes the volume's key: what is written from now on, on all mounts, is sealed with the
-// new one, which is not given to the holders of these recipients. They are out within seconds.
-// cfg.Keys must hold the volume's root key. Kinds as those of keys.Keyring.Rotate; Unsupported if
-// the masters are of a release that cannot take anybody out.
+// Rotate changes the volume's key and removes the slots of the recipients in gone. All mounts seal
+// later writes with the new key. The removed members do not get that key, and lose access within
+// seconds. Config.Keys must hold the volume's root key. The error kinds are those of
+// keys.Keyring.Rotate, and Unsupported if the masters run a release that cannot remove members.
 func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 	if !v.session.Welcome().Members {
 		return lcfs.Errorf("change the key", lcfs.Unsupported, "the master that leads is of an older release")
@@ -137,8 +137,8 @@ func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 	})
 }
 
-// change puts the keyring that next makes of the present one in its place. Kind Conflict: the
-// masters have another one, which this mount does not take.
+// change replaces the keyring with the result of next. Kind Conflict: the masters have another
+// keyring, which this mount does not accept.
 func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Keyring, error)) error {
 	if v.cfg.ReadOnly {
 		return lcfs.Errorf("change the keyring", lcfs.NotPermitted, "this mount is read-only")
@@ -157,17 +157,17 @@ func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Key
 			err = v.putKeyring(ctx, k.Bytes())
 		}
 		if err == nil {
-			v.Rekeyed(k.Bytes()) // masters of the first release do not say so
+			v.Rekeyed(k.Bytes()) // masters of the first release do not announce it
 			return nil
 		}
-		if refused = err; lcfs.KindOf(err) != lcfs.Conflict { // then somebody else was faster
+		if refused = err; lcfs.KindOf(err) != lcfs.Conflict { // Conflict: another mount was faster
 			return err
 		}
 	}
 }
 
-// newest returns the keyring as it is now. Masters of the first release show it to new sessions
-// only.
+// newest returns the masters' current keyring. Masters of the first release send it only to new
+// sessions, so for them newest opens one.
 func (v *Volume) newest(ctx context.Context) (*keys.Keyring, error) {
 	if v.session.Welcome().Members {
 		return v.Keyring(), nil

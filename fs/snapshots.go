@@ -10,20 +10,22 @@ import (
 )
 
 type (
-	// Snapshot is the volume as it was at some moment. It has the methods of Files that read, and
-	// inodes the same numbers.
+	// Snapshot is the read-only state of the volume at one moment. It has the reading methods of
+	// Files, and its inodes have the same numbers as in the volume.
 	Snapshot = snapshotfs.Snapshot
-	// SnapshotInfo is what the masters tell of one.
+	// SnapshotInfo is the masters' description of a snapshot.
 	SnapshotInfo = snapshotfs.Info
 )
 
-// SnapshotTimes is an extended attribute of .snapshots: when each was taken, by name, as JSON.
+// SnapshotTimes names an extended attribute of .snapshots. Its value is a JSON object that maps
+// each snapshot's name to the time it was taken.
 const SnapshotTimes = snapshotfs.Times
 
-// Snapshots returns which snapshots there are, the oldest first.
+// Snapshots lists the snapshots, oldest first.
 func (in *inspector) Snapshots(ctx context.Context) ([]SnapshotInfo, error) { return in.past.All(ctx) }
 
-// Snapshot returns the one with a name, of which "latest" is the newest. Kind NotFound.
+// Snapshot returns the snapshot with this name; "latest" means the newest. Kind NotFound: there is
+// no such snapshot.
 func (in *inspector) Snapshot(ctx context.Context, name string) (*Snapshot, error) {
 	if name == snapshotfs.Latest {
 		all, err := in.past.All(ctx)
@@ -37,7 +39,7 @@ func (in *inspector) Snapshot(ctx context.Context, name string) (*Snapshot, erro
 	return in.past.Find(ctx, name)
 }
 
-// allFiles finds the bytes of files, also of those in snapshots.
+// allFiles finds the extents of files, both in the present volume and in snapshots.
 type allFiles struct {
 	ops.ExtentStore
 	past *snapshotfs.Snapshots

@@ -13,26 +13,26 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// verifyPerServer is how many chunks are verified at once for each chunkserver. Each has some
-// replicas, so that a server with several disks has work for most of them, and who waits for the
-// only disk of a server does not take it for dead.
+// verifyPerServer is how many chunks are verified at once for each chunkserver. Each chunk has
+// several replicas, so the number keeps most disks of a large server busy. It is small enough that
+// a request queued at a server's only disk does not time out.
 const verifyPerServer = 4
 
-// Verification is what Verify found.
+// Verification is the result of Verify.
 type Verification struct {
 	Files   int      `json:"files"`
 	Chunks  int      `json:"chunks"`
-	Good    int      `json:"good"`    // replicas whose bytes make the committed root
+	Good    int      `json:"good"`    // replicas whose bytes match the committed root
 	Damaged int      `json:"damaged"` // replicas whose bytes do not
 	Missing int      `json:"missing"` // replicas that did not answer, or are not written yet
-	Faults  []string `json:"faults"`  // a line for each that is not good
+	Faults  []string `json:"faults"`  // one line for each replica that is not good
 
 	Lost []lcfs.ChunkID `json:"lost"` // chunks of which no chunkserver has a good replica
-	// chunks without a good replica, of which a server that does not answer now may have one
+	// chunks with no good replica found, but with a replica on a server that does not answer now
 	Away []lcfs.ChunkID `json:"away,omitempty"`
 }
 
-// Add joins what was found in other chunks.
+// Add merges the result for other chunks into r.
 func (r *Verification) Add(other Verification) {
 	r.Chunks += other.Chunks
 	r.Good += other.Good
@@ -43,8 +43,8 @@ func (r *Verification) Add(other Verification) {
 	r.Away = append(r.Away, other.Away...)
 }
 
-// Verify makes every replica of the chunks be read from disk and checks it against the committed
-// root, whose authenticator is checked too. A chunk that is gone meanwhile counts as nothing.
+// Verify has every replica of the chunks read from disk, and checks it against the committed root.
+// It also checks the root's authenticator. It skips chunks that no longer exist.
 func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verification, error) {
 	result := &Verification{}
 	for _, id := range chunks {
@@ -67,7 +67,7 @@ func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verifi
 	return result, nil
 }
 
-// verifyChunk adds to result what the replicas of a chunk are like.
+// verifyChunk verifies the replicas of one chunk and adds the findings to result.
 func (in *inspector) verifyChunk(ctx context.Context, row *wire.ChunkRow, result *Verification) {
 	id, good, away := lcfs.ChunkID(row.Id), false, false
 	if len(row.Replicas) == 0 {
@@ -97,7 +97,7 @@ func (in *inspector) verifyChunk(ctx context.Context, row *wire.ChunkRow, result
 	}
 }
 
-// checkRow checks that length and root of a chunk are those that a key holder committed.
+// checkRow checks that a holder of the volume's key committed the chunk's length and root.
 func (in *inspector) checkRow(row *wire.ChunkRow) error {
 	h, err := seal.ParseHeader(row.Header)
 	if err != nil {
@@ -114,14 +114,14 @@ func (in *inspector) checkRow(row *wire.ChunkRow) error {
 	return k.VerifyCommit(row.Header, int64(row.Length), root, mac)
 }
 
-// closed closes a chunk that this mount still writes to, and waits until its replicas on the
-// servers that serve have been brought to one length. A chunk of another mount stays open.
+// closed closes a chunk that this mount still writes to, and waits until its replicas on serving
+// chunkservers have the same length. A chunk of another mount stays open.
 func (in *inspector) closed(ctx context.Context, row *wire.ChunkRow) (*wire.ChunkRow, error) {
 	const patience = 20 * time.Second
 	id := lcfs.ChunkID(row.Id)
 	if row.State == uint32(meta.ChunkOpen) {
 		if err := in.chunks.CloseChunk(ctx, id, nil); err != nil {
-			return row, nil // not ours: its replicas count as not reached
+			return row, nil // another mount's chunk: its replicas count as not reached
 		}
 	}
 	for end := time.Now().Add(patience); time.Now().Before(end); {
@@ -145,8 +145,7 @@ func (in *inspector) closed(ctx context.Context, row *wire.ChunkRow) (*wire.Chun
 	return row, nil
 }
 
-// verifyReplicas has all replicas of a chunk read at the same time, and returns what is wrong with
-// each.
+// verifyReplicas verifies all replicas of a chunk in parallel, and returns the error of each.
 func (in *inspector) verifyReplicas(ctx context.Context, row *wire.ChunkRow) []error {
 	errs := make([]error, len(row.Replicas))
 	var readers sync.WaitGroup
@@ -157,8 +156,9 @@ func (in *inspector) verifyReplicas(ctx context.Context, row *wire.ChunkRow) []e
 	return errs
 }
 
-// verifyReplica has a replica read. Kinds: Corrupt; NotFound: its server answers, and does not have
-// the chunk, or not all of it; others: it may have it.
+// verifyReplica has a chunkserver read its replica, and checks the result. Kind Corrupt: the bytes
+// are wrong. Kind NotFound: the server answers, but lacks all or part of the chunk. After any other
+// error, the server may still have a good replica.
 func (in *inspector) verifyReplica(ctx context.Context, row *wire.ChunkRow, r *wire.Replica) error {
 	length, leaves, err := in.servers.Leaves(ctx, row, lcfs.ServerID(r.Server))
 	if err != nil {

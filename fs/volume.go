@@ -28,33 +28,32 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// farewell is how long a volume that is closed waits for the masters to hear of it.
+// farewell is how long Close waits for the masters to confirm the end of the session.
 const farewell = 5 * time.Second
 
-// Config says what to open, and as whom.
+// Config says which volume to open, and with which credentials.
 type Config struct {
-	Masters     []string       // HOST:PORT; one that answers is enough, it tells the others
-	Identity    *pki.Identity  // what the cluster knows this machine by
-	Keys        *keys.Identity // what opens the volume
+	Masters     []string       // HOST:PORT; one that answers is enough, as it names the others
+	Identity    *pki.Identity  // identifies this machine to the cluster
+	Keys        *keys.Identity // opens the volume
 	Name        string         // mount point or the like, for `lcfs status`
 	Host        string         // this machine's name, for `lcfs status`
-	Zone        string         // where this machine stands: replicas there are read first
-	ReadOnly    bool           // changes nothing in the volume, neither for programs nor by itself
+	Zone        string         // this machine's zone: replicas there are read first
+	ReadOnly    bool           // neither programs nor background work change the volume
 	MemoryLimit int64          // bytes for data not written yet and for caches; 0 = 256 MiB
 	Network     client.Network // zero = TCP
-	// never stops, not even while the machine sleeps; nil = the kernel's
+	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
-	// how long to look for a master that leads; 0 = until the context ends
+	// how long to look for the leader; 0 = until the context ends
 	LookFor time.Duration
-	// directory for the ids of this machine's sessions, which has to vanish when it restarts; "" =
-	// none
+	// directory for the ids of this machine's sessions, which must vanish at a reboot; "" = none
 	Remains string
-	// file for the last keyring that this machine has seen: no older one is taken. In a
-	// directory that exists; "" = none
+	// file for the last keyring that this machine has seen; the mount refuses older keyrings. The
+	// file's directory must exist. "" = none
 	LastKeyring string
-	Metrics     *Metrics // show what programs do here; nil = none
+	Metrics     *Metrics // counts this mount's operations; nil = none
 	Log         *slog.Logger
-	Fault       *fault.Set // nil but for tests
+	Fault       *fault.Set // nil except in tests
 }
 
 // Volume is an open volume. Safe for concurrent use.
@@ -72,20 +71,20 @@ type Volume struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	kernel  atomic.Pointer[fusefs.Server] // nil: not mounted
-	tally   tally.Counter                 // of what programs do in the mount
+	tally   tally.Counter                 // counts the operations of programs
 	left    atomic.Int64                  // KiB that the servers did not have at the last CutOff
 
 	mu     sync.Mutex
-	joined bool // all parts are there
-	alone  bool // the lease on the whole volume came before them
+	joined bool // start has run: all parts exist
+	alone  bool // the lease on the whole volume arrived before that
 }
 
-// Lives reports whether the process of a session runs on this machine, if Config.Remains of its
-// volume is a directory in dir.
+// Lives reports whether the process of a session runs on this machine. It finds only sessions whose
+// Config.Remains is a subdirectory of dir.
 func Lives(dir string, sid lcfs.SessionID) bool { return session.Lives(dir, sid) }
 
-// ErrNoSlot is in the error of Open if the keys are not among those that open the volume: somebody
-// who holds its root key has to add them.
+// ErrNoSlot is in the error of Open if the keyring has no slot for the keys. The holder of the
+// volume's root key has to add one.
 var ErrNoSlot = lcfs.Errorf("open volume", lcfs.Unauthenticated, "these keys have no slot in its keyring")
 
 // ErrOldKeyring is in the error of Open if the masters have an older keyring than
@@ -93,10 +92,11 @@ var ErrNoSlot = lcfs.Errorf("open volume", lcfs.Unauthenticated, "these keys hav
 var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
 	"its keyring is older than the last that this machine has seen")
 
-// Open opens a volume. Once there is a master it may have to wait until another mount has given
-// back the lease, or has been silent for long enough: ctx bounds that. Kind NotFound: the cluster
-// has no volume yet, or an unfinished one (Format), or says so. Unavailable: no master answers.
-// Unauthenticated: no slot, or another volume than the keys' one.
+// Open opens a volume. After reaching the leader, it may have to wait until another mount returns
+// its lease or has been silent for long enough; ctx bounds that wait. Error kinds:
+//   - NotFound: the masters report no volume, or Format has not finished.
+//   - Unavailable: no master answers.
+//   - Unauthenticated: the keys have no slot, or belong to another volume.
 func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
 		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "it is not finished")
@@ -146,10 +146,10 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 	return v, nil
 }
 
-// join makes the parts of a volume that has been unlocked, for start to run. newKey is called when
-// there is another key to write with.
+// join creates the parts of an unlocked volume; start runs them. It returns the function to call
+// when the key for writing changes.
 func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
-	for _, s := range k.Slots() { // the masters would refuse what it changes
+	for _, s := range k.Slots() { // the masters would refuse the changes of a read-only member
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
 	lost := losses.New()
@@ -202,8 +202,8 @@ func (v *Volume) start(ctx context.Context) error {
 	return err
 }
 
-// Close makes everything durable and ends the session. ctx bounds the wait; if it ends first, what
-// was not durable may be lost, and the error says so.
+// Close makes all changes durable and ends the session. If ctx ends first, changes that were not
+// durable yet may be lost, and the error says so.
 func (v *Volume) Close(ctx context.Context) error {
 	err := v.ops.Leave(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -213,7 +213,7 @@ func (v *Volume) Close(ctx context.Context) error {
 	if err = errors.Join(err, v.salvage(ctx)); err != nil {
 		return errors.Join(err, v.end(ctx))
 	}
-	// nothing can be lost any more, and the masters may have gone
+	// all changes are durable, so do not wait long for masters that may be gone
 	brief, cancel := context.WithTimeout(ctx, farewell)
 	defer cancel()
 	if err := v.end(brief); err != nil {
@@ -228,8 +228,8 @@ func (v *Volume) unsent() int64 {
 	return (left + 1023) >> 10
 }
 
-// CutOff returns an error if no master answers, or the chunkservers have taken nothing since it was
-// called last: it says what they do not have yet. Kind Unavailable.
+// CutOff returns an error of Kind Unavailable if no master answers, or if the chunkservers have
+// taken none of the unwritten data since the last call. The error says how much data is unwritten.
 func (v *Volume) CutOff() error {
 	left := v.unsent()
 	before := v.left.Swap(left)
@@ -244,11 +244,11 @@ func (v *Volume) CutOff() error {
 	return nil
 }
 
-// salvage keeps what was undone, as far as that is possible before ctx ends; then end breaks it
-// off.
+// salvage saves undone changes in lost+found until ctx ends. Volume.end stops any work that
+// remains.
 func (v *Volume) salvage(ctx context.Context) error {
 	if ctx.Err() != nil {
-		return nil // whoever closes has heard that something is lost
+		return nil // Close already reports a loss
 	}
 	done := make(chan error, 1)
 	v.running.Go(func() { done <- v.keeper.Finish(ctx) })
@@ -271,7 +271,8 @@ func (v *Volume) end(ctx context.Context) error {
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		// they may wait for a master that does not come back; without a session they give up
+		// the parts may wait for a master that never returns; closing the session makes them give
+		// up
 	}
 	err := v.session.Close(ctx)
 	<-ended
@@ -288,8 +289,8 @@ func (v *Volume) end(ctx context.Context) error {
 	return err
 }
 
-// Sync makes everything durable that was written before, also through mappings, and says what was
-// lost since it was called last. That is in lost+found then.
+// Sync makes all earlier writes durable, including writes through memory mappings. Its error
+// reports the losses since the last call; the lost data is in lost+found by then.
 func (v *Volume) Sync(ctx context.Context) (err error) {
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)
@@ -297,7 +298,8 @@ func (v *Volume) Sync(ctx context.Context) (err error) {
 	return errors.Join(err, v.ops.SyncAll(ctx), v.keeper.Save(ctx))
 }
 
-// flush is Sync for a snapshot: it takes nothing from those who have to hear what was lost.
+// flush does the work of Sync before a snapshot. It leaves losses unreported, so that the next Sync
+// still reports them.
 func (v *Volume) flush(ctx context.Context) (err error) {
 	v.mu.Lock()
 	joined := v.joined
@@ -311,20 +313,21 @@ func (v *Volume) flush(ctx context.Context) (err error) {
 	return errors.Join(err, v.ops.Persist(ctx))
 }
 
-// ID is the volume's id.
+// ID returns the volume's id.
 func (v *Volume) ID() lcfs.VolumeID { return v.Keyring().VID() }
 
-// Masters is where the masters are now.
+// Masters returns the current addresses of the masters.
 func (v *Volume) Masters() []string { return v.session.Masters() }
 
-// Servers is told by the session where the chunkservers are.
+// Servers updates the list of chunkservers. The session calls it; programs should not.
 func (v *Volume) Servers(list *wire.Servers) { v.servers.SetServers(list) }
 
-// Compact is asked for by the masters through the session.
+// Compact starts the compaction that the masters ask for. The session calls it; programs should
+// not.
 func (v *Volume) Compact(c *wire.Compact) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.joined && !v.cfg.ReadOnly { // older masters ask such mounts, too
+	if v.joined && !v.cfg.ReadOnly { // older masters also ask read-only mounts
 		v.ops.Compact(c)
 	}
 }

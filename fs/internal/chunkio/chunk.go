@@ -13,43 +13,45 @@ import (
 
 const (
 	chunkRoom   = lcfs.MaxChunkSize - lcfs.ChunkHeaderSize
-	frameBlocks = 15 // sealed, hashed and sent together: as many as lcfs.MaxAppend has room for
-	// estimated bytes of one commit, redo included; a command may have lcfs.MaxCommand
+	frameBlocks = 15 // blocks sealed, hashed and sent together: as many as fit in lcfs.MaxAppend
+	// limit for the estimated bytes of one commit, redo included; a command may have
+	// lcfs.MaxCommand
 	maxCost = 180 << 10
-	// What a commit has carried as redo goes to the replicas when there is more of it, or nothing
-	// else to do for this long. While commits follow one another, the goroutine looks less and less
-	// often whether that is so: each look wakes a thread.
+	// Bytes that a commit has carried as redo go to the replicas when more have gathered, or when
+	// the chunk has been idle for sendAfter. While commits follow one another, the chunk's
+	// goroutine checks for idleness less and less often, up to maxLook apart: each check wakes a
+	// thread.
 	sendAfter = 2 * time.Millisecond
 	maxLook   = 32 * time.Millisecond
 	// bytes; merkle.Tree.WriteSmall is faster up to here
 	smallWrite = 17 << 10
 )
 
-// chunk is an open chunk. Whoever has the turn seals, appends and starts one commit at a time: its
-// goroutine, or for what takes no time those who wait for it (attend, committed).
+// chunk is an open chunk. The holder of turn seals, appends and starts one commit at a time. The
+// holder is the chunk's goroutine or, for quick work, another goroutine in attend or committed.
 type chunk struct {
 	w        *Writer
-	compacts bool // for bytes that are sealed again
+	compacts bool // the chunk holds bytes that are sealed again
 	wake     chan struct{}
-	results  chan func() *failure // of the commit and the sync under way: to be called by run
+	results  chan func() *failure // outcomes of the commit and the sync in flight; run calls them
 	turn     sync.Mutex           // taken before w.mu
 
 	// Guarded by w.mu.
 	owner    lcfs.Ino
 	queue    []*Job
-	room     int64 // bytes that no job has been given yet
-	jobs     int   // queued, appended or under commit
-	left     bool  // there are jobs in queue for attend
+	room     int64 // bytes not yet assigned to a job
+	jobs     int   // queued, appended or being committed
+	left     bool  // queue has jobs that wait for attend
 	hurry    bool  // commit when the queue is empty
-	syncRedo bool  // sync what the masters have as redo
-	retired  bool  // no further jobs
-	there    bool  // the master has opened it
-	past     bool  // its session has ended
+	syncRedo bool  // sync the bytes that the masters hold as redo
+	retired  bool  // the chunk takes no further jobs
+	there    bool  // the masters have opened the chunk
+	past     bool  // the chunk's session has ended
 	opened   time.Time
-	last     time.Time // of a commit
+	last     time.Time // time of the last commit
 
 	// Guarded by turn.
-	header    []byte // nil: none was opened
+	header    []byte // nil: the masters opened no chunk
 	id        lcfs.ChunkID
 	keys      *seal.Keys
 	blocks    *seal.Chunk
@@ -57,28 +59,28 @@ type chunk struct {
 	tree      *merkle.Tree
 	out       []byte            // sealed and not sent
 	hashed    int               // bytes of out that are in the tree
-	tail      uint32            // offset behind out
+	tail      uint32            // chunk offset of the end of out
 	length    uint32            // committed
-	root      lcfs.Hash         // over length
+	root      lcfs.Hash         // covers the first length bytes
 	syncedTo  uint32            // synced on all replicas, as far as the masters know
-	synced    *synced           // not told to the masters yet
+	synced    *synced           // a sync that the masters do not know yet
 	batch     batch             // appended since the last commit began
-	busy      bool              // a commit is under way
+	busy      bool              // a commit is in flight
 	unsent    func(attend bool) // sends that commit; taken before the turn ends
-	syncing   bool              // a sync for redo is under way
-	used      time.Time         // when there was last something to do
-	looks     time.Time         // when the goroutine is woken to see how long ago that is
-	lookIn    time.Duration     // how long before that it was asked to; 0 after a rest
-	spareRedo []byte            // memory of a batch that is committed
+	syncing   bool              // a sync of redo is in flight
+	used      time.Time         // when the chunk last had work
+	looks     time.Time         // when the next check for idleness wakes the goroutine
+	lookIn    time.Duration     // the delay of that check; 0 after an idle period
+	spareRedo []byte            // buffer of a committed batch, for reuse
 }
 
-// batch is what one commit takes.
+// batch holds the jobs of one commit.
 type batch struct {
 	jobs []placed
 	cost int    // estimated bytes of the commit without redo
 	size int64  // bytes appended
-	redo []byte // all that was appended, if that is little
-	wait bool   // somebody waits for one of the jobs
+	redo []byte // the appended bytes, while they are few enough for redo
+	wait bool   // a caller waits for one of the jobs
 }
 
 type placed struct {
@@ -99,10 +101,11 @@ func (c *chunk) poke() {
 	}
 }
 
-// run is the chunk's life.
+// run is the chunk's goroutine: it opens the chunk, works until the chunk is done or fails, and
+// closes it.
 func (c *chunk) run() {
 	defer c.w.wg.Done()
-	c.turn.Lock() // at the end for ever
+	c.turn.Lock() // stays locked after run returns
 	f := c.open()
 	for f == nil && !c.over() {
 		f = c.step()
@@ -158,7 +161,7 @@ func (c *chunk) over() bool {
 	return c.retired && c.jobs == 0 && !c.busy && !c.syncing
 }
 
-// step does one thing, or waits without the turn.
+// step does one piece of work. If there is none, it releases turn and waits.
 func (c *chunk) step() *failure {
 	select {
 	case result := <-c.results:
@@ -193,7 +196,8 @@ func (c *chunk) step() *failure {
 	return nil
 }
 
-// attend does what somebody waits for and takes no time, so that the goroutine need not be woken.
+// attend does the quick work for a waiting caller in the caller's goroutine, so that the chunk's
+// goroutine need not wake.
 func (c *chunk) attend() {
 	if !c.turn.TryLock() {
 		c.poke()
@@ -204,10 +208,11 @@ func (c *chunk) attend() {
 	}
 	send := c.takeUnsent()
 	c.leave()
-	send(true) // without the turn: other jobs are sealed meanwhile, and the answer needs it
+	send(true) // without turn: other jobs are sealed meanwhile, and the answer needs turn
 }
 
-// leave ends a turn of somebody else than the goroutine, and wakes that if there is more to do.
+// leave releases turn for a holder other than the chunk's goroutine, and wakes that goroutine if
+// work remains.
 func (c *chunk) leave() {
 	more := c.redoIsDue()
 	c.w.mu.Lock()
@@ -220,7 +225,7 @@ func (c *chunk) leave() {
 	}
 }
 
-// look has the goroutine see in a moment whether there was nothing to do since.
+// look schedules a wake-up at which the chunk's goroutine checks whether the chunk has been idle.
 func (c *chunk) look() {
 	if now := time.Now(); len(c.out) > 0 && !c.busy && !now.Before(c.looks) {
 		c.lookIn = min(max(2*c.lookIn, sendAfter), maxLook)
@@ -229,7 +234,7 @@ func (c *chunk) look() {
 	}
 }
 
-// work is what a chunk can have to do.
+// work is a chunk's next action.
 type work int
 
 const (
@@ -238,7 +243,7 @@ const (
 	toCommit
 )
 
-// next says what to do now. w.mu is held, and the turn.
+// next returns the next action. w.mu is held, and so is turn.
 func (c *chunk) next() work {
 	empty := len(c.queue) == 0
 	full := !empty && !c.batch.fits(c.queue[0])
@@ -258,8 +263,8 @@ func (c *chunk) next() work {
 	return toSeal
 }
 
-// act does one thing, and reports whether there was one; with quick, one that waits for no server
-// and cannot fail.
+// act performs the next action and reports whether there was one. With quick, it performs only an
+// action that waits for no server and cannot fail.
 func (c *chunk) act(quick bool) (did bool, f *failure) {
 	c.w.mu.Lock()
 	var j *Job
@@ -315,7 +320,7 @@ func (c *chunk) sealRun(fid lcfs.FID, r Run, n int) *failure {
 		plain := part
 		if len(part) >= size {
 			plain, part = part[:size], part[size:]
-		} else { // gathered where its ciphertext will stand
+		} else { // gather the plaintext where its ciphertext will be
 			plain = c.out[len(c.out)+8 : len(c.out)+8 : cap(c.out)]
 			for len(plain) < size {
 				if len(part) == 0 {
@@ -335,8 +340,8 @@ func (c *chunk) sealRun(fid lcfs.FID, r Run, n int) *failure {
 	return nil
 }
 
-// hash puts what is sealed into the tree, and into the redo of the next commit while that is
-// little.
+// hash adds the newly sealed bytes to the tree, and to the redo of the next commit while the batch
+// is small.
 func (c *chunk) hash() {
 	p := c.out[c.hashed:]
 	if len(p) <= smallWrite {
@@ -353,7 +358,7 @@ func (c *chunk) hash() {
 	c.hashed = len(c.out)
 }
 
-// send hands out what is sealed.
+// send sends the sealed bytes to the replicas.
 func (c *chunk) send() *failure {
 	if len(c.out) == 0 {
 		return nil
@@ -370,8 +375,8 @@ func (c *chunk) send() *failure {
 	return nil
 }
 
-// closeAtMaster closes the chunk at its committed length; the masters do so by
-// themselves if this fails.
+// closeAtMaster closes the chunk at its committed length. If the request fails, the masters close
+// the chunk later by themselves.
 func (c *chunk) closeAtMaster(suspects []string) {
 	if c.header == nil || c.w.ctx.Err() != nil {
 		return

@@ -10,8 +10,9 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Bytes that the masters keep of a chunk as redo. Each sync of the replicas delays the commits
-// beside it, so it comes late, but leaves room for those commits.
+// Limits for the bytes of one chunk that the masters keep as redo. A sync of the replicas delays
+// the commits that run beside it. So the sync starts late, at syncRedoAt, but leaves room for those
+// commits, up to mostRedo.
 const (
 	syncRedoAt = lcfs.MaxRedoChunk * 7 / 16
 	mostRedo   = lcfs.MaxRedoChunk * 15 / 16
@@ -24,8 +25,8 @@ type synced struct {
 	receipts [][]byte
 }
 
-// redoIsDue reports whether it is time to sync what the masters keep as redo: once a
-// second, or when it grows.
+// redoIsDue reports whether the replicas should now sync the bytes that the masters keep as redo:
+// once a second, or when the redo has grown large.
 func (c *chunk) redoIsDue() bool {
 	if c.syncing || c.synced != nil || c.syncedTo >= c.length {
 		return false
@@ -35,8 +36,8 @@ func (c *chunk) redoIsDue() bool {
 	return c.syncRedo || c.length-max(c.syncedTo, lcfs.ChunkHeaderSize) > syncRedoAt
 }
 
-// startSync has the replicas sync what is committed, beside further commits; the next one tells the
-// masters.
+// startSync has the replicas sync the committed bytes while further commits go on. The next commit
+// reports the sync to the masters.
 func (c *chunk) startSync() *failure {
 	if f := c.send(); f != nil {
 		return f
@@ -63,8 +64,8 @@ func (c *chunk) startSync() *failure {
 	return nil
 }
 
-// carries reports whether the next commit has all that was sealed since the last one as redo:
-// little data that somebody waits for. The replicas get and sync it later.
+// carries reports whether the next commit carries its sealed bytes as redo. It does so for a small
+// batch that a caller waits for. The replicas get and sync the bytes later.
 func (c *chunk) carries() bool {
 	synced := max(c.syncedTo, lcfs.ChunkHeaderSize)
 	if c.synced != nil {
@@ -75,7 +76,7 @@ func (c *chunk) carries() bool {
 		c.tail-synced <= mostRedo
 }
 
-// startCommit commits all that was sealed, beside further jobs.
+// startCommit starts the commit of all sealed jobs. The chunk can seal further jobs meanwhile.
 func (c *chunk) startCommit() *failure {
 	c.hash()
 	commit := &meta.ChunkCommit{Chunk: c.id, Old: c.length, Length: c.tail, Root: c.tree.Root()}
@@ -95,7 +96,8 @@ func (c *chunk) startCommit() *failure {
 	return nil
 }
 
-// start has a commit made. What it does not carry, the replicas sync first.
+// start starts a commit. If the commit has new bytes and does not carry them as redo, the replicas
+// sync them first.
 func (c *chunk) start(b batch, commit *meta.ChunkCommit) {
 	c.busy = true
 	if err := c.w.cfg.Fault.At("chunkio.commit"); err != nil {
@@ -117,7 +119,7 @@ func (c *chunk) start(b batch, commit *meta.ChunkCommit) {
 	}()
 }
 
-// commit gives a batch to the Committer. send is that of Starter.
+// commit passes a batch to the Committer. send works as in Starter.
 func (c *chunk) commit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
 	cuts, chunks := b.cuts(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
 	done := func(err error) {
@@ -133,7 +135,8 @@ func (c *chunk) commit(b batch, commit *meta.ChunkCommit) (send func(attend bool
 	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, cuts, chunks)) }() }
 }
 
-// takeUnsent returns the function that sends the commit which was started in this turn, if any.
+// takeUnsent returns the function that sends the commit started while turn was held. Without such a
+// commit, the function does nothing.
 func (c *chunk) takeUnsent() (send func(attend bool)) {
 	send, c.unsent = c.unsent, nil
 	if send == nil {
@@ -142,8 +145,8 @@ func (c *chunk) takeUnsent() (send func(attend bool)) {
 	return send
 }
 
-// committed takes the outcome of a commit. Only if it failed, or somebody else has the turn, it is
-// left to the goroutine.
+// committed handles the outcome of a commit. It leaves the work to the chunk's goroutine only if
+// the commit failed or turn is taken.
 func (c *chunk) committed(b batch, commit *meta.ChunkCommit, f *failure) {
 	if f == nil && c.turn.TryLock() {
 		c.finish(b, commit, nil)
@@ -153,7 +156,8 @@ func (c *chunk) committed(b batch, commit *meta.ChunkCommit, f *failure) {
 	c.results <- func() *failure { return c.finish(b, commit, f) }
 }
 
-// cuts returns one cut for each file.
+// cuts returns one FileUpdate for each file, and a separate one for each job that appends or
+// reseals.
 func (b *batch) cuts(blockSize int) []FileUpdate {
 	cuts := make([]FileUpdate, 0, len(b.jobs))
 	at := make(map[lcfs.Ino]int, len(b.jobs))
@@ -192,11 +196,11 @@ func joined(extents []meta.Extent, blockSize int) []meta.Extent {
 	return out
 }
 
-// finish takes the result of a commit. After a failure its jobs are back in the batch.
+// finish applies the result of a commit. After a failure, it puts the jobs back into the batch.
 func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	c.busy = false
 	if f != nil && commit.Redo != nil && lcfs.KindOf(f.err) == lcfs.Limit {
-		// the masters have enough of it
+		// the masters have no room for more redo
 		commit.RedoOff, commit.Redo = 0, nil
 		if f = c.send(); f == nil {
 			c.start(b, commit)
@@ -214,7 +218,7 @@ func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	}
 	c.length, c.root, c.used = commit.Length, commit.Root, time.Now()
 	c.syncedTo, c.spareRedo = max(c.syncedTo, commit.Synced), b.redo
-	if c.synced != nil && c.synced.length <= c.syncedTo { // overtaken by this commit's own
+	if c.synced != nil && c.synced.length <= c.syncedTo { // this commit reported a later sync
 		c.synced = nil
 	}
 	c.w.progress(c, len(b.jobs))
@@ -224,7 +228,7 @@ func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	return nil
 }
 
-// stage is what a chunk was doing when it failed.
+// stage is the step at which a chunk failed.
 type stage int
 
 const (
@@ -238,7 +242,7 @@ type failure struct {
 	err   error
 }
 
-// end closes the chunk. After a failure it finds another one for all that is not committed.
+// end closes the chunk. After a failure, it moves all uncommitted jobs to other chunks.
 func (c *chunk) end(f *failure) {
 	if f == nil {
 		f = c.send()
@@ -246,7 +250,7 @@ func (c *chunk) end(f *failure) {
 	if c.chain != nil {
 		c.chain.Close()
 	}
-	for c.busy || c.syncing { // only then is it certain what is committed
+	for c.busy || c.syncing { // the committed length is certain only after these have finished
 		if again := (<-c.results)(); f == nil {
 			f = again
 		}
@@ -272,10 +276,10 @@ func (c *chunk) end(f *failure) {
 	c.closeAtMaster(suspects)
 }
 
-// elsewhere are refusals of a commit that say nothing against what is in it.
+// elsewhere lists the kinds of refusal that do not blame the content of a commit.
 var elsewhere = []lcfs.Kind{lcfs.ChunkClosed, lcfs.NoSpace, lcfs.Unavailable, lcfs.Unknown}
 
-// again gives jobs to other chunks, or fails those for which there is no hope.
+// again moves jobs to other chunks, and fails the jobs that cannot succeed.
 func (w *Writer) again(jobs []*Job, f *failure) {
 	var retry []*Job
 	now, kind := time.Now(), lcfs.KindOf(f.err)
@@ -291,7 +295,7 @@ func (w *Writer) again(jobs []*Job, f *failure) {
 	for _, j := range jobs {
 		j.again = true
 		lost := w.ctx.Err() != nil || kind == lcfs.Fenced || j.refused
-		if comes { // it waits for room as if it had just begun
+		if comes { // room is being freed: the job's wait for room starts again
 			j.full = time.Time{}
 		}
 		switch {

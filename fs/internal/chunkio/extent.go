@@ -5,9 +5,9 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Join returns the one extent that says what a and b say, if b continues a both in the file and in
-// the chunk. Streams are committed piece by piece; joined with the row in front of it, each new
-// piece leaves one row a window.
+// Join merges a and b into one extent if b continues a both in the file and in the chunk.
+// Sequential writes are committed piece by piece; joining each piece to the extent before it leaves
+// one row for each window.
 func Join(a, b meta.Extent, blockSize int) (meta.Extent, bool) {
 	block := uint32(blockSize)
 	if a.Off+int64(a.Len) != b.Off || a.Off/lcfs.WindowSize != b.Off/lcfs.WindowSize || a.Chunk != b.Chunk ||

@@ -10,7 +10,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// maxKeys bounds the chunk keys that a Reader remembers.
+// maxKeys bounds the chunk keys that a Reader caches.
 const maxKeys = 1024
 
 // Reader reads and opens blocks. Safe for concurrent use.
@@ -21,28 +21,28 @@ type Reader struct {
 	chunks map[chunkKey]*seal.Chunk // guarded by mu
 }
 
-// chunkKey names a chunk as an extent does.
+// chunkKey identifies a chunk as an extent does: by id and key epoch.
 type chunkKey struct {
 	id    lcfs.ChunkID
 	epoch uint32
 }
 
-// NewReader needs Master, Servers and Keys.
+// NewReader returns a Reader. cfg needs Master, Servers and Keys.
 func NewReader(cfg Config) *Reader {
 	return &Reader{cfg: cfg.withDefaults(), chunks: map[chunkKey]*seal.Chunk{}}
 }
 
 // Blocks are consecutive blocks of one run.
 type Blocks struct {
-	Off   uint32   // in the chunk, of the first
-	FID   lcfs.FID // that they were sealed for
-	Plain int      // bytes of plaintext in all of them: all but the last are full
-	Epoch uint32   // of their key, as their extent says; 0 = it does not
+	Off   uint32   // offset of the first block in the chunk
+	FID   lcfs.FID // the file for which the blocks were sealed
+	Plain int      // total bytes of plaintext; all blocks but the last are full
+	Epoch uint32   // the key epoch that their extent names; 0 = it names none
 }
 
-// Read reads blocks into buf, whose length is their sealed size, and opens them in place:
-// with a block size of B, the plaintext of block i is at
-// buf[i*(B+lcfs.BlockOverhead)+8:]. Kinds as Servers.Read's.
+// Read reads blocks into buf, whose length is their sealed size, and opens them in place. With a
+// block size of B, the plaintext of block i is at buf[i*(B+lcfs.BlockOverhead)+8:]. The error kinds
+// are those of Servers.Read.
 func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []byte) error {
 	keys, id, err := r.keys(row, b.Epoch)
 	if err != nil {
@@ -54,7 +54,8 @@ func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []b
 	if kind != lcfs.Unavailable && kind != lcfs.IO || ctx.Err() != nil || b.Off+uint32(len(buf)) <= row.Synced {
 		return err
 	}
-	// Perhaps the replicas have not got it all yet. What was synced ends with a block.
+	// The replicas may not have all the bytes yet. The synced part ends at a block border, so read
+	// block by block, and ask the masters for the redo of the rest.
 	if block := r.cfg.BlockSize; b.Plain > block {
 		for b.Plain > 0 {
 			one := Blocks{b.Off, b.FID, min(block, b.Plain), b.Epoch}
@@ -74,14 +75,16 @@ func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []b
 	return open(buf)
 }
 
-// ReadNear is Read for what can be had in a moment. If it returns false, Read may still succeed.
+// ReadNear is like Read, but succeeds only if the bytes are available at once. If it returns false,
+// Read may still succeed.
 func (r *Reader) ReadNear(row *wire.ChunkRow, b Blocks, buf []byte) bool {
 	keys, _, err := r.keys(row, b.Epoch)
 	return err == nil && r.cfg.Servers.ReadNear(row, b.Off, buf) && r.open(keys, b, buf) == nil
 }
 
-// ReadAround reads what a chunk has from off on into all, sealed as it is, and opens b, which is in
-// it, in buf. Kinds as Servers.Read's: a replica whose bytes for b do not open is bad.
+// ReadAround fills all with the chunk's ciphertext from off on, and opens the blocks b, which lie
+// in that range, into buf. A replica counts as bad if its bytes for b do not open. The error kinds
+// are those of Servers.Read.
 func (r *Reader) ReadAround(ctx context.Context, row *wire.ChunkRow, off uint32, all []byte, b Blocks,
 	buf []byte) error {
 	keys, _, err := r.keys(row, b.Epoch)
@@ -94,7 +97,7 @@ func (r *Reader) ReadAround(ctx context.Context, row *wire.ChunkRow, off uint32,
 	})
 }
 
-// Open opens, in place, blocks that ReadAround has brought along.
+// Open opens, in place, blocks from the ciphertext that ReadAround has fetched.
 func (r *Reader) Open(row *wire.ChunkRow, b Blocks, buf []byte) error {
 	keys, _, err := r.keys(row, b.Epoch)
 	if err != nil {
@@ -116,8 +119,9 @@ func (r *Reader) open(keys *seal.Chunk, b Blocks, p []byte) error {
 	return nil
 }
 
-// keys returns what opens a chunk's blocks. The masters send the header, which names the key: for a
-// removed member they could name one that he has. So the extent, if it says which, has to agree.
+// keys returns the key that opens a chunk's blocks. The header names the key, but the masters send
+// the header, and could name an old key that a removed member still has. So if the extent names an
+// epoch, the header must agree.
 func (r *Reader) keys(row *wire.ChunkRow, epoch uint32) (*seal.Chunk, lcfs.ChunkID, error) {
 	id := lcfs.ChunkID(row.Id)
 	key := chunkKey{id, epoch}

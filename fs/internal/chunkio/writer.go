@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	maxOpen = 6 // open chunks of files' own, before files share them
-	// without a job, another file may go on in a file's own chunk
+	maxOpen = 6 // with more open chunks than this, large files share chunks
+	// another file may take over a file's own chunk after this long without a job
 	adoptAfter = 100 * time.Millisecond
-	idleLife   = 2 * time.Minute  // without a job, a chunk is closed
-	maxLife    = 45 * time.Minute // an open chunk's: its capabilities are good for an hour
-	// a server that failed, if there are others: to fail can take it 15 s and more
+	idleLife   = 2 * time.Minute  // a chunk is closed after this long without a job
+	maxLife    = 45 * time.Minute // age limit of an open chunk: its capabilities last an hour
+	// how long a failed server is avoided, if there are others: each failure can cost 15 s and more
 	avoidFor   = time.Minute
-	maxBackoff = time.Second // before a chunk is opened after failures
+	maxBackoff = time.Second // longest wait before a chunk is opened after failures
 )
 
 // MaxJob is the most plaintext that one job may have, in bytes.
@@ -30,38 +30,39 @@ type Run struct {
 	Parts [][]byte // plaintext; none is empty
 }
 
-// Job is dirty data of one file that goes into one chunk and is committed at once. The Writer reads
-// Runs, and nobody changes them, until Done.
+// Job is dirty data of one file that goes into one chunk and into one commit. The Writer reads Runs
+// until it calls Done; the caller must not change them before.
 type Job struct {
 	Ino     lcfs.Ino
 	FID     lcfs.FID
 	Runs    []Run // ascending, disjoint, at least one and at most 1,000
 	Mtime   int64
-	Append  bool          // as in Cut
-	Instead []meta.Extent // as in Cut
+	Append  bool          // as in FileUpdate
+	Instead []meta.Extent // as in FileUpdate
 	Own     bool          // large or part of something large: goes into a chunk of the file's own
-	Later   bool          // more will follow: the commit may wait for it, or for Hurry
-	// somebody waits for it: if it is small, the commit carries it, and the replicas sync
-	// afterwards
+	Later   bool          // more jobs follow: the commit may wait for them, or for Hurry
+	// Wait says that a caller waits for the job. If the job is small, the commit carries its bytes
+	// as redo, and the replicas sync afterwards.
 	Wait   bool
-	Attend bool // he calls Writer.Attend next
-	// Done is called once, from another goroutine, which holds no lock of a caller: the data is
-	// durable and committed, or lost for good. It must not block.
+	Attend bool // the caller calls Writer.Attend next
+	// Done is called once, when the data is durable and committed, or lost for good. Write never
+	// calls it; the goroutine that does holds no lock of a caller. Done must not block.
 	Done func(error)
 
-	session uint64    // in which it was written
-	size    int64     // in a chunk
+	session uint64    // the session in which the job was written
+	size    int64     // sealed size
 	again   bool      // was in a chunk that failed
 	alone   bool      // was refused together with others
 	refused bool      // was refused alone
-	full    time.Time // first time that there was no room
+	full    time.Time // when the job first found no room
 }
 
-// spare is the owner of a chunk that no file has taken yet; 0 owns the one that small files share.
+// spare is the owner of a chunk that no file has taken yet. Owner 0 has the chunk that small files
+// share.
 const spare = lcfs.Ino(1<<64 - 1)
 
-// compacted is the owner of the chunk for bytes that are sealed again. They are old, and likely to
-// stay.
+// compacted is the owner of the chunk for bytes that are sealed again. Such bytes are old and
+// likely to stay, so they get a chunk of their own.
 const compacted = spare - 1
 
 // Writer puts jobs into open chunks. Safe for concurrent use.
@@ -72,27 +73,28 @@ type Writer struct {
 	wg   sync.WaitGroup
 
 	mu       sync.Mutex
-	chunks   []*chunk             // that take jobs; guarded by mu
+	chunks   []*chunk             // the chunks that take jobs; guarded by mu
 	avoid    map[string]time.Time // servers that failed; guarded by mu
 	failures int                  // chunks given up since the last commit; guarded by mu
 	full     time.Time            // since when there has been no room; guarded by mu
 }
 
-// NewWriter starts nothing but what jobs need. Close ends it.
+// NewWriter returns a Writer. It opens chunks and starts goroutines only when jobs need them; Close
+// ends them.
 func NewWriter(cfg Config) *Writer {
 	w := &Writer{cfg: cfg.withDefaults(), avoid: map[string]time.Time{}}
 	w.ctx, w.stop = context.WithCancel(context.Background())
 	return w
 }
 
-// Close gives up what is not committed, with errors of Kind Interrupted, and waits for all
-// goroutines. Open chunks are left to the end of the session.
+// Close fails all uncommitted jobs with Kind Interrupted, and waits for all goroutines. Open chunks
+// stay open until the session ends.
 func (w *Writer) Close() {
 	w.stop()
 	w.wg.Wait()
 }
 
-// Write takes a job and never blocks: who writes bounds what is under way.
+// Write queues a job and never blocks. The caller must bound the data in flight.
 func (w *Writer) Write(j *Job) {
 	j.session = w.cfg.Commits.Session()
 	for _, r := range j.Runs {
@@ -145,8 +147,9 @@ func (w *Writer) place(jobs ...*Job) {
 	}
 }
 
-// Attend begins to commit jobs that somebody waits for. The caller, who is to wait, does what takes
-// no time himself: no goroutine has to be woken for it. He has no locks.
+// Attend starts to commit the jobs that have Job.Attend set. It does the quick steps in the
+// caller's goroutine, which is about to wait anyway, so that no other goroutine has to wake. The
+// caller must hold no locks.
 func (w *Writer) Attend() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -208,8 +211,9 @@ func (w *Writer) pick(j *Job) *chunk {
 	return w.open(owner)
 }
 
-// left returns the chunk with the most room, whoever owns it, if there is none for another one.
-// Those that are used up are closed, as only then they can be emptied. The caller holds mu.
+// left returns the open chunk with the most room, regardless of its owner, if the cluster has no
+// room for a new chunk. It closes nearly full chunks, because only closed chunks can be compacted.
+// The caller holds mu.
 func (w *Writer) left(j *Job) (most *chunk) {
 	if w.full.IsZero() {
 		return nil
@@ -246,8 +250,9 @@ func (w *Writer) retire(c *chunk) {
 	c.poke()
 }
 
-// Retire has later jobs go into new chunks: those of a session end with it, as servers end its
-// chains. They are well, and not to be avoided.
+// Retire sends later jobs to new chunks. Call it when the session has ended: the session's chunks
+// end with it, because the servers end their chains. These servers are healthy, so the Writer does
+// not avoid them.
 func (w *Writer) Retire() {
 	w.each(func(c *chunk) {
 		c.past = true
@@ -258,11 +263,11 @@ func (w *Writer) Retire() {
 	clear(w.avoid)
 }
 
-// Rekeyed has later jobs go into new chunks, as each keeps the key with which it was opened.
+// Rekeyed sends later jobs to new chunks, because a chunk keeps the key with which it was opened.
 func (w *Writer) Rekeyed() { w.each(w.retire) }
 
-// Deleted says that a file has gone. If there was no room, there may be soon: later jobs wait for
-// that as if it had just begun.
+// Deleted tells the Writer that a file was deleted. If the cluster was full, it may soon have room,
+// so later jobs wait for room for the whole of Config.Full again.
 func (w *Writer) Deleted() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -271,13 +276,13 @@ func (w *Writer) Deleted() {
 	}
 }
 
-// Hurry commits all that was written so far as soon as it can be.
+// Hurry commits all jobs written so far as soon as possible.
 func (w *Writer) Hurry() {
 	w.each(func(c *chunk) { c.hurry = true })
 }
 
-// SyncRedo makes replicas sync what the masters still hold for them, and closes chunks that are
-// idle or old. To be called every second.
+// SyncRedo makes the replicas sync the bytes that the masters still hold as redo, and closes idle
+// or old chunks. Call it every second.
 func (w *Writer) SyncRedo() {
 	w.each(func(c *chunk) {
 		c.syncRedo = true
@@ -305,7 +310,8 @@ func (w *Writer) progress(c *chunk, jobs int) {
 	c.last = time.Now()
 }
 
-// suspect notes the servers that c has failed with err on, and gives them.
+// suspect records that c has failed with err, and returns the servers to blame. New chunks avoid
+// these servers.
 func (w *Writer) suspect(c *chunk, err error) (servers []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -322,8 +328,8 @@ func (w *Writer) suspect(c *chunk, err error) (servers []string) {
 	return servers
 }
 
-// avoided returns the servers that failed lately, and how long to wait before the next chunk is
-// opened.
+// avoided returns the servers that failed recently, and how long to wait before opening the next
+// chunk.
 func (w *Writer) avoided() (servers []string, wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -7,35 +7,36 @@ import (
 )
 
 const (
-	readers  = 32 // whose progress is remembered
+	readers  = 32 // readers whose progress is tracked
 	maxLook  = 16 << 20
 	maxSteps = 16
-	unit     = 1 << 20   // what comes one after the other is fetched up to a multiple of it
-	gap      = 128 << 10 // so much that nobody wants takes less time than one more request
-	page     = 4096      // programs read from any byte on, the kernel whole pages
+	unit     = 1 << 20   // a sequential prefetch ends at a multiple of unit
+	gap      = 128 << 10 // fetching this many unwanted bytes is faster than one more request
+	page     = 4096      // programs read from any offset, but the kernel reads whole pages
 )
 
-// ahead finds who reads one after the other, or in equal steps forwards or backwards, and what to
-// fetch before it is asked for.
+// readAhead detects sequential reads, and strided reads forwards or backwards, and chooses the
+// ranges to prefetch.
 type readAhead struct {
 	mu      sync.Mutex
 	readers [readers]reader // guarded by mu
 	clock   uint64          // guarded by mu
 }
 
-// reader is somebody who reads a file. look and asked are bytes, or steps.
+// reader tracks one sequence of reads in a file. look and asked count bytes for a sequential
+// reader, and steps for a strided reader.
 type reader struct {
 	ino   lcfs.Ino
-	last  lcfs.Range // of its reads; the next may begin at its end
-	first int64      // or a step further: it came from here to last
-	steps int64      // in so many; 0: it reads one after the other
-	look  int64      // how far ahead to fetch; 0: it has not gone on from where it was
-	asked int64      // how far beyond last everything has been asked for
+	last  lcfs.Range // the last read; the next may begin at its end, or one step further
+	first int64      // offset of the first read of the stride
+	steps int64      // steps from first to last; 0: the reader is sequential
+	look  int64      // how far ahead to fetch; 0: no second read has confirmed the pattern
+	asked int64      // how far beyond last the prefetch has been started
 	used  uint64
 }
 
-// next notes a read and returns what to fetch beyond it, nothing most of the time. limit bounds how
-// far ahead that is, for all readers together.
+// next records a read and returns the ranges to prefetch, usually none. limit bounds the prefetch
+// distance of all readers together.
 func (a *readAhead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
 	if r.Off == 0 && r.Len == size {
 		return nil
@@ -61,8 +62,8 @@ func (a *readAhead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.R
 	return s.goOn(r, size, limit)
 }
 
-// reader returns the one who reads r. One that is not known takes the place of whoever read last
-// the longest ago.
+// reader returns the reader that r continues. If there is none, a new reader replaces the least
+// recently used one.
 func (a *readAhead) reader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
 	oldest, before := &a.readers[0], &reader{last: r}
 	for i := range a.readers {
@@ -95,16 +96,16 @@ func (s *reader) awaits(r lcfs.Range) bool {
 		off := r.Off - s.after(1)
 		return -page <= off && off <= page
 	}
-	// once a reader goes on, the kernel's requests for it may come in another order
+	// during a sequential read, the kernel's requests may arrive out of order
 	return s.look > 0 && -2*unit <= early && early <= max(2*r.Len, gap)
 }
 
-// after is where s will be some steps after its last read.
+// after returns the offset that s will read a number of steps after its last read.
 func (s *reader) after(steps int64) int64 {
 	return s.last.Off + steps*(s.last.Off-s.first)/s.steps
 }
 
-// goOn notes that s reads r, one after the other, and returns what to fetch for it.
+// goOn records the sequential read r and returns the range to prefetch.
 func (s *reader) goOn(r lcfs.Range, size, limit int64) []lcfs.Range {
 	if s.steps > 0 {
 		s.steps, s.look, s.asked = 0, 0, 0
@@ -122,7 +123,7 @@ func (s *reader) goOn(r lcfs.Range, size, limit int64) []lcfs.Range {
 	return []lcfs.Range{{Off: from, Len: end + s.asked - from}}
 }
 
-// stride is goOn for one that reads in steps.
+// stride records the strided read r and returns the ranges to prefetch.
 func (s *reader) stride(r lcfs.Range, size, limit int64) (out []lcfs.Range) {
 	s.last, s.steps, s.asked = r, s.steps+1, max(s.asked-1, 0)
 	if s.asked > s.look/2 {

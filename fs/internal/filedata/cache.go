@@ -10,42 +10,42 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// segmentBlocks is how many blocks are fetched together at most: one request, one buffer.
+// segmentBlocks is the most blocks that one request fetches into one buffer.
 const segmentBlocks = 32
 
-// cache holds blocks that were opened. A chunk's content never changes, so a block is never stale.
+// cache holds opened blocks. A chunk's content never changes, so a block is never stale.
 type cache struct {
 	pool  *buf.Pool
-	limit int64 // bytes; exceeded only by what is being read this moment
+	limit int64 // bytes; exceeded only by segments in use
 	block int   // plaintext in a full block
 
 	mu      sync.Mutex
 	blocks  map[blockKey]*segment // guarded by mu
-	regions map[blockKey]*segment // of ciphertext, by their beginning; guarded by mu
+	regions map[blockKey]*segment // ciphertext, by start offset; guarded by mu
 	used    int64                 // guarded by mu
-	lru     list.List             // of *segment, the one used last in front; guarded by mu
+	lru     list.List             // of *segment, most recently used first; guarded by mu
 }
 
-// blockKey names a block as an extent does: what was opened for an extent without an epoch is not
-// shown for one that has it.
+// blockKey identifies a block as an extent does. It includes the epoch, so that a block opened for
+// an extent without an epoch is never served for an extent with one.
 type blockKey struct {
 	chunk lcfs.ChunkID
 	off   uint32
 	epoch uint32 // 0 for a region
 }
 
-// segment is a buffer with consecutive blocks. Its content may be read when ready is closed,
-// err is nil and refs is held.
+// segment is a buffer with consecutive blocks. A holder of a reference may read the content once
+// ready is closed and err is nil.
 type segment struct {
 	chunkio.Blocks
 	chunk  lcfs.ChunkID
-	sealed bool   // a region
+	sealed bool   // the segment is a region
 	buf    []byte // sealed size; opened in place unless sealed
 	ready  chan struct{}
 	err    error // valid once ready is closed
 
 	refs int           // guarded by cache.mu
-	gave int           // bytes that programs have got; guarded by cache.mu
+	gave int           // bytes delivered to programs; guarded by cache.mu
 	elem *list.Element // nil: no longer in the cache; guarded by cache.mu
 }
 
@@ -60,9 +60,9 @@ func (c *cache) size() int64 {
 	return c.used
 }
 
-// get returns the segment with block i of an extent's run. If there is none, it makes one that
-// begins there and reaches at most to block last; then load is set, and the caller has to fill it,
-// call loaded, and have a second reference released.
+// get returns the segment with block i of an extent's run. If there is none, get creates a segment
+// from block i to block last at most, and sets load. The caller must then fill the segment, call
+// loaded, and release one extra reference.
 func (c *cache) get(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,7 +73,7 @@ func (c *cache) get(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load
 		c.lru.MoveToFront(s.elem)
 		return s, false
 	}
-	// Segments end where those of a reader from the run's beginning would.
+	// End the segment where a sequential read from the start of the run would end it.
 	last = min(last, i/segmentBlocks*segmentBlocks+segmentBlocks-1)
 	n := 1
 	for ; i+n <= last && c.blocks[blockKey{e.Chunk, key.off + uint32(n)*step, e.Epoch}] == nil; n++ {
@@ -92,7 +92,8 @@ func (c *cache) get(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load
 	return s, true
 }
 
-// shrink drops what was not used for the longest time. The caller holds mu.
+// shrink evicts the least recently used segments until the cache is within its limit. The caller
+// holds mu.
 func (c *cache) shrink() {
 	for e := c.lru.Back(); e != nil && c.used > c.limit; {
 		s := e.Value.(*segment)
@@ -103,7 +104,7 @@ func (c *cache) shrink() {
 	}
 }
 
-// drop takes a segment out of the cache; its memory goes with its last user. The caller holds mu.
+// drop evicts a segment. Its memory is freed with the last reference. The caller holds mu.
 func (c *cache) drop(s *segment) {
 	c.remove(s)
 	if s.refs == 0 {
@@ -134,7 +135,7 @@ func (c *cache) free(s *segment) {
 	s.buf = nil
 }
 
-// loaded publishes a segment, or the reason why there is none.
+// loaded publishes a segment's content, or the error of its fetch.
 func (c *cache) loaded(s *segment, err error) {
 	c.mu.Lock()
 	if s.err = err; err != nil {
@@ -144,7 +145,7 @@ func (c *cache) loaded(s *segment, err error) {
 	close(s.ready)
 }
 
-// release ends the use of a segment.
+// release drops one reference to a segment.
 func (c *cache) release(s *segment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,9 +157,9 @@ func (c *cache) release(s *segment) {
 	}
 }
 
-// given notes that a program has got n bytes of a segment, and forgets it once that was all: it is
-// in the kernel's cache then, and its buffer, which is still in the processor's, is the next to be
-// used.
+// given records that n bytes of a segment were delivered to a program. Once all bytes are
+// delivered, the kernel caches them, so given evicts the segment. Its buffer is still in the
+// processor's cache, and is the next to be reused.
 func (c *cache) given(s *segment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,32 +12,32 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Cut is what one file gains by a commit.
+// FileUpdate describes the extents that a commit adds to one file.
 type FileUpdate = chunkio.FileUpdate
 
-// Meta is the metadata core.
+// Meta gives Data access to the metadata of files and chunks.
 type Meta interface {
-	// Extents gives the committed extents that touch r, ascending, and the committed size at the
-	// same moment.
+	// Extents returns the committed extents that overlap r, in ascending order, and the committed
+	// size at the same moment.
 	Extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64, err error)
-	// Chunk gives a chunk's row; fresh asks the master, after all replicas of a cached row have
-	// failed.
+	// Chunk returns a chunk's row. With fresh, it asks the masters instead of the cache; Data sets
+	// fresh after all replicas of a cached row have failed.
 	Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error)
 	chunkio.Committer
 }
 
-// Config is what New needs.
+// Config holds the settings and dependencies of a Data.
 type Config struct {
 	Meta   Meta
-	Chunks chunkio.Config // Commits and CommitBytes are filled in
-	// MemoryLimit bounds dirty data, data under way and cache together, in bytes; 0 =
-	// 256 MiB, at least 16 MiB.
+	Chunks chunkio.Config // New fills in Commits and CommitBytes
+	// MemoryLimit bounds dirty data, data in flight and the cache together, in bytes; 0 = 256 MiB,
+	// at least 16 MiB.
 	MemoryLimit int64
-	// Keep takes what is lost of a file, so that somebody can look after it; nil: it is
-	// dropped. It may be called with locks held, also those of package names, and must
-	// neither block nor call back.
+	// Keep receives the lost bytes of a file, in order to salvage them; nil = they are dropped.
+	// Keep may be called with locks held, including those of package metadata. It must neither
+	// block nor call back.
 	Keep   func(*Lost)
-	Losses *losses.Log  // gets what cannot be written; nil = one of its own
+	Losses *losses.Log  // records failed writes; nil = a private log
 	Log    *slog.Logger // nil = none
 	Now    func() time.Time
 }

@@ -1,37 +1,38 @@
-// Package filedata is the content of files as a mount has it: dirty ranges, their flush,
-// read-ahead and the block cache.
+// Package filedata holds the content of files in a mount. It buffers dirty ranges and flushes them,
+// prefetches, and caches blocks.
 //
 // # Writing
 //
-// Write copies into buffers of the file (file.go), in an interval map: the dirty ranges. What is
-// written one behind the other leaves in pieces of 4 MiB at once; the rest after 5 s, under
-// pressure, or with Flush (write.go, flush.go). Then it moves to the map of what is under way,
-// which nobody changes, and goes to package chunkio as jobs. When a job is committed its bytes are
-// in the extents, and leave the map.
+// Write copies bytes into the file's buffers and records them in an interval map, the dirty ranges
+// (file.go). Sequential writes are flushed at once, in pieces of 4 MiB. Other dirty bytes are
+// flushed after 5 s, under memory pressure, or by Flush (write.go, flush.go). A flush moves the
+// bytes to a second map, file.flushing, where they never change, and hands them to package chunkio
+// as jobs. When a job is committed, its bytes are in the file's extents and leave that map.
 //
-// Jobs of one file that are under way never overlap, so they may be committed in any order. Bytes
-// that were written again meanwhile stay dirty until their older version is committed.
+// The jobs in flight for one file never overlap, so they may be committed in any order. Bytes that
+// a program overwrites meanwhile stay dirty until their older version is committed.
 //
 // # Reading
 //
-// A read takes dirty bytes first, then those under way, then extents (read.go): in this order,
-// since a commit moves bytes from the second to the third. Blocks are fetched in segments of up to
-// 1 MiB, opened in place and cached until the kernel has got all of them (cache.go); who needs a
-// block that is being fetched waits for it. Who reads one after the other, or in equal steps, has
-// segments fetched ahead (ahead.go). Small files that stand one behind the other in a chunk come
-// together, as ciphertext that is opened when wanted (regions.go). A chunk's bytes never change, so
-// the cache is never stale.
+// A read takes dirty bytes first, then bytes in flight, then extents (read.go). The order matters,
+// because a commit moves bytes from the second source to the third.
+//
+// Blocks are fetched in segments of up to 1 MiB and opened in place. A segment stays cached until
+// the kernel has received all of it (cache.go). A read that needs a block which is being fetched
+// waits for that fetch. Sequential and strided reads start a prefetch (ahead.go). Small files that
+// lie next to each other in a chunk are fetched together as ciphertext, and opened on demand
+// (regions.go). A chunk's bytes never change, so the cache is never stale.
 //
 // # Memory
 //
-// Of Config.MemoryLimit, half is for dirty data and data under way: a Write waits while it is
-// used up. A quarter is the cache's, read-ahead included, and an eighth may be buffers that wait
-// for their next use. Each limit can be exceeded by what is being handled at that moment, a
-// request of the kernel or two.
+// Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while that half is
+// full. A quarter is for the cache, including prefetched data. An eighth is for free buffers that
+// await reuse. The requests being handled, one or two from the kernel, can exceed each limit.
 //
 // # Goroutines and locks
 //
-// Run flushes. A goroutine for each segment that is being fetched ends with it; Close waits for
-// all, and for those of chunkio. Order of locks: file.mu, then Data.mu, budget.mu, cache.mu, the
-// Writer's or that of Losses. None is held over a request.
+// Run flushes in the background. Each segment that is being fetched has a goroutine. Close waits
+// for these goroutines and for those of chunkio. Lock order: file.mu first, then Data.mu,
+// budget.mu, cache.mu, the lock of the Writer or the lock of Config.Losses. No lock is held over a
+// request.
 package filedata

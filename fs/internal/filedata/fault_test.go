@@ -355,8 +355,8 @@ func TestKeepOnce(t *testing.T) {
 	}
 }
 
-// TestKeepUntold has no room for what is written. Whoever is to keep it can find out at once that
-// nobody has heard of that yet.
+// TestKeepUntold writes without room on the servers. When Config.Keep is called, Config.Losses must
+// already show the loss as unreported.
 func TestKeepUntold(t *testing.T) {
 	d, c := start(t, 0)
 	c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {

@@ -9,11 +9,12 @@ import (
 )
 
 const (
-	maxBuffer    = 1 << 20   // of dirty data
-	streamBuffer = 128 << 10 // grown to by small writes, one behind the other
+	maxBuffer    = 1 << 20   // size limit of one buffer of dirty data
+	streamBuffer = 128 << 10 // small sequential writes get buffers that grow up to this size
 )
 
-// file is what is not committed of one file. It exists while it is used, dirty or under way.
+// file holds the uncommitted bytes of one file. It exists while it is pinned, dirty or being
+// flushed.
 type file struct {
 	d    *Data
 	ino  lcfs.Ino
@@ -21,31 +22,32 @@ type file struct {
 
 	mu       sync.RWMutex      // guards all below; Data.mu may be taken under it
 	fid      lcfs.FID          //
-	dirty    ranges.Map[piece] // no flush has taken these
-	flushing ranges.Map[piece] // these are in jobs: nobody changes them
-	jobs     map[*job]struct{} // under way; disjoint
+	dirty    ranges.Map[piece] // bytes that no flush has taken
+	flushing ranges.Map[piece] // bytes in jobs; they never change
+	jobs     map[*job]struct{} // in flight; disjoint
 	since    time.Time         // of the oldest dirty byte
-	mtime    int64             // of the last write; 0: somebody has set the file's time since
-	told     int64             // mtime as a program has heard it
-	// written one behind the other, and not yet taken as pieces of a stream
+	mtime    int64             // of the last write; 0: the file's time was set since
+	told     int64             // the mtime that a program last saw
+	// the latest sequential writes that stream has not flushed yet
 	run   lcfs.Range
-	large bool // fills chunks of its own
-	// the file never came to be: what was written to it is put by already
+	large bool // the file fills chunks of its own
+	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
 }
 
-// piece is a run's place in a buffer. Each byte of a buffer belongs to one piece at most.
+// piece is the position of a range's bytes in a buffer. Each byte of a buffer belongs to one piece
+// at most.
 type piece struct {
 	buf *buffer
 	off int
 }
 
-// Slice is for ranges.Map.
+// Slice returns the piece that begins off bytes later. ranges.Map calls it.
 func (p piece) Slice(off, _ int64) piece { return piece{p.buf, p.off + int(off)} }
 
 type buffer struct {
-	b    []byte // what was ever written into it
-	size int    // up to which it is used
+	b    []byte // all bytes written so far, live or not
+	size int    // the length to which b may grow
 	live int64  // bytes that belong to pieces
 }
 
@@ -58,7 +60,7 @@ func (f *file) clean() bool {
 	return f.dirty.Len() == 0 && len(f.jobs) == 0
 }
 
-// write copies p into dirty ranges and gives the memory that it took. The caller holds mu.
+// write copies p into dirty ranges and returns how much memory it allocated. The caller holds mu.
 func (f *file) write(off int64, p []byte) (took int64) {
 	r := lcfs.Range{Off: off, Len: int64(len(p))}
 	if f.dirty.Len() == 0 {
@@ -74,7 +76,7 @@ func (f *file) write(off int64, p []byte) (took int64) {
 	return took
 }
 
-// add makes p dirty where nothing is.
+// add stores p in a range that has no dirty bytes yet.
 func (f *file) add(off int64, p []byte) (took int64) {
 	f.d.dirty.Add(int64(len(p)))
 	for len(p) > 0 {
@@ -102,8 +104,8 @@ func (f *file) add(off int64, p []byte) (took int64) {
 	return took
 }
 
-// release gives back what pieces that left a map had, and tells how much memory that
-// was. The caller holds mu.
+// release frees the buffers that only the removed pieces still used, and returns the memory freed.
+// The caller holds mu.
 func (f *file) release(gone []ranges.Item[piece]) (freed int64) {
 	for _, it := range gone {
 		b := it.Value.buf
@@ -129,8 +131,8 @@ func (f *file) drop(r lcfs.Range) {
 	}
 }
 
-// overlay copies what is not committed into dst, which stands for offset off on, and gives the
-// rest, and where the last of it ends.
+// overlay copies the uncommitted bytes into dst, which begins at file offset off. It returns the
+// ranges that it did not fill, and the end of the file's last uncommitted byte.
 func (f *file) overlay(off int64, dst []byte) (rest []lcfs.Range, end int64) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()

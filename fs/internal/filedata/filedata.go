@@ -16,12 +16,12 @@ import (
 const (
 	defaultMemory = 256 << 20
 	minMemory     = 16 << 20
-	maxAge        = 5 * time.Second // of dirty data, before it is flushed
-	maxPiece      = 4 << 20         // of a stream, flushed at once
+	maxAge        = 5 * time.Second // dirty data is flushed at this age
+	maxPiece      = 4 << 20         // sequential writes are flushed in pieces of this size
 	maxLoads      = 32              // segments fetched at the same time
 )
 
-// Data is the content of a volume's files as this mount has it. Safe for concurrent use.
+// Data reads and writes the content of a volume's files for one mount. Safe for concurrent use.
 type Data struct {
 	cfg     Config
 	pool    *buf.Pool
@@ -30,24 +30,24 @@ type Data struct {
 	cache   *cache
 	ahead   readAhead
 	regions regionCounts
-	mem     budget       // of dirty data and data under way
+	mem     budget       // memory of dirty data and data in flight
 	dirty   atomic.Int64 // bytes that no flush has taken
-	kept    atomic.Int64 // bytes that were lost and are put by (Lost)
-	piece   int64        // streams are flushed in pieces that end at multiples of it
+	kept    atomic.Int64 // bytes held in Lost values
+	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
 	block   int64        // plaintext in a full block
 	kick    chan struct{}
-	loads   chan struct{} // one for each segment that is being fetched
+	loads   chan struct{} // one token for each segment that is being fetched
 
-	ctx    context.Context // of reads from chunks; ends with Close
+	ctx    context.Context // for reads from chunks; ends with Close
 	stop   context.CancelFunc
 	ending sync.RWMutex // held while wg grows, and while ctx ends
 	wg     sync.WaitGroup
 
 	mu    sync.Mutex
-	files map[lcfs.Ino]*file // those in use, dirty or under way; guarded by mu
+	files map[lcfs.Ino]*file // files that are pinned, dirty or being flushed; guarded by mu
 }
 
-// New returns a Data that needs Run to flush by itself.
+// New returns a Data. It flushes old dirty data only while Run runs.
 func New(cfg Config) *Data {
 	if cfg.MemoryLimit == 0 {
 		cfg.MemoryLimit = defaultMemory
@@ -87,8 +87,8 @@ func New(cfg Config) *Data {
 	return d
 }
 
-// Run flushes what is old, and what is too much, until ctx ends; then it closes d. What is still
-// dirty then is lost: Flush comes first.
+// Run flushes dirty data when it is old or memory is short. When ctx ends, Run closes d and the
+// remaining dirty data is lost, so call Flush first.
 func (d *Data) Run(ctx context.Context) error {
 	defer d.Close()
 	second := time.NewTicker(time.Second)
@@ -112,7 +112,8 @@ func (d *Data) Run(ctx context.Context) error {
 	}
 }
 
-// Close ends everything under way and waits for it. Nobody may use d at the same time or later.
+// Close cancels all reads and writes in flight and waits for them. d must not be used during or
+// after Close.
 func (d *Data) Close() {
 	d.ending.Lock()
 	d.stop()
@@ -129,13 +130,14 @@ func (d *Data) pressure() {
 	}
 }
 
-// Memory returns how many bytes dirty data and data under way take, the cache, and buffers
-// that wait for their next use.
+// Memory returns the bytes used by dirty data and data in flight, by the cache, and by free
+// buffers.
 func (d *Data) Memory() (writes, cache, unused int64) {
 	return d.mem.now(), d.cache.size(), d.pool.Held()
 }
 
-// get pins a file's state; nil if there is none and create is not set. put has to follow.
+// get pins and returns a file's state, or returns nil if there is none and create is not set. The
+// caller must call put.
 func (d *Data) get(ino lcfs.Ino, create bool) *file {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -151,7 +153,7 @@ func (d *Data) get(ino lcfs.Ino, create bool) *file {
 	return f
 }
 
-// pin is get for somebody who has a pin already.
+// pin adds a pin to a file that the caller has already pinned.
 func (d *Data) pin(f *file) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -162,7 +164,7 @@ func (d *Data) put(f *file) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f.pins--
-	if f.pins == 0 && f.clean() { // nobody else has it
+	if f.pins == 0 && f.clean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
 	}
 }
@@ -173,11 +175,11 @@ type budget struct {
 
 	mu    sync.Mutex
 	used  int64         // guarded by mu
-	freed chan struct{} // closed when there is room again; nil if nobody waits; guarded by mu
+	freed chan struct{} // closed when there is room again; nil without waiters; guarded by mu
 }
 
-// wait returns when there is room. Whoever then takes it may exceed the limit by one write.
-// pressure is called while there is none.
+// wait blocks until there is room, and calls pressure while there is none. The caller may then
+// exceed the limit by one write.
 func (b *budget) wait(ctx context.Context, pressure func()) error {
 	for {
 		b.mu.Lock()
@@ -199,7 +201,7 @@ func (b *budget) wait(ctx context.Context, pressure func()) error {
 	}
 }
 
-// add counts n bytes more, or less. It reports whether somebody waits.
+// add counts n more bytes; n may be negative. It reports whether a goroutine still waits for room.
 func (b *budget) add(n int64) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -10,9 +10,9 @@ import (
 
 var everything = lcfs.Range{Len: lcfs.MaxFileSize}
 
-// Flush is WriteOut that fails if data of one of the files was lost, now or earlier, and
-// nobody has heard of it yet. The kind says why: NoSpace, Quota, Fenced. It takes nothing
-// from those who have to hear of it.
+// Flush calls WriteOut, then fails if one of the files has a loss, new or old, that was not
+// reported yet. The kind gives the reason: NoSpace, Quota or Fenced. Flush does not mark the loss
+// as reported, so programs still get the error.
 func (d *Data) Flush(ctx context.Context, inos ...lcfs.Ino) error {
 	if len(inos) == 0 {
 		files := d.pinAll()
@@ -32,9 +32,10 @@ func (d *Data) Flush(ctx context.Context, inos ...lcfs.Ino) error {
 	return nil
 }
 
-// WriteOut returns when what was written to these files before the call is durable and committed;
-// without any, to all files. What cannot be is gone then, and so is what else was dirty in its
-// file: Config.Losses has that. If ctx ends first (Interrupted), nothing is lost.
+// WriteOut waits until all earlier writes to these files are durable and committed. Without inos,
+// it covers all files. If a write cannot be committed, WriteOut drops it and all other dirty data
+// of its file, and records the loss in Config.Losses. If ctx ends first (Kind Interrupted), no data
+// is lost.
 func (d *Data) WriteOut(ctx context.Context, inos ...lcfs.Ino) error {
 	if len(inos) == 0 {
 		return d.WriteOutIf(ctx, func(lcfs.Ino) bool { return true })
@@ -49,7 +50,7 @@ func (d *Data) WriteOut(ctx context.Context, inos ...lcfs.Ino) error {
 	return d.flush(ctx, files)
 }
 
-// WriteOutIf is WriteOut for the files that which chooses.
+// WriteOutIf is like WriteOut, for the files for which the function which returns true.
 func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error {
 	all := d.pinAll()
 	defer putAll(all)
@@ -62,7 +63,8 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 	return d.flush(ctx, files)
 }
 
-// Lose drops all dirty data that is not under way, as the session has ended; err says why.
+// Lose drops all dirty data that is not in flight. Call it when the session has ended; err says
+// why.
 func (d *Data) Lose(err error) {
 	d.writer.Retire()
 	files := d.pinAll()
@@ -78,7 +80,7 @@ func (d *Data) Lose(err error) {
 	}
 }
 
-// Rekeyed has what is written from now on sealed with the newest key.
+// Rekeyed makes the writer seal all later jobs with the newest key.
 func (d *Data) Rekeyed() { d.writer.Rekeyed() }
 
 func putAll(files []*file) {
@@ -87,10 +89,10 @@ func putAll(files []*file) {
 	}
 }
 
-// flush waits until what is dirty in these files now is committed or lost.
+// flush waits until the bytes that are dirty in these files now are committed or lost.
 func (d *Data) flush(ctx context.Context, files []*file) error {
-	// What the first round must leave, because an older version of the same bytes is under
-	// way, the second can take.
+	// The first round skips bytes whose older version is still in flight. The second round takes
+	// them.
 	for left, round := true, 0; left && round < 2; round++ {
 		left = false
 		var wait []*job
@@ -107,7 +109,7 @@ func (d *Data) flush(ctx context.Context, files []*file) error {
 	return nil
 }
 
-// under appends the jobs under way that reach beyond offset from. The caller holds mu.
+// under appends the jobs in flight that reach beyond offset from. The caller holds mu.
 func (f *file) under(jobs []*job, from int64) []*job {
 	for j := range f.jobs {
 		if rangeOf(&j.Runs[len(j.Runs)-1]).End() > from {
@@ -120,7 +122,7 @@ func (f *file) under(jobs []*job, from int64) []*job {
 // await waits for the outcome of jobs.
 func (d *Data) await(ctx context.Context, jobs []*job) error {
 	if len(jobs) > 0 {
-		ctx.Done() // tells package fusefs that this waits, which Attend may do
+		ctx.Done() // tells package fusefs that this request blocks, as Attend may
 		d.writer.Attend()
 	}
 	for _, j := range jobs {
@@ -139,9 +141,9 @@ func (d *Data) await(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// Pending tells what dirty data makes of a file: it is at least size bytes long and was last
-// written at mtime, 0 if the record has a newer time. Ask it before the committed record: data may
-// be committed in between. dirty is false if there is nothing.
+// Pending returns the effect of uncommitted data on a file's attributes: its minimum size, and the
+// time of the last write (0 if the record has a newer time). dirty is false if the file has no such
+// data. Call Pending before reading the committed record, because a commit may happen in between.
 func (d *Data) Pending(ino lcfs.Ino) (size, mtime int64, dirty bool) {
 	f := d.get(ino, false)
 	if f == nil {
@@ -156,19 +158,19 @@ func (d *Data) Pending(ino lcfs.Ino) (size, mtime int64, dirty bool) {
 	return max(f.dirty.End(), f.flushing.End()), f.mtime, true
 }
 
-// Tell notes that a program has heard when a file was last written to.
+// Tell records that a program has seen the time of the file's last write.
 func (d *Data) Tell(ino lcfs.Ino) { change(d, ino, func(f *file) { f.told = f.mtime }) }
 
-// Told reports whether a program has heard of the last write.
+// Told reports whether a program has seen the time of the file's last write.
 func (d *Data) Told(ino lcfs.Ino) (told bool) {
 	change(d, ino, func(f *file) { told = f.told == f.mtime })
 	return told
 }
 
-// Dated says that the record of a file has a newer time of change than all that was written so far.
+// Dated records that the file's inode record has a newer modification time than all writes so far.
 func (d *Data) Dated(ino lcfs.Ino) { change(d, ino, func(f *file) { f.mtime = 0 }) }
 
-// change calls do with a file, locked, if there is anything of it here.
+// change calls do with the file locked, if d has any state for the file.
 func change(d *Data, ino lcfs.Ino, do func(f *file)) {
 	f := d.get(ino, false)
 	if f == nil {
@@ -180,7 +182,7 @@ func change(d *Data, ino lcfs.Ino, do func(f *file)) {
 	do(f)
 }
 
-// PendingBytes returns how many bytes of a file are dirty or under way.
+// PendingBytes returns how many bytes of a file are dirty or in flight.
 func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
 	f := d.get(ino, false)
 	if f == nil {
@@ -197,9 +199,9 @@ func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
 	return sum
 }
 
-// Truncate drops dirty bytes from offset size on, and waits until none is under way any
-// more. Cutting what is committed is for the caller, who keeps writes out meanwhile.
-// Interrupted if ctx ends first.
+// Truncate drops the dirty bytes from offset size on, and waits for the jobs in flight that reach
+// beyond size. The caller truncates the committed extents, and blocks writes meanwhile. Kind
+// Interrupted: ctx ended first.
 func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	f := d.get(ino, false)
 	if f == nil {
@@ -214,16 +216,16 @@ func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	return d.await(ctx, wait)
 }
 
-// Forget drops the dirty data of an inode that is gone, and what was lost of it.
+// Forget drops the dirty data and the recorded losses of a deleted inode.
 func (d *Data) Forget(ino lcfs.Ino) {
 	change(d, ino, func(f *file) { f.drop(everything) })
 	d.cfg.Losses.Forget(ino)
 	d.writer.Deleted()
 }
 
-// Append writes p behind the end of a file as the masters know it then, and returns when it is
-// durable and committed: for files that several mounts append to. p is not kept. After an error of
-// Kind Interrupted it may or may not take effect.
+// Append writes p at the end that the file has at the moment of the commit, and waits until p is
+// durable and committed. It serves files that several mounts append to. Append does not retain p.
+// After an error of Kind Interrupted, the write may or may not take effect.
 func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte, mtime int64) error {
 	if len(p) == 0 {
 		return nil

@@ -10,17 +10,17 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Lost is what was written to a file and has to be given up, as it was then. Whoever gets it may
-// have it written to another file (Restore) and has to give it back in the end (Drop).
+// Lost holds bytes that programs wrote to a file and that the mount cannot commit. The receiver may
+// write the bytes to another file with Data.Restore, and must release them with Data.Drop.
 type Lost struct {
 	Ino   lcfs.Ino
 	FID   lcfs.FID
 	Mtime int64  // of the last write
-	Parts []Part // ascending, disjoint; nobody changes them
-	Size  int64  // bytes in them
-	Full  bool   // for lack of room; else because nobody could have it
-	// there was no memory for the parts, of Size bytes together: as much is kept already as may be
-	// dirty
+	Parts []Part // ascending, disjoint, read-only
+	Size  int64  // total bytes of the parts
+	Full  bool   // lost for lack of space or quota
+	// Over means that Parts is empty, although Size bytes were lost: all Lost values together may
+	// hold only as much memory as dirty data may.
 	Over bool
 }
 
@@ -30,11 +30,11 @@ type Part struct {
 	Bytes []byte
 }
 
-// Range is what the part covers of its file.
+// Range returns the range of the file that the part covers.
 func (p *Part) Range() lcfs.Range { return lcfs.Range{Off: p.Off, Len: int64(len(p.Bytes))} }
 
-// Keep gives what was written to files that never came to be to Config.Keep. What comes later is
-// lost.
+// Keep passes the uncommitted bytes of files whose creation was undone to Config.Keep. Bytes
+// written to these files later are not salvaged.
 func (d *Data) Keep(inos []lcfs.Ino) {
 	for _, ino := range inos {
 		if f := d.get(ino, false); f != nil {
@@ -47,9 +47,9 @@ func (d *Data) Keep(inos []lcfs.Ino) {
 	}
 }
 
-// keep gives a copy of all that is not committed to Config.Keep, but for what it has already: that
-// may be older than what it got with it. To be called before anything is dropped because it cannot
-// be committed, for a reason. The caller holds mu.
+// keep passes a copy of the file's uncommitted bytes to Config.Keep. It skips jobs that it has
+// passed before, because their bytes may be older than the dirty bytes passed with them. Call keep
+// before dropping bytes that cannot be committed; why is the reason. The caller holds mu.
 func (f *file) keep(why error) {
 	if f.d.cfg.Keep == nil || f.unmade {
 		return
@@ -86,7 +86,7 @@ func (f *file) keep(why error) {
 	f.d.cfg.Keep(l)
 }
 
-// Drop forgets what was lost.
+// Drop releases the memory of l.
 func (d *Data) Drop(l *Lost) {
 	if !l.Over {
 		d.kept.Add(-l.Size)
@@ -94,12 +94,12 @@ func (d *Data) Drop(l *Lost) {
 	l.Parts, l.Size = nil, 0
 }
 
-// Restore writes what was lost to another file, which nobody else uses, and returns when
-// it is durable and committed. It needs no memory that counts: what is dirty meanwhile
-// does not have to wait for it.
+// Restore writes lost bytes to another file, which must not be in use, and waits until they are
+// durable and committed. It takes no memory from the budget of dirty data, so other writes need not
+// wait for it.
 func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost, mtime int64) error {
 	var jobs []*job
-	f := &file{d: d} // for its way to cut jobs
+	f := &file{d: d} // only for its method part, which splits bytes into jobs
 	for _, p := range l.Parts {
 		for off, b := p.Off, p.Bytes; len(b) > 0; {
 			n := min(int64(len(b)), d.piece-off%d.piece)
@@ -125,8 +125,8 @@ func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost,
 	return failed
 }
 
-// Old reads what an extent has, also of a chunk that is about to be erased. fid is that of the file
-// that has, or had, the extent.
+// Old reads the bytes of an extent, even from a chunk that is about to be erased. fid identifies
+// the file that has, or had, the extent.
 func (d *Data) Old(ctx context.Context, fid lcfs.FID, e meta.Extent) ([]byte, error) {
 	b := make([]byte, e.Len)
 	return b, d.gather(ctx, 0, fid, []meta.Extent{e}, []lcfs.Range{e.Range()}, nil, e.Off, b)

@@ -9,17 +9,21 @@ import (
 )
 
 const (
-	patience = time.Minute // with replicas that do not answer
-	// with damage to all of them, which the servers mend if that can be done
+	patience = time.Minute // how long to retry while no replica answers
+	// how long to retry while all replicas are damaged: the servers may repair them
 	repairPatience = 5 * time.Second
-	// with refusals: the session may have ended, and the tickets of the next one be on their way
+	// how long to retry after a refusal: the session may have ended, and the tickets of the next
+	// one may be on their way
 	newsPatience = 2 * time.Second
 )
 
-// Read fills dst with a file's bytes from offset off on, as far as the file, whose size was size
-// just now, has them, and tells how many that are. What was never written is zero. Kinds: Corrupt:
-// no replica has bytes that open; Unavailable: none answers; IO: there is none any more;
-// Interrupted; NotFound: the masters do not know the chunk, so the extents are old.
+// Read fills dst with a file's bytes from offset off on, up to the end of the file, and returns
+// their number. size is the file size that the caller last saw. Holes read as zeros. Error kinds:
+//   - Corrupt: no replica has bytes that open.
+//   - Unavailable: no replica answers.
+//   - IO: no replica is left.
+//   - NotFound: the masters do not know the chunk, so the extents are out of date.
+//   - Interrupted: ctx ended.
 func (d *Data) Read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, dst []byte, size int64) (int, error) {
 	if off < 0 {
 		return 0, nil
@@ -29,12 +33,13 @@ func (d *Data) Read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 		if err != nil || min(now, end) == min(size, end) {
 			return n, err
 		}
-		// another mount has cut the file, say: what it had there is not zeros now, but nothing
+		// the size has changed, say by another mount's truncate: bytes beyond it must not read as
+		// zeros
 		size = now
 	}
 }
 
-// read is Read, and tells what size the file had when its extents were looked up.
+// read makes one attempt of Read. now is the file's size when its extents were looked up.
 func (d *Data) read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, dst []byte, size int64) (n int,
 	now int64, err error) {
 	if off >= size || len(dst) == 0 {
@@ -45,7 +50,7 @@ func (d *Data) read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 	rest := []lcfs.Range{r}
 	var dirty int64
 	if f := d.get(ino, false); f != nil {
-		// before the extents: what is committed meanwhile is in one of the two
+		// before the extents, so that bytes committed meanwhile are found in one of the two
 		rest, dirty = f.overlay(off, dst)
 		d.put(f)
 	}
@@ -57,7 +62,7 @@ func (d *Data) read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 	return len(dst), max(now, dirty), err
 }
 
-// part is what one segment has to give to a read.
+// part is the piece of one block that a read needs.
 type part struct {
 	s    *segment
 	src  uint32 // offset of the block in the chunk
@@ -67,8 +72,8 @@ type part struct {
 	fid  lcfs.FID
 }
 
-// committed reads the ranges of rest from extents into dst, which stands for offset off on, and
-// begins to fetch look. size is the file's.
+// committed reads the ranges in rest from extents into dst, which begins at file offset off. It
+// starts to prefetch the ranges in look, and returns the file's committed size.
 func (d *Data) committed(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, look []lcfs.Range, off int64,
 	dst []byte) (size int64, err error) {
 	from, end := rest[0].Off, rest[len(rest)-1].End()
@@ -82,7 +87,7 @@ func (d *Data) committed(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, 
 	return size, d.gather(ctx, ino, fid, extents, rest, look, off, dst)
 }
 
-// gather is committed for extents that are known.
+// gather is like committed, but the caller supplies the extents.
 func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent, rest, look []lcfs.Range,
 	off int64, dst []byte) (err error) {
 	parts := make([]part, 0, len(dst)/int(d.block)+2)
@@ -92,7 +97,7 @@ func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 		}
 	}()
 	for _, r := range rest {
-		hole := r.Off // the next one begins here, if there is any
+		hole := r.Off // start of the next hole, if there is one
 		for i := range extents {
 			c := extents[i].Range().Intersect(r)
 			if c.Len == 0 {
@@ -128,8 +133,8 @@ func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 	return nil
 }
 
-// wait returns when the segment is loaded. It asks ctx for Done only if it has to
-// wait, as package fusefs wants.
+// wait blocks until the segment is loaded. It calls ctx.Done only if it has to block, because
+// package fusefs takes that call as the sign of a blocking request.
 func (s *segment) wait(ctx context.Context) error {
 	select {
 	case <-s.ready:
@@ -144,7 +149,8 @@ func (s *segment) wait(ctx context.Context) error {
 	}
 }
 
-// plan finds or begins to fetch the blocks with r, which lies in e, for dst.
+// plan appends the parts that fill dst with range r of extent e, and starts to fetch the blocks
+// that are not cached.
 func (d *Data) plan(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.FID, r lcfs.Range,
 	dst []byte) ([]part, error) {
 	if e.Codec != 0 {
@@ -170,8 +176,8 @@ func (d *Data) plan(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.
 	return parts, nil
 }
 
-// near fills a segment in the goroutine that wants it, if its bytes are at hand: to wake another
-// one may take longer.
+// near fills a segment in the caller's goroutine if the bytes are available at once. Waking another
+// goroutine may take longer than the read.
 func (d *Data) near(ctx context.Context, s *segment) bool {
 	row, err := d.cfg.Meta.Chunk(ctx, s.chunk, false)
 	if err != nil || !d.reader.ReadNear(row, s.Blocks, s.buf) {
@@ -182,7 +188,7 @@ func (d *Data) near(ctx context.Context, s *segment) bool {
 	return true
 }
 
-// fetch has a segment loaded beside the caller, unless d is closed: then that fails at once.
+// fetch loads a segment in a new goroutine. If d is closed, the load fails at once.
 func (d *Data) fetch(s *segment) {
 	d.ending.RLock()
 	open := d.ctx.Err() == nil
@@ -195,7 +201,8 @@ func (d *Data) fetch(s *segment) {
 	}
 }
 
-// load fills a segment. It goes on when its first reader has given up: others may wait.
+// load fills a segment. It continues after the first reader has given up, because other readers may
+// wait for the segment.
 func (d *Data) load(s *segment) {
 	defer d.cache.release(s)
 	var err error
@@ -229,7 +236,8 @@ func (d *Data) load(s *segment) {
 	d.cache.loaded(s, err)
 }
 
-// prefetch begins to fetch what look needs. Errors are for those who read it.
+// prefetch starts to fetch the blocks of the range look. Only reads that wait for these blocks see
+// errors.
 func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
 	for i := range extents {
 		e := &extents[i]
@@ -244,7 +252,7 @@ func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
 		from := int64(e.Skip) + c.Off - e.Off
 		last := int((from + c.Len - 1) / d.block)
 		for b := int(from / d.block); b <= last; {
-			if len(d.loads) == maxLoads { // many small extents: what is asked for comes first
+			if len(d.loads) == maxLoads { // many small extents: reads have priority over the prefetch
 				return
 			}
 			s, load := d.cache.get(e, origin, b, last)

@@ -7,17 +7,17 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Small files of one directory stand one behind the other in a chunk that they share. Once several
-// blocks of a region were fetched one by one, all of it is, as ciphertext, and what else is wanted
-// of it is opened from there.
+// Small files of one directory lie next to each other in a shared chunk. After several blocks of
+// one region of the chunk were fetched singly, the whole region is fetched as ciphertext. Later
+// reads open their blocks from that copy.
 const (
 	regionSize  = 1 << 20
-	regionAfter = 2         // blocks that are fetched by themselves
-	smallRun    = 128 << 10 // what is larger is worth a request of its own
-	regions     = 64        // that are remembered: reads all over a large file seldom meet in one
+	regionAfter = 2         // single fetches before the whole region is fetched
+	smallRun    = 128 << 10 // a larger segment is worth a request of its own
+	regions     = 64        // regions tracked; random reads in a large file seldom hit one twice
 )
 
-// regionCounts counts what was asked for lately in some regions.
+// regionCounts counts the recent requests for each of a few regions.
 type regionCounts struct {
 	mu    sync.Mutex
 	asked [regions]struct { // guarded by mu
@@ -28,7 +28,7 @@ type regionCounts struct {
 	clock uint64 // guarded by mu
 }
 
-// often notes a question and reports whether there were enough.
+// often counts a request for a region and reports whether the region is worth fetching whole.
 func (a *regionCounts) often(k blockKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,8 +48,9 @@ func (a *regionCounts) often(k blockKey) bool {
 	return false
 }
 
-// nearby fills a segment from the ciphertext of its region, if that is there or worth fetching. If
-// not, or if it does not open, the replicas are asked for the segment itself.
+// nearby fills a segment from the ciphertext of its region, if the region is cached or worth
+// fetching. Otherwise, or if the blocks do not open, it returns false, and the caller reads the
+// segment from the replicas.
 func (d *Data) nearby(row *wire.ChunkRow, s *segment) bool {
 	start := s.Off / regionSize * regionSize
 	end := min(start+regionSize, row.Synced)
@@ -75,10 +76,10 @@ func (d *Data) nearby(row *wire.ChunkRow, s *segment) bool {
 	return d.reader.Open(row, s.Blocks, s.buf) == nil
 }
 
-// region returns the segment with the ciphertext of a region, at least its first need bytes: one
-// from before the chunk has grown may have less. If there is none and fetch is set, it makes one of
-// the given size, and load says that the caller has to fill it and call loaded; else it gives nil.
-// A reference has to be released.
+// region returns the segment with at least the first need bytes of a region's ciphertext. A segment
+// cached before the chunk grew may be too short. If no segment fits, region returns nil, unless
+// fetch is set. With fetch, it creates a segment of the given size and sets load: the caller must
+// fill the segment and call loaded. The caller must release every segment that it gets.
 func (c *cache) region(k blockKey, need, size int, fetch bool) (s *segment, load bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

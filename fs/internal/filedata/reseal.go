@@ -8,11 +8,13 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Reseal seals the bytes of extents again, which must follow one another in one window of the
-// file without a gap, so that one extent takes their place. The first and the last may be
-// parts of those that the file has. It changes nothing if the file has others there by then.
-// At most chunkio.MaxJob bytes. It does not wait for memory: that may be full of what programs
-// write until the chunks are empty that this is for.
+// Reseal seals the bytes of extents again, so that one extent replaces them. The extents must be
+// contiguous, lie in one window of the file, and have at most chunkio.MaxJob bytes. The first and
+// the last may be parts of the file's extents. Reseal changes nothing if the file has other extents
+// there by the time of the commit.
+//
+// Reseal does not wait for memory: the memory may be full of writes that wait for the very space
+// that this compaction frees.
 func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent) error {
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off

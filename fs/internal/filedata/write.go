@@ -8,14 +8,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// ownChunk is how much of a file one flush must take for it to fill chunks of its own.
+// ownChunk is the size of a flush from which on a file fills chunks of its own.
 const ownChunk = 1 << 20
 
 // maxRuns bounds the extents of one job.
 const maxRuns = 1000
 
-// Write makes p dirty at offset off of a file; p is not kept. mtime is when, in nanoseconds since
-// 1970. It blocks while there is too much dirty data.
+// Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
+// nanoseconds since 1970. Write blocks while there is too much dirty data.
 func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
 	if len(p) == 0 {
 		return nil
@@ -39,7 +39,8 @@ func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	return nil
 }
 
-// stream begins to flush what is written one behind the other, piece by piece. The caller holds mu.
+// stream records a write, and starts to flush sequential writes piece by piece. The caller holds
+// mu.
 func (f *file) stream(off, n int64) {
 	if off != f.run.End() {
 		f.run = lcfs.Range{Off: off}
@@ -57,13 +58,13 @@ type job struct {
 	chunkio.Job
 	size int64
 	end  int64         // of the last run
-	kept bool          // file.keep has given a copy away
+	kept bool          // file.keep has passed a copy to Config.Keep
 	done chan struct{} // closed when the file knows the outcome
 }
 
-// take hands the dirty bytes of r to the writer, in one job or several like proto. Bytes of which
-// an older version is under way stay: extents of one file must not overlap in commits that may come
-// in any order. It reports whether there are such. The caller holds mu.
+// take hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes whose
+// older version is in flight, because commits may come in any order and so must not overlap. It
+// reports whether it skipped any. The caller holds mu.
 func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 	free := []lcfs.Range{r}
 	if len(f.flushing.Touching(r)) > 0 {
@@ -98,8 +99,8 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 	return left
 }
 
-// part adds a piece of content to the last job, or to a new one. Runs end at multiples of d.piece:
-// so those that follow begin with full blocks, and can be joined.
+// part adds p to the last job, or to a new one. Runs end at multiples of d.piece, so that the next
+// run begins with a full block and their extents can be joined.
 func (f *file) part(jobs []*job, off int64, p []byte) []*job {
 	if len(jobs) > 0 {
 		j := jobs[len(jobs)-1]
@@ -136,15 +137,16 @@ func (f *file) send(j *job) {
 	f.d.writer.Write(&j.Job)
 }
 
-// lose drops what is dirty, as other data of the file is lost or cannot be written. Losses has it
-// before Config.Keep, which asks there who has heard of it. The caller holds mu.
+// lose drops the file's dirty data after other data of the file was lost or cannot be written. It
+// records the loss before it calls Config.Keep, which looks up in Config.Losses whether the loss
+// was reported. The caller holds mu.
 func (f *file) lose(why error) {
 	f.d.cfg.Losses.Add(f.ino, &lcfs.Error{Op: "write back", Kind: lcfs.KindOf(why), Ino: f.ino, Err: why})
 	f.keep(why)
 	f.drop(everything)
 }
 
-// done takes the outcome of a job.
+// done handles the outcome of a job.
 func (f *file) done(j *job, err error) {
 	f.mu.Lock()
 	if err != nil {
@@ -176,7 +178,7 @@ func (d *Data) flushOld(age time.Duration) {
 	}
 }
 
-// pinAll pins all files there are.
+// pinAll pins and returns all files.
 func (d *Data) pinAll() []*file {
 	d.mu.Lock()
 	defer d.mu.Unlock()
