@@ -12,9 +12,9 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Moment is a volume as it is or was.
+// Moment is the present volume or a snapshot of it.
 type Moment interface {
-	// Attrs reads the attributes of many inodes; what is not there is missing.
+	// Attrs reads the attributes of many inodes. Inodes that do not exist are left out.
 	Attrs(ctx context.Context, inos []lcfs.Ino) (map[lcfs.Ino]ops.Attr, error)
 	// List returns a directory's names in any order.
 	List(ctx context.Context, dir lcfs.Ino) (list []metadata.Entry, parent lcfs.Ino, err error)
@@ -22,7 +22,7 @@ type Moment interface {
 	GetXattr(ctx context.Context, ino lcfs.Ino, name string) ([]byte, error)
 }
 
-// What became of a file.
+// The values of Change.What.
 const (
 	Added   = "added"
 	Removed = "removed"
@@ -33,33 +33,33 @@ const (
 // Change is one file or directory that differs.
 type Change struct {
 	What    string `json:"change"`
-	Path    string `json:"path"`           // where it is now; of a removed one, where it was
-	From    string `json:"from,omitempty"` // of a moved one
+	Path    string `json:"path"`           // the new path; for Removed, the old path
+	From    string `json:"from,omitempty"` // for Moved: the old path
 	Dir     bool   `json:"directory,omitempty"`
-	Changed bool   `json:"changed,omitempty"` // of a moved one: it was also changed
+	Changed bool   `json:"changed,omitempty"` // for Moved: the file has also changed
 }
 
-const page = 1000 // inodes that are asked for at a time
+const page = 1000 // inodes requested at a time
 
-// name is one that is there at only one of the moments, or stands for another inode then.
+// name is a name that exists at only one moment, or has another inode at the other moment.
 type name struct {
 	path  string
 	ino   lcfs.Ino
 	dir   bool
-	whole bool // a directory whose names are in the lists, too
+	whole bool // a directory whose names were added to the lists, too
 }
 
 type comparison struct {
 	moments [2]Moment
 	changed map[lcfs.Ino]struct{}
-	visit   map[lcfs.Ino]struct{} // directories with something changed below; nil: look into all
-	only    [2][]name             // that are there before, and after
+	visit   map[lcfs.Ino]struct{} // directories with a change below them; nil: search all
+	only    [2][]name             // names that exist only before, and only after
 	out     []Change
 }
 
-// Compare returns what differs between two moments below a directory, by paths within it, sorted.
-// dirs is which one that is at each of them, or 0 where there is none. changed has at least the
-// inodes that do, themselves or in what belongs to them.
+// Compare returns the differences between two moments below a directory, sorted by their paths,
+// which are relative to it. dirs has the directory's inode at each moment, or 0 where it does not
+// exist. changed must include every inode whose record, content or names differ.
 func Compare(ctx context.Context, before, after Moment, changed map[lcfs.Ino]struct{},
 	dirs [2]lcfs.Ino) ([]Change, error) {
 	c := &comparison{moments: [2]Moment{before, after}, changed: changed, visit: map[lcfs.Ino]struct{}{}}
@@ -78,16 +78,17 @@ func Compare(ctx context.Context, before, after Moment, changed map[lcfs.Ino]str
 	return c.out, nil
 }
 
-// attrs reads the attributes of inodes that have a name. Others may be open still, or about to go.
+// attrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which may
+// still be open or await deletion.
 func (c *comparison) attrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
 	all, err := c.moments[moment].Attrs(ctx, inos)
 	maps.DeleteFunc(all, func(_ lcfs.Ino, a ops.Attr) bool { return a.Nlink == 0 })
 	return all, err
 }
 
-// plan finds the directories that have to be looked into.
+// plan finds the directories to search.
 func (c *comparison) plan(ctx context.Context) error {
-	files := map[lcfs.Ino][]lcfs.Ino{} // that have changed, by the directory that they were made in
+	files := map[lcfs.Ino][]lcfs.Ino{} // changed files, by the directory in which they were created
 	for part := range slices.Chunk(slices.Collect(maps.Keys(c.changed)), page) {
 		was, err := c.attrs(ctx, 0, part...)
 		if err != nil {
@@ -148,7 +149,7 @@ func (c *comparison) finds(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (
 	return true, err
 }
 
-// mark has a directory looked into, as it is at one of the moments, and all above it.
+// mark adds a directory, and its ancestors at the given moment, to the directories to search.
 func (c *comparison) mark(ctx context.Context, moment int, dir lcfs.Ino) error {
 	for dir != 0 {
 		if _, done := c.visit[dir]; done {
@@ -172,8 +173,8 @@ func (c *comparison) visits(dir lcfs.Ino) bool {
 	return ok || c.visit == nil
 }
 
-// walk compares the directories that stand in one place, of which one can be 0 for none. path is
-// empty or ends with a slash.
+// walk compares the directories that have the same path at the two moments; one of them may be 0
+// for none. path is empty or ends with a slash.
 func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) error {
 	var lists [2]map[string]metadata.Entry
 	for i, m := range c.moments {
@@ -209,8 +210,7 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 
 func isDir(e *metadata.Entry) bool { return e.Type == meta.TypeDir>>12 }
 
-// same compares an inode that is there at both moments, in the same place or moved there from
-// another.
+// same compares an inode that exists at both moments. from is its old path if it has moved.
 func (c *comparison) same(ctx context.Context, path, from string, ino lcfs.Ino, dir bool) error {
 	differs := false
 	if _, may := c.changed[ino]; may {
@@ -230,8 +230,8 @@ func (c *comparison) same(ctx context.Context, path, from string, ino lcfs.Ino, 
 	return nil
 }
 
-// differs reports whether somebody has changed an inode itself: not where it stands, and of a
-// directory not which names it has.
+// differs reports whether an inode itself has changed. Its location does not count, nor do the
+// names in a directory.
 func (c *comparison) differs(ctx context.Context, ino lcfs.Ino) (bool, error) {
 	var attrs [2]ops.Attr
 	var extended [2]map[string]string
@@ -258,8 +258,8 @@ func (c *comparison) differs(ctx context.Context, ino lcfs.Ino) (bool, error) {
 		!a.IsDir() && a.Mtime != b.Mtime || !maps.Equal(extended[0], extended[1]), nil
 }
 
-// match finds what was moved among the names that are only there at one of the moments; the others
-// were added or removed.
+// match finds the moves among the names that exist at only one moment. It reports the remaining
+// names as added or removed.
 func (c *comparison) match(ctx context.Context) error {
 	for {
 		moved, err := c.moves(ctx)
@@ -283,7 +283,7 @@ func (c *comparison) match(ctx context.Context) error {
 		there[n.path] = n.dir
 	}
 	for _, n := range c.only[1] {
-		if dir, ok := there[n.path]; ok && !dir && !n.dir { // another file was put in its place
+		if dir, ok := there[n.path]; ok && !dir && !n.dir { // another file has replaced the old one
 			delete(there, n.path)
 			c.out = append(c.out, Change{What: Changed, Path: n.path})
 		} else {
@@ -298,7 +298,7 @@ func (c *comparison) match(ctx context.Context) error {
 	return nil
 }
 
-// moves takes pairs of names of the same inode out of the lists, and reports whether there were
+// moves removes from the lists each pair of names with the same inode, and reports whether it found
 // any.
 func (c *comparison) moves(ctx context.Context) (found bool, err error) {
 	was := map[lcfs.Ino][]name{}
@@ -324,9 +324,9 @@ func (c *comparison) moves(ctx context.Context) (found bool, err error) {
 	return found, nil
 }
 
-// expand adds what is in directories that are only there at one of the moments, and reports
-// whether there were any. One that is there at both is somewhere else then: it is moved, or
-// has left what is compared.
+// expand adds to the lists the content of directories that exist at only one moment, and reports
+// whether it found any. It skips a directory that exists at both moments: that directory was moved,
+// within the compared tree or across its border.
 func (c *comparison) expand(ctx context.Context, moment int) (found bool, err error) {
 	for i := 0; i < len(c.only[moment]); i++ {
 		n := c.only[moment][i]

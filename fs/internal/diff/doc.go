@@ -1,15 +1,15 @@
-// Package diff finds what differs between two moments of a volume: which files were added, removed,
-// moved and changed.
+// Package diff finds the differences between two moments of a volume: the files that were added,
+// removed, moved or changed.
 //
-// The masters say which inodes have changed in between (fs.Volume.Changed). Compare goes from the
-// root only into directories that have one of these in them, so it takes as long as there are
-// changes, whatever the size of the volume.
+// The masters list the inodes that have changed in between (see fs.Volume.Diff). Compare descends
+// only into directories with such an inode below them. So its time grows with the number of
+// changes, not with the size of the volume.
 //
-// A directory knows its parent. A file knows the directory that it was made in. If it has changed,
-// and is not there any more or has several names, nobody knows where these are, and Compare looks
-// into all directories.
+// A directory records its parent, and a file records the directory in which it was created. If a
+// changed file has left that directory or has several names, no record says where its names are,
+// and Compare searches all directories.
 //
-// What is the same inode in another place was moved. A directory that was moved is looked into as
-// if it still stood in its old place; one that is only there at one of the two moments counts with
-// all that it has.
+// An inode that appears in another place was moved. Compare compares the content of a moved
+// directory as if the directory had not moved. A directory that exists at only one moment is
+// reported with all of its content.
 package diff

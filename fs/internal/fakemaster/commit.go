@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// apply applies a Commit: its chunks, whose receipts nobody checks, and all of its rows or none.
+// apply applies a Commit: its chunks, without checking receipts, and all of its rows or none.
 func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) *meta.Refusal {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -62,7 +62,8 @@ func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
 // Delete removes a row.
 func (v volume) Delete(key []byte) { v.m.put(key, nil) }
 
-// Last returns the row with the largest key in [from, below), or nil. Both are of one inode.
+// Last returns the row with the largest key in [from, below), or nil. Both bounds belong to one
+// inode.
 func (v volume) Last(from, below []byte, _ bool) (key, row []byte) {
 	rows := v.m.container(from)
 	if at, _ := search(rows, below); at > 0 && bytes.Compare(rows[at-1].key, from) >= 0 {
@@ -79,7 +80,8 @@ func (v volume) MayCreate(ino lcfs.Ino) bool {
 	return ino == lcfs.RootIno || v.m.owners[ino/RangeSize*RangeSize] == v.conn
 }
 
-// Use returns the committed length of an extent's chunk. One that no Commit has named takes any.
+// Use returns the committed length of an extent's chunk. A chunk that no Commit has named accepts
+// any extent.
 func (v volume) Use(e *meta.Extent, _ int64) (length uint32, ok bool) {
 	if b, known := v.m.chunks[e.Chunk]; known {
 		return b.Length, true

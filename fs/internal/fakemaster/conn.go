@@ -16,8 +16,8 @@ import (
 // maxQueued is how many commands a Conn takes without an answer.
 const maxQueued = 1024
 
-// Conn is one mount's session with the masters. It has the methods that package names wants of a
-// session.
+// Conn is one mount's session with the masters. It has the methods that package metadata needs from
+// a session.
 type Conn struct {
 	m       *Master
 	jitter  bool
@@ -40,10 +40,10 @@ type command struct {
 	c    *wire.Command
 	done func(*wire.Result, error)
 
-	release []lcfs.Ino // instead
+	release []lcfs.Ino // inodes to release instead of a command
 }
 
-// Connect begins a session. With jitter, answers take their time and overtake one another.
+// Connect begins a session. With jitter, answers are delayed and overtake one another.
 func (m *Master) Connect(jitter bool) *Conn {
 	c := &Conn{m: m, jitter: jitter, queue: make(chan command, maxQueued), sid: lcfs.NewSessionID()}
 	c.stopped.Go(func() {
@@ -59,7 +59,7 @@ func (m *Master) Connect(jitter bool) *Conn {
 	return c
 }
 
-// Close ends the session: what is submitted later gets Fenced.
+// Close ends the session. Later commands fail with Kind Fenced.
 func (c *Conn) Close() {
 	c.ending.Lock()
 	c.ended = true
@@ -68,14 +68,15 @@ func (c *Conn) Close() {
 	c.stopped.Wait()
 }
 
-// SetTrust says what Trust answers.
+// SetTrust sets the result of Trust.
 func (c *Conn) SetTrust(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.trust = d
 }
 
-// Fence ends the session for the masters: what has no answer yet gets Fenced, until Renew.
+// Fence ends the session at the masters: unanswered and later commands fail with Kind Fenced, until
+// Renew.
 func (c *Conn) Fence() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -126,7 +127,7 @@ func (c *Conn) Submit(build func(lcfs.SessionID, uint64) *wire.Command, done fun
 	}
 }
 
-// Queue is Submit: what is queued leaves by itself.
+// Queue is the same as Submit: queued commands need no Send.
 func (c *Conn) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
 	c.Submit(build, done)
 }
@@ -134,10 +135,10 @@ func (c *Conn) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func
 // Send has nothing to do.
 func (c *Conn) Send() {}
 
-// Attend is Send.
+// Attend has nothing to do.
 func (c *Conn) Attend() {}
 
-// Do is Submit that waits.
+// Do submits a command and waits for its result.
 func (c *Conn) Do(_ context.Context, k *wire.Command) (r *wire.Result, err error) {
 	done := make(chan struct{})
 	c.Submit(func(lcfs.SessionID, uint64) *wire.Command { return k }, func(got *wire.Result, failed error) {
@@ -195,8 +196,8 @@ func (c *Conn) work(k *wire.Command) (*wire.Result, error) {
 	return r, lcfs.Errorf("command", refused.Kind, "%s", refused.Text)
 }
 
-// Release says that inodes are no longer held open. It keeps its place among commands. Answers may
-// lead to it, so it may come after Close.
+// Release tells the masters that inodes are no longer open. It is applied in order with the
+// commands. An answer may cause a release, so Release may be called after Close.
 func (c *Conn) Release(inos ...lcfs.Ino) {
 	c.ending.RLock()
 	defer c.ending.RUnlock()
@@ -205,7 +206,7 @@ func (c *Conn) Release(inos ...lcfs.Ino) {
 	}
 }
 
-// AwaitReleases returns when the masters have heard of all releases so far.
+// AwaitReleases waits until the masters have applied all earlier releases.
 func (c *Conn) AwaitReleases() {
 	_, _ = c.Do(context.Background(), &wire.Command{Body: &wire.Command_NewRange{NewRange: &wire.NewRange{}}})
 }
@@ -218,7 +219,7 @@ func (c *Conn) release(inos []lcfs.Ino) {
 	}
 }
 
-// Trust returns what SetTrust said.
+// Trust returns the value that SetTrust has set.
 func (c *Conn) Trust() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -231,8 +232,8 @@ func (c *Conn) Now() time.Time { return time.Now() }
 // Saw does nothing: all connections have the same clock.
 func (c *Conn) Saw(int64) {}
 
-// Restart counts: see Restarts.
+// Restart only counts its calls: see Restarts.
 func (c *Conn) Restart(error) { c.restarts.Add(1) }
 
-// Restarts is how often the mount wanted another session. It gets one with Renew.
+// Restarts returns how often the mount has asked for a new session. Renew begins that session.
 func (c *Conn) Restarts() int { return int(c.restarts.Load()) }

@@ -1,6 +1,6 @@
-// Package fakemaster stands in for the masters in tests of the mount's metadata: rows in memory,
-// and Commits applied by the code of the real ones (meta.Commit.Apply). It can answer late and out
-// of order, refuse, and lie.
+// Package fakemaster replaces the masters in tests of the mount's metadata. It keeps rows in
+// memory, and applies commits with the code of the real masters (meta.Commit.Apply). A test can
+// make it answer late and out of order, refuse commits, and falsify answers.
 //
-// Each Conn has a goroutine that applies its commands in their order; Close ends it.
+// Each Conn has a goroutine that applies its commands in order; Close ends the goroutine.
 package fakemaster

@@ -13,31 +13,31 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Master is what all mounts share. The functions may be set before it is used.
+// Master holds the state that all mounts share. Set the exported fields before using it.
 type Master struct {
-	// Answer may change what is sent for a Get. The rows are its own, but not the byte strings in
-	// them.
+	// Answer may change the answer to a Get. It may modify the Rows value, but not the byte strings
+	// in it.
 	Answer func(*wire.Get, *wire.Rows)
 	// Refuse may refuse a Commit: Kind 0 lets it pass.
 	Refuse func(*meta.Commit) lcfs.Kind
-	// MaxExtents bounds those of one answer; 0 = no limit.
+	// MaxExtents bounds the extents in one answer; 0 = no limit.
 	MaxExtents int
-	// Forgets says that the masters do not remember which windows were changed lately.
+	// Forgets makes the masters forget which windows have changed recently.
 	Forgets bool
 
 	mu      sync.Mutex
 	rows    map[string][]row // by container, in the order of their keys
 	undo    []func()
-	holders map[lcfs.Ino]map[*Conn]bool // who has an inode open
-	owners  map[lcfs.Ino]*Conn          // of ranges, by their first number
-	chunks  map[lcfs.ChunkID]meta.Bytes // that a Commit has named
+	holders map[lcfs.Ino]map[*Conn]bool // the mounts that have each inode open
+	owners  map[lcfs.Ino]*Conn          // the owner of each range of inode numbers, by its first number
+	chunks  map[lcfs.ChunkID]meta.Bytes // the chunks that a Commit has named
 	next    lcfs.Ino
 	changed map[lcfs.Ino][]change // windows of files, in the order of versions
 }
 
 type row struct{ key, value []byte }
 
-// RangeSize is the number of inode numbers of which NewRange gives a multiple.
+// RangeSize is the unit in which NewRange hands out inode numbers.
 const RangeSize = 1 << 12
 
 // New makes masters without a volume.
@@ -47,10 +47,11 @@ func New() *Master {
 		changed: map[lcfs.Ino][]change{}}
 }
 
-// containerSize is the length of what all rows of an inode in one table have in common.
+// containerSize is the length of the key prefix that all rows of an inode in one table share.
 var containerSize = len(meta.Inodes.Key(0))
 
-// container returns the rows of an inode in one table, of which key is one or the prefix.
+// container returns the rows of an inode in one table. key is the key of one of them, or their
+// prefix.
 func (m *Master) container(key []byte) []row { return m.rows[string(key[:containerSize])] }
 
 // search returns where a key is in a container, or would be.
@@ -90,7 +91,7 @@ func (m *Master) set(key, value []byte) {
 	}
 }
 
-// sorted returns so many rows of an inode in one table in the order of their keys, from one on.
+// sorted returns at most limit rows of an inode in one table, in key order, starting at from.
 func (m *Master) sorted(from []byte, limit int) (values [][]byte) {
 	rows := m.container(from)
 	at, _ := search(rows, from)
@@ -119,7 +120,7 @@ type change struct {
 	index uint32
 }
 
-// changedWindows answers a WindowList for those that were changed after a version.
+// changedWindows answers a WindowList with the windows that have changed after a version.
 func (m *Master) changedWindows(w *wire.WindowRef) (rows [][]byte) {
 	var list []uint32
 	for _, c := range slices.Backward(m.changed[lcfs.Ino(w.Ino)]) {
@@ -253,14 +254,14 @@ func (m *Master) inodes(after lcfs.Ino) (all []lcfs.Ino) {
 	return all
 }
 
-// Count returns how many inodes there are, with or without a name.
+// Count returns the number of inodes, with or without a name.
 func (m *Master) Count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.inodes(0))
 }
 
-// Older answers as the masters do, but looks at few records at a time.
+// Older answers as the masters do, but examines only a few records in one call.
 func (c *Conn) Older(_ context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error) {
 	m, r := c.m, &wire.OlderReply{}
 	m.mu.Lock()

@@ -31,7 +31,7 @@ func (r *request) attr(a *ops.Attr) {
 	fillAttr(a, &out.Attr)
 }
 
-// statx comes instead of getattr when somebody asks for the time of birth.
+// statx replaces getattr when a program asks for the birth time.
 func (fs *filesystem) statx(r *request) error {
 	a, err := fs.cut.stat(r, fs.at(r.ino()))
 	if err != nil {
@@ -81,7 +81,7 @@ func (fs *filesystem) setattr(r *request) error {
 		fs.files.handles.cut(a.Ino, a.Size)
 	}
 	if c.Size == nil || !fs.files.handles.mappable(a.Ino) {
-		// else the kernel may have pages to write back, with which it waits for this answer
+		// otherwise the kernel may have pages to write back, and holds them until this answer
 		fs.dropOld(r, &a)
 	}
 	r.attr(&a)
@@ -106,7 +106,7 @@ func (fs *filesystem) getxattr(r *request) error {
 	return r.fit(value, fs.cut.explain(err))
 }
 
-// fit answers with a value, or only with its length if no room is given for it.
+// fit answers with a value, or only with its length if the request's size is 0.
 func (r *request) fit(value []byte, err error) error {
 	size := args[fuse.GetXAttrIn](r).Size
 	switch {
@@ -142,7 +142,7 @@ func (fs *filesystem) setxattr(r *request) error {
 	if uint64(at)+uint64(in.Size) > uint64(r.length()) {
 		return unix.EINVAL
 	}
-	// not nil: that would remove it
+	// not nil: a nil value removes the attribute
 	value := append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...)
 	if r.conn.longSetxattr && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0 {
 		return r.labelled(fs.vol.SetACL(r.call, r.ino(), name, value, true))
@@ -154,7 +154,8 @@ func (fs *filesystem) removexattr(r *request) error {
 	return r.labelled(fs.vol.SetXattr(r.call, r.ino(), name[fuse.InHeader](r), nil, 0))
 }
 
-// labelled comes after a change of extended attributes, which changes others too.
+// labelled is called after a change of extended attributes, which also changes the inode's other
+// attributes.
 func (r *request) labelled(err error) error {
 	if err == nil {
 		r.changed(false)
@@ -201,7 +202,7 @@ func split(ns int64) (uint64, uint32) {
 func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
 	out.NodeId, out.Generation = uint64(a.Ino), 1
 	if a.Ino == lcfs.RootIno {
-		out.Generation = 0 // which the kernel has given it when it mounted
+		out.Generation = 0 // the generation that the kernel gave the root when it mounted
 	}
 	out.SetEntryTimeout(a.Trust)
 	out.SetAttrTimeout(r.keep(a))

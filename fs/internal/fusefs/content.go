@@ -12,26 +12,27 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxContent bounds handles.content, but for files that are open; beyond it the kernel reads pages
-// anew.
+// maxContent bounds handles.content, not counting open files. The kernel has to read the pages of
+// an evicted file again.
 const maxContent = 1 << 16
 
-// content is what the kernel keeps of an inode: the pages of a file, or the names of a directory.
+// content describes the kernel's cache of one inode: the pages of a file, or the names of a
+// directory.
 type content struct {
-	state   uint64 // ops.File.Content when it began to
+	state   uint64 // ops.File.Content when the kernel began to cache
 	told    shown
 	readers []*reader  // threads that have read the file
-	telling sync.Mutex // held by who tells the kernel that another mount has changed the file
+	telling sync.Mutex // held while the kernel is notified that another mount has changed the file
 }
 
-// shown is what the kernel was told of a file.
+// shown is the version and size of a file as reported to the kernel.
 type shown struct {
 	read uint64 // ops.Attr.Read
 	size int64
 }
 
-// same reports whether what the kernel keeps of an inode is still good, and notes that it begins to
-// keep it anew if not. mu is held.
+// same reports whether the kernel's cache of an inode is still valid. If not, same records that the
+// kernel begins a new cache. mu is held.
 func (h *handles) same(ino lcfs.Ino, state uint64, told shown) bool {
 	c := h.content[ino]
 	if c != nil && c.state == state {
@@ -48,7 +49,7 @@ func (h *handles) same(ino lcfs.Ino, state uint64, told shown) bool {
 	return false
 }
 
-// forgetClosed makes room in content. mu is held.
+// forgetClosed evicts the inodes that are not open files from content. mu is held.
 func (h *handles) forgetClosed() {
 	open := map[lcfs.Ino]bool{}
 	for _, f := range h.files {
@@ -57,24 +58,24 @@ func (h *handles) forgetClosed() {
 	maps.DeleteFunc(h.content, func(ino lcfs.Ino, _ *content) bool { return !open[ino] })
 }
 
-// refresh has the kernel drop its pages of a file that another mount has changed, and tells it how
-// long the file has become. It comes before each answer with the file's attributes.
+// refresh makes the kernel drop its pages of a file that another mount has changed, and tells the
+// kernel the new size. It runs before each answer with the file's attributes.
 //
-// The kernel drops pages by itself if an answer has another size or time of change than it knows.
-// That is not enough: the time can be set back, and the kernel takes a larger size before it drops
-// the pages. A program that reads in between gets the zeros behind the old end of the last page,
-// and so does one that has found the page before: see leavePages.
+// The kernel drops pages by itself if an answer has another size or mtime than it knows. That is
+// not enough: the mtime can be set back, and the kernel adopts a larger size before it drops the
+// pages. A program that reads in between gets the zeros behind the old end of the last page. So
+// does a program that has found the page earlier: see leavePages.
 //
-// The kernel ignores the attributes in an answer if it was notified of the file, or has written to
-// it, since it asked. So refresh tells it the larger size by a notification, too.
+// The kernel ignores the attributes in an answer if, since its request, it has written to the file
+// or got a notification about it. So refresh sends the larger size in a notification, too.
 func (h *handles) refresh(r *request, a *ops.Attr) {
 	now := shown{a.Read, a.Size}
 	c, before, old := h.told(a.Ino, now)
 	if c == nil || before == now || !a.IsFile() {
 		return
 	}
-	if now.size >= before.size && (old || a.Trust == 0) { // else the kernel has made it longer
-		r.Done() // somebody else has to answer those who read pages: they are locked
+	if now.size >= before.size && (old || a.Trust == 0) { // otherwise the kernel itself has extended the file
+		r.Done() // pages that are being read are locked, so another reader must answer those reads
 		c.telling.Lock()
 		defer c.telling.Unlock()
 		if c, before, old = h.told(a.Ino, now); c == nil || before == now {
@@ -90,13 +91,13 @@ func (h *handles) refresh(r *request, a *ops.Attr) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c.told == before { // else others have told it something else meanwhile
+	if c.told == before { // otherwise another request has told the kernel something else meanwhile
 		c.told = now
 	}
 }
 
-// told returns what the kernel keeps of a file, nil if nothing, what it was told last, and whether
-// its pages are old if the file is like now.
+// told returns the record of the kernel's cache of a file (nil if there is none) and the state last
+// reported to the kernel. old says whether the cached pages are stale for a file in the state now.
 func (h *handles) told(ino lcfs.Ino, now shown) (c *content, before shown, old bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
@@ -106,7 +107,7 @@ func (h *handles) told(ino lcfs.Ino, now shown) (c *content, before shown, old b
 	return c, c.told, now.read != c.told.read || h.bypassed[ino] > 0
 }
 
-// cut notes that a program has given a file this size, of which the kernel knows.
+// cut records that a program has truncated a file to size. The kernel knows that size already.
 func (h *handles) cut(ino lcfs.Ino, size int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -115,9 +116,9 @@ func (h *handles) cut(ino lcfs.Ino, size int64) {
 	}
 }
 
-// bypass runs a write that does not go through the kernel's pages of a file, and has the kernel
-// drop those from off on. Linux 6.1 keeps them, and 6.12 drops them after the answer, but other
-// programs may be told the new size before.
+// bypass runs a write that does not go through the kernel's pages of a file, and makes the kernel
+// drop the pages from off on. Linux 6.1 would keep them. Linux 6.12 drops them after the answer,
+// but other programs may learn the new size before that.
 func (f *files) bypass(r *request, ino lcfs.Ino, off int64, write func() error) error {
 	f.handles.bypasses(ino, 1)
 	defer f.handles.bypasses(ino, -1)

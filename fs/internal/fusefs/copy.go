@@ -7,15 +7,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// copyRange is copy_file_range(2), by which cp copies. The kernel has written back what programs
-// stored through mappings, keeps writes out, and drops its pages of the target afterwards. Where it
-// hears EOPNOTSUPP, it reads and writes the bytes itself.
+// copyRange handles copy_file_range(2), which cp uses. The kernel has written back dirty mappings,
+// blocks other writes, and drops its pages of the target afterwards. If the answer is EOPNOTSUPP,
+// the kernel reads and writes the bytes itself.
 func (f *files) copyRange(r *request) error {
 	in := args[fuse.CopyFileRangeIn](r)
 	return f.copyFrom(r, ops.Source{Ino: r.ino(), FID: f.handles.file(in.FhIn).FID})
 }
 
-// copyPast is copyRange from a file in a snapshot.
+// copyPast is like copyRange, for a source file in a snapshot.
 func (fs *filesystem) copyPast(r *request) error {
 	a, err := fs.past.GetAttr(r.call, r.ino())
 	if err != nil {
@@ -28,7 +28,7 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 	in := args[fuse.CopyFileRangeIn](r)
 	to := f.handles.open(in.FhOut)
 	if err := f.dropPrivileges(r, to.Ino, in.Uid != 0, true); err != nil {
-		// the kernel does not say whether the program may keep them
+		// the kernel does not say whether the program may keep the privileges
 		return err
 	}
 	var n int64

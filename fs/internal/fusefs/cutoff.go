@@ -9,15 +9,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// cutOff knows whether no master has answered for long. Programs that use files wait then. But df,
-// and whoever lists the directory in which the volume is mounted, only ask for the attributes of
-// the mount point: they get the last ones that were known.
+// cutOff records whether no master has answered for long. Programs that use files wait then. But
+// df, or a listing of the mount point's parent directory, needs only the attributes of the mount
+// point. Such requests get the last known attributes.
 type cutOff struct {
 	now  atomic.Bool
-	root atomic.Pointer[ops.Attr] // nil: nobody has asked yet
+	root atomic.Pointer[ops.Attr] // the root's last attributes; nil: none were read yet
 }
 
-// check is called every second with whether it is so.
+// check is called every second; now says whether the mount is cut off.
 func (c *cutOff) check(now bool, conn *conn) {
 	c.now.Store(now)
 	if now {
@@ -25,7 +25,7 @@ func (c *cutOff) check(now bool, conn *conn) {
 	}
 }
 
-// stat returns the attributes that a request asks for. vol has the inode.
+// stat returns the attributes that a request asks for. vol is the tree that has the inode.
 func (c *cutOff) stat(r *request, vol tree) (ops.Attr, error) {
 	if r.ino() != lcfs.RootIno {
 		return vol.GetAttr(r.call, r.ino())
@@ -46,7 +46,8 @@ func (c *cutOff) stat(r *request, vol tree) (ops.Attr, error) {
 	return a, c.explain(err)
 }
 
-// explain returns the error of a brief request: EIO if it was ended, as no master answers.
+// explain returns the error of a brief request: EIO if the request was ended because no master
+// answers.
 func (c *cutOff) explain(err error) error {
 	if lcfs.KindOf(err) == lcfs.Interrupted && c.now.Load() {
 		return unix.EIO

@@ -24,22 +24,22 @@ type dirs struct {
 type dirHandle struct {
 	ops.File
 	mu   sync.Mutex
-	read metadata.DirCursor // what was read last: of a small directory all, as it was at the beginning
+	read metadata.DirCursor // the page read last; for a small directory, all names as of the first read
 
-	keeps bool // the kernel keeps the names; guarded by handles.mu
+	keeps bool // the kernel caches the names; guarded by handles.mu
 }
 
-// opendir may have the kernel keep the names where it may keep attributes. It takes them for good
-// as long as the directory's time of change is the same, which it asks for when its trust is over.
-// That time can be set back, though: see dropOld.
+// opendir may let the kernel cache the names wherever it may cache attributes. The kernel uses the
+// cached names as long as the directory's mtime stays the same, and asks for the mtime when the
+// attributes have expired. The mtime can be set back, though: see dropOld.
 func (d *dirs) opendir(r *request) error {
 	out := result[fuse.OpenOut](r)
 	out.Fh, out.OpenFlags = d.handles.addDir(d.vol.OpenDir(r.ino()), d.vol.Listing(r.ino()))
 	return nil
 }
 
-// dropOld has the kernel forget the names that it keeps of a directory, or the pages of a file, if
-// another mount can have changed them. It comes before each answer with attributes.
+// dropOld makes the kernel drop the cached names of a directory, or the pages of a file, if another
+// mount may have changed them. It runs before each answer with attributes.
 func (d *dirs) dropOld(r *request, a *ops.Attr) {
 	if !a.IsDir() {
 		d.handles.refresh(r, a)
@@ -58,14 +58,15 @@ func (d *dirs) fsyncdir(r *request) error {
 	return d.vol.FsyncDir(r.call, d.handles.dir(args[fuse.FsyncIn](r).Fh).File)
 }
 
-// The first cookies and offsets: 0 is the beginning, 1 stands behind ".", 2 behind "..".
+// lastDot is the last of the fixed cookies and offsets: 0 is the beginning, 1 follows ".", and 2
+// follows "..".
 const lastDot = 2
 
-// An offset (d_off) says where a program reads on, and stays valid whatever else comes and goes.
-// Programs of 32 bits without support for large files have room for 31 bits. So an offset is the
-// first half of a cookie, and stands behind all names whose cookies begin with it. If the next name
-// is one of them, the offset is the whole cookie, and such a program fails there: that happens in
-// one of 4,000 directories with 1,000 names.
+// An offset (d_off) says where a program continues to read, and stays valid when other names come
+// and go. 32-bit programs without large file support have room for 31 bits. So an offset is the
+// upper half of a cookie, and points behind all names whose cookies begin with that half. If the
+// next name's cookie begins with the same half, the offset is the whole cookie, and a 32-bit
+// program fails there. That happens in one of 4,000 directories with 1,000 names.
 const shortOffsets = 1 << 31
 
 // setOffsets gives the entries of a page their offsets.
@@ -81,7 +82,7 @@ func setOffsets(w *metadata.DirCursor) {
 
 func shortOffset(cookie uint64) uint64 { return max(cookie>>32, lastDot+1) }
 
-// cookieAt returns the greatest cookie that an offset stands behind.
+// cookieAt returns the greatest cookie that lies before an offset.
 func cookieAt(off uint64) uint64 {
 	if off <= lastDot || off >= shortOffsets {
 		return off
@@ -89,8 +90,8 @@ func cookieAt(off uint64) uint64 {
 	return (off+1)<<32 - 1
 }
 
-// rest returns entries behind a cookie, none if there are no more. The directory is read anew at
-// the beginning, as rewinddir(3) asks.
+// rest returns the next entries after the request's offset, or none at the end. At offset 0 it
+// reads the directory again, as rewinddir(3) requires.
 func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
@@ -136,13 +137,13 @@ func entryOf(e metadata.Entry) fuse.DirEntry {
 	return fuse.DirEntry{Mode: uint32(e.Type) << 12, Name: e.Name, Ino: uint64(e.Ino), Off: e.Off}
 }
 
-// listTries is how often a directory is read from the beginning while others take names away.
+// listTries is how often readdirplus restarts a listing while programs remove names.
 const listTries = 10
 
-// readdirplus also has the kernel bind the names to inodes, as LOOKUP does. It keeps programs from
-// changing the directory meanwhile, but they may have since the listing was taken: so each answer
-// says what stands under its names now. If one has gone, it may stand under another name that the
-// listing lacks, and the directory is read again.
+// readdirplus lists a directory and makes the kernel bind the names to inodes, as LOOKUP does. The
+// kernel keeps programs from changing the directory during the request, but they may have changed
+// it since the listing was read. So each answer gives the inodes that the names have now. If a name
+// has gone, its inode may have another name that the listing lacks, so the directory is read again.
 func (d *dirs) readdirplus(r *request) (err error) {
 	for n, again := 0, true; again && err == nil; n++ {
 		again, err = d.listPlus(r, n < listTries)
@@ -150,7 +151,8 @@ func (d *dirs) readdirplus(r *request) (err error) {
 	return err
 }
 
-// listPlus answers readdirplus. If may, it can ask to be called again instead.
+// listPlus makes one attempt to answer readdirplus. If may is set, it can return again instead of
+// an answer.
 func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 	in := args[fuse.ReadIn](r)
 	list, err := d.rest(r.call, in)
@@ -160,7 +162,7 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 	out := fuse.NewDirEntryList(r.payload(in.Size), in.Offset)
 	defer func() { r.n = len(out.Bytes()) }()
 	for {
-		for len(list) > 0 && list[0].Plain { // as the last is, if others follow that are not in memory
+		for len(list) > 0 && list[0].Plain { // also the last entry, if the entries after it are not in memory
 			if out.AddDirLookupEntry(entryOf(list[0])) == nil {
 				return false, nil
 			}
@@ -190,18 +192,18 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 			}
 		}
 		if len(out.Bytes()) > 0 {
-			// nothing would be the end of the directory; and what is told must not grow old
-			// while the next part is read
+			// An empty answer would mean the end of the directory. With any entries, answer now:
+			// they must not go stale while the next part is read.
 			return false, nil
 		}
 	}
 }
 
-// maxTold is how many names one answer of readdirplus has. A program can ask for more than
-// the masters tell of at once.
+// maxTold is the most names in one answer of readdirplus. A program can ask for more than the
+// masters return at once.
 const maxTold = 1000
 
-// fitting counts the entries from the first on that an answer with attributes has room for.
+// fitting counts how many of the first entries fit, with their attributes, into room bytes.
 func fitting(list []metadata.Entry, room int) (n int) {
 	// struct fuse_direntplus, without the name
 	const fixed = int(unsafe.Sizeof(fuse.EntryOut{})) + 24

@@ -1,87 +1,92 @@
-// Package fusefs speaks the kernel's FUSE protocol for a volume: it turns requests into operations
-// of package ops and errors into errno (errno.go), which is all that programs hear of them. It is
-// the only importer of go-fuse in the product, of which it uses the protocol's structures, and
-// knows nothing of masters or chunks.
+// Package fusefs serves a volume to the kernel over the FUSE protocol. It turns requests into
+// operations of package ops, and errors into errno values (errno.go); programs learn nothing else
+// about an error. The package knows nothing of masters or chunks. It is the product's only importer
+// of go-fuse, and uses only that library's protocol structures.
 //
-// Node ids are inode numbers, so nothing has to be remembered between a look-up and its forget.
-// Only those in snapshots are made by package past, which hears what the kernel has forgotten;
-// requests about them have a table of their own (past.go).
-// Permissions are the kernel's (default_permissions), the writeback cache is off (docs/adr/0006),
-// and what the kernel may keep ends with the mount's trust: the timeouts of names and attributes
-// are 0 where other mounts may work too, else at most a second. Listings it keeps for longer, but
-// asks for the directory's attributes before it relies on them.
+// Node ids are inode numbers, so the mount keeps no state between a LOOKUP and its FORGET. Nodes in
+// snapshots are the exception: package snapshotfs allocates them and must learn when the kernel
+// forgets them. Requests about these nodes have a table of their own (past.go).
+//
+// The kernel checks permissions (default_permissions), and its writeback cache is off
+// (docs/adr/0006). The kernel may cache metadata only as long as the mount trusts its leases. So
+// the timeouts of names and attributes are 0 where other mounts may work too, and at most a second
+// elsewhere. The kernel caches listings for longer, but asks for the directory's attributes before
+// it uses them.
 //
 // # Parts
 //
-// Server is one mount, from its beginning to its end. Its conn reads the kernel's requests and
-// sends the answers (serve.go). Its filesystem makes them; the table of operations is in
-// filesystem.go. It consists of files, dirs and fileLocks for what is open, which share the
-// handles, and does the rest itself.
+// Server is one mount, from mounting to unmounting. Its conn reads the kernel's requests and sends
+// the answers (serve.go). Its filesystem computes the answers; filesystem.go has the table of
+// operations. The filesystem passes requests about open files, open directories and locks to files,
+// dirs and fileLocks, which share one table of handles. It answers the other requests itself.
 //
-// # Locks
+// # File locks
 //
-// Locks (fcntl, flock) are asked of the masters. Those of a program on a file go when
-// it ends or closes any of its descriptors of the file, those of an open file with its
-// last descriptor (RELEASE).
+// The mount asks the masters for locks (fcntl, flock). A program's locks on a file end when the
+// program exits or closes any of its descriptors of the file. The locks of an open file end with
+// its last descriptor (RELEASE).
 //
-// A request that does not wait is refused at once if a program of this mount holds the lock. The
-// holder may have closed the file just before: the kernel waits for no answer to a RELEASE, and
-// another reader may still have it. So the mount first looks whether all earlier requests have
-// been handled (order.go).
+// A non-blocking lock request is refused at once if a program of this mount holds the lock. But the
+// holder may have closed the file just before: the kernel does not wait for the answer to a
+// RELEASE, and another reader goroutine may still be handling it. So the mount first checks that
+// all earlier requests have been handled (order.go).
 //
-// Only FLUSH tells of the former, and the program that closes waits for it. So a handle that has
-// made its file and only writes may do without (FOPEN_NOFLUSH), if close has nothing to commit
-// either. When a program asks for a lock on a file that has such a handle, we note which
-// descriptors of the file it has, and look in /proc whether it still has them: before each answer
-// about locks on the file, and every second for those who wait, here or elsewhere (owner.go). The
-// handles of programs that /proc does not let us look at all have FLUSH, and so have those of files
-// that have been locked before: /proc does not show a descriptor that comes and goes between two
-// looks.
+// Only FLUSH reports that a program has closed one descriptor, and close(2) waits for the answer.
+// To save that wait, a handle does without FLUSH (FOPEN_NOFLUSH) if it only reads, or if it created
+// its file, only writes and leaves close nothing to commit. When a program asks for a lock on a
+// file with such a handle, the mount records the program's descriptors of the file. It then checks
+// in /proc that the program still has them: before each answer about locks on the file, and every
+// second for the sake of waiters on any mount (owner.go). Two kinds of handle always have FLUSH:
+// handles of programs that the mount may not inspect in /proc, and handles of files that were
+// locked before. The reason for the latter is that /proc does not show a descriptor which comes and
+// goes between two checks.
 //
-// # Mappings
+// # Memory mappings
 //
-// What programs store through shared mappings, only the kernel knows until it writes it back. It
-// does when they sync or unmap it, when somebody opens the file and is not told that the pages are
-// good, or after half a minute. mapped.go has it do so in time.
+// Only the kernel knows the bytes that programs store through shared mappings, until it writes them
+// back. It does so when a program syncs or unmaps them, when a program opens the file and the
+// answer lacks FOPEN_KEEP_CACHE, or after half a minute. mapped.go makes the kernel write them back
+// in time.
 //
-// # Masters that are away
+// # Unreachable masters
 //
-// Requests wait for the masters as long as it takes. Requests about the mount point itself do not,
-// once no master has answered for long (cutoff.go): they come from programs that want to know what
-// is mounted.
+// Requests wait for the masters without a time limit. Requests about the mount point itself stop
+// waiting once no master has answered for long (cutoff.go), because they come from programs that
+// only list what is mounted.
 //
 // # Other users
 //
-// Whoever may use the mount reaches this process through it alone. One thing can be asked for there
-// that no file operation says: ioctl.go.
+// Other users of the mount reach this process only through the mount. For them, ioctl.go offers one
+// request that no file operation covers: to sync the whole mount.
 //
 // # Readers
 //
-// Most requests need nothing but memory. One goroutine reads them and answers each before it reads
-// the next, in buffers that it keeps; that costs half of what a goroutine per request, or several
-// that take turns, would. Before it sleeps it looks for the next one for some microseconds, if they
-// come fast. Others help when:
+// Most requests are answered from memory. One goroutine, a reader, reads a request and answers it
+// before it reads the next, always in the same buffers. That costs half as much as a goroutine per
+// request, or as several goroutines that take turns. If requests come fast, the reader polls for
+// some microseconds before it sleeps. Further readers start in two cases:
 //
-//   - a request has to wait. An operation that is about to wait asks its context for Done
-//     (every select does), and with that its goroutine stops being a reader. If it was
-//     the last, a new one starts as soon as the kernel has another request (standby.go).
-//   - requests keep coming faster than they are answered. Up to GOMAXPROCS goroutines read then,
-//     and leave when nothing is pending.
+//   - A request has to wait. An operation that is about to wait calls Done on its context (every
+//     select does), and that call ends its goroutine's role as a reader. If the goroutine was the
+//     last reader, a new one starts as soon as the kernel has another request (standby.go).
+//   - Requests keep coming faster than they are answered. Up to GOMAXPROCS goroutines read then,
+//     and leave when no request is pending.
 //
-// So there are as many goroutines as requests that wait, which the kernel bounds: one for each
-// thread of a program, and 64 in the background. Operations may wait for masters and for one
-// another, but the next request is always read. Should one wait without having asked for Done, a
+// So there is one goroutine for each waiting request, and the kernel bounds those requests: one for
+// each thread of a program, and 64 in the background. Operations may wait for the masters and for
+// one another, but the next request is always read. If an operation waits without calling Done, a
 // new reader starts within a second.
 //
 // # Interrupts
 //
-// The kernel forwards every signal that arrives while a request waits, also those after which the
-// program goes on (Go programs send themselves many). A request that has taken effect must not
-// report EINTR. So an interrupt counts only for a request that is still waiting after patience,
-// which means that a server is out of reach, and whose program has got another signal than the one
-// with which Go's scheduler interrupts threads. One that waits for a lock ends at once, and the
-// kernel asks again where the program's handler wants that.
+// The kernel forwards every signal that arrives while a request waits, even if the program goes on
+// afterwards (Go programs send themselves many signals). A request that has taken effect must not
+// report EINTR. So an interrupt ends a request only under two conditions. The request must still
+// wait after the time patience, which means that a server is unreachable. And the program must have
+// a pending signal other than the one with which Go's scheduler preempts threads. A request that
+// waits for a lock ends at once; the kernel repeats it if the program's signal handler asks for
+// that.
 //
-// All goroutines end with the mount; Server.Wait waits for them. Where programs are refused
-// (Server.Refuse), readers stay until the process ends, and touch nothing but the connection.
+// All goroutines end with the mount, and Server.Wait waits for them. After Server.Refuse, the
+// readers stay until the process ends, and touch only the connection.
 package fusefs

@@ -38,9 +38,9 @@ func (fs *filesystem) lookup(r *request) error {
 	return fs.found(r, &a, err)
 }
 
-// byNumber answers with an inode that the kernel knows by its number only, or with the directory
-// above one. It asks for these names when it has forgotten what somebody has a handle of
-// (open_by_handle_at(2)), as NFS servers have of all files.
+// byNumber answers a lookup of "." with the inode itself, and of ".." with its parent. The kernel
+// sends these lookups when a program has a file handle (open_by_handle_at(2)) for an inode that the
+// kernel has forgotten. NFS servers have such handles for all files.
 func (fs *filesystem) byNumber(r *request, above bool) error {
 	a, err := fs.vol.GetAttr(r.call, r.ino())
 	if err == nil && above {
@@ -49,10 +49,10 @@ func (fs *filesystem) byNumber(r *request, above bool) error {
 	return fs.entry(r, &a, err)
 }
 
-// found answers with what stands under a name, or with how long nothing does.
+// found answers a lookup with the inode, or with how long the kernel may cache the name's absence.
 func (fs *filesystem) found(r *request, a *ops.Attr, err error) error {
 	if lcfs.KindOf(err) == lcfs.NotFound && a.Trust > 0 {
-		// node 0: does not exist, and the kernel may remember it
+		// node 0: the name does not exist, and the kernel may cache that
 		result[fuse.EntryOut](r).SetEntryTimeout(a.Trust)
 		return nil
 	}
@@ -73,7 +73,7 @@ func (fs *filesystem) made(r *request, a *ops.Attr, err error) error {
 	return r.renamed(fs.entry(r, a, err), r.ino())
 }
 
-// renamed comes after a change of names in some directories.
+// renamed is called after names have changed in dirs.
 func (r *request) renamed(err error, dirs ...lcfs.Ino) error {
 	if err == nil {
 		r.changed(true, dirs...)
@@ -137,7 +137,7 @@ func (fs *filesystem) rmdir(r *request) error {
 	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(r.call, r.ino(), name)), r.ino())
 }
 
-// rename has no flags: the names begin where they would be.
+// rename handles the request without flags: the names begin where the flags would be.
 func (fs *filesystem) rename(r *request) error {
 	return fs.move(r, unsafe.Offsetof(fuse.RenameIn{}.Flags), 0)
 }

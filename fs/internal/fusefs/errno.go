@@ -9,7 +9,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// errnos is the one place where kinds become numbers that a program sees. What is missing is EIO.
+// errnos is the only table that maps error kinds to errno values. A kind that is not listed becomes
+// EIO.
 var errnos = map[lcfs.Kind]syscall.Errno{
 	lcfs.NotFound: syscall.ENOENT, lcfs.Exist: syscall.EEXIST, lcfs.NotDir: syscall.ENOTDIR, lcfs.IsDir: syscall.EISDIR,
 	lcfs.NotEmpty: syscall.ENOTEMPTY, lcfs.NotPermitted: syscall.EPERM, lcfs.AccessDenied: syscall.EACCES,
@@ -17,12 +18,13 @@ var errnos = map[lcfs.Kind]syscall.Errno{
 	lcfs.NoSpace: syscall.ENOSPC, lcfs.Quota: syscall.EDQUOT, lcfs.Stale: syscall.ESTALE, lcfs.TooLarge: syscall.EFBIG,
 	lcfs.NoAttr: syscall.ENODATA, lcfs.TooManyLinks: syscall.EMLINK, lcfs.Interrupted: syscall.EINTR,
 	lcfs.Unsupported: syscall.EOPNOTSUPP, lcfs.Busy: syscall.EBUSY, lcfs.RangeInvalid: syscall.ERANGE,
-	// the masters serve this machine no longer
+	// the masters no longer serve this machine
 	lcfs.Unauthenticated: syscall.EACCES, lcfs.VersionMismatch: syscall.EACCES,
 	lcfs.Locked: syscall.EAGAIN, lcfs.Deadlock: syscall.EDEADLK, lcfs.NoLocks: syscall.ENOLCK,
 }
 
-// status turns an error into the kernel's answer, and logs those that a person should hear of.
+// status turns an error into the answer for the kernel. It logs errors that have no errno of their
+// own, and answers them with EIO.
 func (fs *filesystem) status(op string, err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
@@ -38,9 +40,9 @@ func (fs *filesystem) status(op string, err error) fuse.Status {
 	return fuse.EIO
 }
 
-// lacksChunk reports whether err says that a chunk is not there, or is not given out. The program
-// has asked for bytes of a file that exists and that it may read, so ENOENT or EACCES would
-// mislead.
+// lacksChunk reports whether err says that a chunk is missing, or that access to it was refused.
+// The program has asked for bytes of a file that exists and that it may read, so ENOENT or EACCES
+// would mislead.
 func lacksChunk(err error) bool {
 	kind := lcfs.KindOf(err)
 	if kind != lcfs.NotFound && kind != lcfs.Unauthenticated {

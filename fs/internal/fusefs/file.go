@@ -25,7 +25,7 @@ func (f *files) create(r *request) error {
 	a, file, err := f.vol.CreateFile(r.call, r.ino(), name[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
 		r.caller(in.Umask), in.Flags&unix.O_APPEND != 0)
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
-		return unix.ESTALE // somebody was quicker: the kernel looks the name up again and opens it
+		return unix.ESTALE // the file was just created: the kernel looks the name up again and opens it
 	}
 	return r.renamed(f.created(r, &a, file, err), r.ino())
 }
@@ -56,7 +56,8 @@ func (f *files) open(r *request) error {
 		return err
 	}
 	if in.Flags&unix.O_TRUNC != 0 {
-		// not before: if the file is gone, the kernel opens what has its name now
+		// truncate only after Open: if the file is gone, the kernel opens the file that has its
+		// name now
 		c := ops.Change{Size: new(int64), DropPrivileges: in.Mode&fuse.OPEN_KILL_SUIDGID != 0}
 		if _, err := f.vol.SetAttr(r.call, r.ino(), c); err != nil {
 			f.vol.Release(r.ino())
@@ -68,7 +69,7 @@ func (f *files) open(r *request) error {
 	keep, out := f.mayKeep(r.call, r.ino()), result[fuse.OpenOut](r)
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
 	if locked {
-		// before a descriptor that it has closed comes back with this one
+		// do it now, before the new descriptor takes the number of one that the program has closed
 		f.locks.dropClosed(r.call, r.ino())
 	}
 	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(in.Uid, in.Pid) && !locked
@@ -93,16 +94,17 @@ func (f *files) write(r *request) error {
 		return unix.EINVAL
 	}
 	file := f.handles.file(in.Fh)
-	// a mapped page, for which the kernel takes any handle of the file
+	// the write-back of a mapped page, for which the kernel uses any handle of the file
 	mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
-	// past the kernel's pages: then it leaves more to us
+	// the write bypasses the kernel's pages, and the kernel leaves more work to the mount
 	direct := file.Append && !mapped
-	// fcntl may have set or cleared O_APPEND since the file was opened. If set, the kernel also has
-	// the bytes in its pages, at the end that it knows of. It drops those when the time of the last
-	// change is not the one it knows, and asks for that before each read.
+	// fcntl may have set or cleared O_APPEND since the file was opened. If fcntl has set it, the
+	// kernel also stores the bytes in its pages, at the end of the file as it knows it. The kernel
+	// drops those pages when the mtime differs from the one it knows, and asks for the mtime before
+	// each read.
 	file.Append = in.Flags&unix.O_APPEND != 0 && !mapped
 	if mapped {
-		file.Heard = nil // the page would be lost, as nobody tries it again
+		file.Heard = nil // report no earlier loss: the kernel would not retry, and the page would be lost
 	}
 	if err := f.dropPrivileges(r, r.ino(), in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0, direct); err != nil {
 		return err
@@ -119,7 +121,7 @@ func (f *files) write(r *request) error {
 	if err != nil {
 		return err
 	}
-	if direct && in.Flags&unix.O_DSYNC != 0 { // O_SYNC has this bit too; else a FSYNC follows
+	if direct && in.Flags&unix.O_DSYNC != 0 { // O_SYNC has this bit too; other writes are followed by a FSYNC
 		if err := f.vol.FsyncFile(r.call, file); err != nil {
 			return err
 		}
@@ -128,8 +130,8 @@ func (f *files) write(r *request) error {
 	return nil
 }
 
-// dropPrivileges takes away what a changed file may not keep: the right to run as its owner
-// or group, and capabilities.
+// dropPrivileges removes the privileges that a changed file must lose: with ids its setuid and
+// setgid bits, with capabilities its capabilities.
 func (f *files) dropPrivileges(r *request, ino lcfs.Ino, ids, capabilities bool) error {
 	if ids {
 		dropped, err := f.vol.DropPrivileges(r.call, ino)
@@ -151,7 +153,7 @@ func (f *files) flush(r *request) error {
 	in := args[fuse.FlushIn](r)
 	var err error
 	h := f.handles.open(in.Fh)
-	if !h.reads { // else there is nothing of its own to commit
+	if !h.reads { // a read-only handle has nothing to commit
 		err = f.vol.FlushFile(r.call, h.File)
 	}
 	r.wroteBack(h)
@@ -175,16 +177,16 @@ func (f *files) release(r *request) error {
 
 func (f *files) fsync(r *request) error {
 	if f.syncer.asks(r) {
-		return nil // the kernel has written back what it had
+		return nil // the kernel has already written back its dirty pages
 	}
 	h := f.handles.open(args[fuse.FsyncIn](r).Fh)
 	r.wroteBack(h)
 	return f.vol.FsyncFile(r.call, h.File)
 }
 
-// wroteBack comes after the kernel has written what a program may have stored through a mapping. It
-// is too early while a page is being written: the kernel may wait for that before it hears of
-// anything else about the file.
+// wroteBack is called after the kernel has written back the pages that a program may have changed
+// through a mapping. A notification during the write of a page would be too early: the kernel may
+// wait for that write before it accepts anything else about the file.
 func (r *request) wroteBack(h openFile) {
 	if h.maps {
 		r.changed(false, h.Ino)
@@ -194,7 +196,7 @@ func (r *request) wroteBack(h openFile) {
 func (f *files) fallocate(r *request) error {
 	in := args[fuse.FallocateIn](r)
 	if err := f.dropPrivileges(r, r.ino(), in.Uid != 0, true); err != nil {
-		// the kernel does not say whether the program may keep them
+		// the kernel does not say whether the program may keep the privileges
 		return err
 	}
 	err := f.vol.Allocate(r.call, r.ino(), in.Mode, lcfs.Range{Off: int64(in.Offset), Len: int64(in.Length)})
@@ -210,7 +212,7 @@ func (f *files) lseek(r *request) error {
 	return r.sought(func(off int64, hole bool) (int64, error) { return f.seek(r, in.Fh, off, hole) })
 }
 
-// sought answers lseek with what seek finds.
+// sought answers lseek with the result of seek.
 func (r *request) sought(seek func(off int64, hole bool) (int64, error)) error {
 	in := args[fuse.LseekIn](r)
 	if in.Whence != unix.SEEK_DATA && in.Whence != unix.SEEK_HOLE {

@@ -10,8 +10,8 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// filesystem answers the kernel's requests from a volume: those about names and inodes itself,
-// those about what is open by its parts.
+// filesystem answers the kernel's requests from a volume. It handles requests about names and
+// inodes itself. Its embedded parts handle open files, open directories and locks.
 type filesystem struct {
 	vol *ops.Volume
 	trees
@@ -42,8 +42,8 @@ type operation struct {
 	do   func(*filesystem, *request) error
 }
 
-// operations is indexed by the numbers of enum fuse_opcode in include/uapi/linux/fuse.h. What is
-// not here gets ENOSYS, and the kernel does without it.
+// operations is indexed by the numbers of enum fuse_opcode in include/uapi/linux/fuse.h. Other
+// opcodes get ENOSYS, and the kernel does without them.
 var operations = [...]operation{
 	1:  {"lookup", tally.Stat, (*filesystem).lookup},
 	3:  {"getattr", tally.Stat, (*filesystem).getattr},
@@ -100,7 +100,7 @@ const (
 	opBatchForget = 42
 )
 
-// handle does what a request asks for.
+// handle runs a request and returns its status.
 func (fs *filesystem) handle(r *request) fuse.Status {
 	r.n = 0
 	h := args[fuse.InHeader](r)
@@ -127,7 +127,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	return status
 }
 
-// count notes the bytes that a program has read or written, or that it has lost some.
+// count adds a request to the tally: the bytes read or written, or a failure with EIO.
 func (r *request) count(opcode uint32, status fuse.Status) {
 	switch {
 	case status == fuse.EIO:

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flag is an option of mount(8) that the kernel does by itself, for every filesystem: the bits of
-// mount(2) that it sets and clears.
+// flag is an option of mount(8) that the kernel implements for every filesystem. It holds the bits
+// of mount(2) that the option sets and clears.
 type flag struct{ set, clear uintptr }
 
 const atimes = unix.MS_NOATIME | unix.MS_RELATIME | unix.MS_STRICTATIME
@@ -30,7 +30,7 @@ var flags = map[string]flag{
 // labels are options with a value that the kernel's security modules read.
 var labels = []string{"context=", "fscontext=", "defcontext=", "rootcontext="}
 
-// KernelOption reports whether the kernel does what an option of mount(8) asks for.
+// KernelOption reports whether the kernel itself implements an option of mount(8).
 func KernelOption(option string) bool {
 	_, ok := flags[option]
 	return ok || isLabel(option)
@@ -45,8 +45,7 @@ func isLabel(option string) bool {
 	return false
 }
 
-// forKernel gives options as mount(2) wants them. Programs that run as their owner, and devices,
-// only count where somebody asks for them.
+// forKernel converts options to the arguments of mount(2). The defaults are nosuid and nodev.
 func forKernel(options []string) (bits uintptr, data string) {
 	bits = unix.MS_NOSUID | unix.MS_NODEV
 	for _, o := range options {
@@ -59,7 +58,7 @@ func forKernel(options []string) (bits uintptr, data string) {
 	return bits, data
 }
 
-// Remount changes the options of what is mounted at dir to these. Only the kernel has to know them.
+// Remount replaces the options of the mount at dir. The mount's process need not know them.
 func Remount(dir string, options []string) error {
 	bits, _ := forKernel(options)
 	return unix.Mount("", dir, "", unix.MS_REMOUNT|bits, "")

@@ -8,22 +8,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wanted is what we ask of the kernel, if it can do it.
+// wanted lists the capabilities that the mount asks for if the kernel offers them.
 const wanted = fuse.CAP_ASYNC_READ | fuse.CAP_BIG_WRITES | fuse.CAP_MAX_PAGES | fuse.CAP_PARALLEL_DIROPS |
-	fuse.CAP_AUTO_INVAL_DATA | // pages go when size or mtime are not as they were
-	fuse.CAP_READDIRPLUS | // not "auto": those who list a directory mostly want the attributes too
+	fuse.CAP_AUTO_INVAL_DATA | // the kernel drops pages when size or mtime change
+	fuse.CAP_READDIRPLUS | // not "auto": programs that list a directory mostly want attributes too
 	fuse.CAP_ATOMIC_O_TRUNC | // no SETATTR for opening with O_TRUNC
 	fuse.CAP_CACHE_SYMLINKS | // a link never changes
-	fuse.CAP_EXPORT_SUPPORT | // finds what it has forgotten by its number: see filesystem.byNumber
-	fuse.CAP_POSIX_LOCKS | fuse.CAP_FLOCK_LOCKS | // they hold against other mounts too
-	// the umask does not count where a directory has a default list
+	fuse.CAP_EXPORT_SUPPORT | // the kernel finds forgotten inodes by number: see filesystem.byNumber
+	fuse.CAP_POSIX_LOCKS | fuse.CAP_FLOCK_LOCKS | // locks hold against other mounts too
+	// the umask does not apply in a directory with a default ACL
 	fuse.CAP_POSIX_ACL | fuse.CAP_DONT_MASK |
-	fuse.CAP_SETXATTR_EXT | // tells when a list takes away setgid
-	// we take setuid bits away when told so; else each write begins with a GETXATTR
+	fuse.CAP_SETXATTR_EXT | // the kernel says when a new ACL clears setgid
+	// the mount clears setuid bits on request; otherwise each write begins with a GETXATTR
 	fuse.CAP_HANDLE_KILLPRIV_V2
 
-// wanted2 are further wishes, for kernels that know of them.
-// files that are open for appending can be mapped too, since Linux 6.6
+// wanted2 lists capabilities in the second word of flags, for kernels that have it. Since Linux
+// 6.6, programs can also map files that are open for appending.
 const wanted2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
 
 // greet answers the first request, in which the kernel says what it can do.

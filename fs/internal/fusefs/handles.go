@@ -10,39 +10,39 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// handles is what is open. Its lock guards all fields but sight, dev and mapsDirect, which
-// never change.
+// handles is the table of open files and directories. mu guards all fields except sight, dev and
+// mapsDirect, which never change.
 type handles struct {
 	mu    sync.RWMutex
 	files map[uint64]openFile
 	dirs  map[uint64]*dirHandle
 	last  uint64
-	// see addDir; the state of a directory (ops.Volume.Listing) when the kernel was
-	// last told about its names
+	// the state of each directory (ops.Volume.Listing) when the kernel last got its names; see
+	// addDir
 	listed map[lcfs.Ino]uint64
-	// files that may be stored to through mappings, with the number of their handles that allow it
+	// for each file, the number of handles that allow writable mappings
 	maps    map[lcfs.Ino]int
-	sight   sight               // whose programs can be looked at
-	silent  map[lcfs.Ino]silent // files with handles without FLUSH
-	dev     string              // what device gives for the mount
-	watched map[uint64]lcfs.Ino // handles with owners that have to be looked at
-	// files on which programs have asked for locks of fcntl. Handles that come later have FLUSH: it
-	// alone tells that a program has closed a descriptor which it made (dup) after it got its lock
+	sight   sight               // the programs that this process can inspect
+	silent  map[lcfs.Ino]silent // files that have handles without FLUSH
+	dev     string              // the mount's device number
+	watched map[uint64]lcfs.Ino // handles whose lock owners must be checked in /proc
+	// Files on which programs have asked for fcntl locks. Later handles of these files have FLUSH,
+	// because only FLUSH reports the close of a descriptor that was duplicated after the lock.
 	locked  map[lcfs.Ino]bool
 	content map[lcfs.Ino]*content
-	// files with their number of writes under way that do not go through the kernel's pages
+	// for each file, the number of running writes that bypass the kernel's pages
 	bypassed map[lcfs.Ino]int
-	// whether programs can map a file past whose pages the kernel writes
+	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
 }
 
 type openFile struct {
 	ops.File
-	reads  bool    // and does nothing else
-	silent bool    // no FLUSH tells of a close
-	maps   bool    // programs can store through mappings that they make with it
-	syncs  bool    // each write is to be durable when it returns
-	owners []owner // who has asked for locks through this handle
+	reads  bool    // the handle is read-only
+	silent bool    // no FLUSH reports a close
+	maps   bool    // the handle allows writable mappings
+	syncs  bool    // each write must be durable when it returns
+	owners []owner // the owners that have asked for locks through this handle
 }
 
 func newHandles(dev string) *handles {
@@ -52,9 +52,10 @@ func newHandles(dev string) *handles {
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
 }
 
-// add makes a handle, and decides what the kernel may do with the pages that it has of the file.
-// Only a FLUSH tells who closes it, which ends locks. Who reads or makes many files should not wait
-// for it, so those handles can be without if we see what their programs do (seen); see owner.
+// add creates a handle, and decides whether the kernel may keep its pages of the file. Only a FLUSH
+// reports which program closes the handle, and such a close ends locks. But programs that read or
+// create many files should not wait for FLUSH. So their handles do without it if the mount can
+// inspect the program (seen); see owner.
 func (h *handles) add(file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
 	reads := flags&unix.O_ACCMODE == unix.O_RDONLY
 	if reads {
@@ -68,8 +69,8 @@ func (h *handles) add(file ops.File, flags uint32, seen bool, out *fuse.OpenOut)
 		out.OpenFlags |= fuse.FOPEN_NOFLUSH
 	}
 	if flags&unix.O_ACCMODE == unix.O_RDWR && file.Alone && !h.mapsDirect {
-		// as if fcntl set O_APPEND later: then the kernel writes a page at a time, and other mounts
-		// could come between them
+		// Treat the handle as if fcntl had set O_APPEND later. The kernel then writes a page at a
+		// time, so this needs a mount that works alone: other mounts could write between the pages.
 		file.Append = false
 	}
 	h.last++
@@ -82,7 +83,7 @@ func (h *handles) add(file ops.File, flags uint32, seen bool, out *fuse.OpenOut)
 		h.silent[file.Ino] = silent{h.silent[file.Ino].count + 1, out.Fh}
 	}
 	if file.Append {
-		out.OpenFlags |= fuse.FOPEN_DIRECT_IO // where the end is, only the commit finds out
+		out.OpenFlags |= fuse.FOPEN_DIRECT_IO // only the commit finds out where the file ends
 		return
 	}
 	if h.same(file.Ino, file.Content, shown{file.Read, file.Size}) {
@@ -98,10 +99,10 @@ func (h *handles) open(fh uint64) openFile {
 	return h.files[fh]
 }
 
-// addDir makes a handle. If content, as ops.Volume.Listing gives it, is not 0, the kernel
-// keeps the names that it reads, but only for one handle of a directory at a time: if two
-// begin to read, it may take the names that one was told before a change for those that it can
-// tell by the time of that change.
+// addDir creates a directory handle. If content, from ops.Volume.Listing, is not 0, the kernel
+// caches the names that it reads, but only for one handle of a directory at a time. With two
+// handles reading, the kernel could cache names that one handle got before a change under the mtime
+// of that change.
 func (h *handles) addDir(dir ops.File, content uint64) (fh uint64, flags uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,9 +120,9 @@ func (h *handles) addDir(dir ops.File, content uint64) (fh uint64, flags uint32)
 	return h.last, flags
 }
 
-// stale reports whether the kernel may have names of a directory that are not good any
-// more, for handles that are open. Other handles begin with a look at content. now is
-// the same for the present.
+// stale reports whether the kernel may have outdated names of a directory cached for an open
+// handle. Handles that are opened later check content instead. now returns the directory's present
+// state.
 func (h *handles) stale(dir lcfs.Ino, now func(lcfs.Ino) uint64) bool {
 	h.mu.RLock()
 	before, ok := h.listed[dir]
@@ -156,15 +157,15 @@ func (h *handles) removeDir(fh uint64) {
 	delete(h.dirs, fh)
 }
 
-// mappable reports whether programs may have mappings of a file through which they can store. That
-// takes a handle for reading and writing, whose RELEASE comes after the end of its mappings.
+// mappable reports whether programs may have writable mappings of a file. Such a mapping needs a
+// handle for reading and writing, and the handle's RELEASE comes after its mappings have ended.
 func (h *handles) mappable(ino lcfs.Ino) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.maps[ino] > 0
 }
 
-// counts notes that a handle comes (1) or goes (-1). mu is held.
+// counts updates maps when a handle is added (by = 1) or removed (by = -1). mu is held.
 func (h *handles) counts(f openFile, by int) {
 	if !f.maps {
 		return

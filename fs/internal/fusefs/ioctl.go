@@ -10,16 +10,16 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// syncAll is the ioctl(2) with which programs ask for what sync(2) does on other filesystems, on
-// anything that they have open in the mount: the kernel does not tell us of that. It is _IO('l',1).
+// syncAll is the ioctl(2) that syncs the whole mount; it is _IO('l',1). Programs may use it on any
+// open file or directory in the mount. It replaces sync(2), which the kernel does not pass on.
 const syncAll = 'l'<<8 | 1
 
-// ioctl answers whoever may use the mount, also those who have not made it and so do not reach its
-// process otherwise. It tells them no more than that something was lost, and takes that from nobody
-// else who has to hear of it.
+// ioctl handles syncAll for every user of the mount, including users who did not mount it and so
+// cannot reach its process otherwise. The answer reveals only whether something was lost. It does
+// not mark the loss as reported, so the affected programs still get their errors.
 func (fs *filesystem) ioctl(r *request) error {
 	if args[fuse.IoctlIn](r).Cmd != syncAll {
-		return unix.ENOSYS // the kernel makes of it what programs expect
+		return unix.ENOSYS // the kernel turns this into the ENOTTY that programs expect
 	}
 	err := errors.Join(fs.syncer.writeBack(r.call), fs.vol.Leave(r.call))
 	if err != nil {
@@ -29,8 +29,8 @@ func (fs *filesystem) ioctl(r *request) error {
 	return nil
 }
 
-// Sync has the mount that path lies in make everything durable. Kind Unsupported: there is none, or
-// it is of an older release.
+// Sync makes all changes durable in the mount that contains path. Kind Unsupported: path is in no
+// lcfs mount, or the mount runs an older release.
 func Sync(path string) error {
 	f, err := os.Open(path)
 	if err != nil {

@@ -9,21 +9,21 @@ import (
 	"sync"
 )
 
-// latest remembers which snapshot each program was shown as the latest: a backup that runs for
-// hours has to read one moment.
+// latest remembers which snapshot each program has seen as "latest", so that a backup which runs
+// for hours reads one snapshot.
 type latest struct {
 	mu       sync.Mutex
 	programs map[program]uint64 // number of the snapshot
-	room     int                // how many may gather before those that have ended are dropped
+	room     int                // at this many entries, programs that have exited are dropped
 }
 
-// program is a process; a number alone can come back.
+// program identifies a process. The pid alone does not, as pids are reused.
 type program struct {
 	pid   int
 	start string // in clock ticks since the machine started
 }
 
-// programOf returns the program that a thread belongs to; zero if it cannot be seen.
+// programOf returns the program that a thread belongs to, or zero if /proc does not show it.
 func programOf(thread uint32) (p program) {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
 	for line := range strings.Lines(string(status)) {
@@ -39,8 +39,8 @@ func programOf(thread uint32) (p program) {
 	return p
 }
 
-// startOf returns when a process began: field 22 of its stat, proc(5). The second is its name in
-// brackets, which may have any.
+// startOf returns a process's start time: field 22 of its stat file, see proc(5). Field 2 is the
+// name in parentheses, which may itself contain parentheses.
 func startOf(pid int) string {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
@@ -50,7 +50,7 @@ func startOf(pid int) string {
 	return fields[19]
 }
 
-// shown returns what a program was shown, or 0.
+// shown returns the number of the snapshot that a program has seen, or 0.
 func (l *latest) shown(p program) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,12 +9,13 @@ import (
 	"lcfs/pkg/locks"
 )
 
-// fileLocks answers requests about locks, of fcntl and flock, and gives back those whose programs
-// have closed the file without our being told (owner.go).
+// fileLocks answers requests about fcntl and flock locks. It also releases the locks of programs
+// that have closed the file without a FLUSH (owner.go).
 type fileLocks struct {
 	vol     *ops.Volume
 	handles *handles
-	// has one while dropClosed is at work, until it is done: the program may ask again
+	// holds a token until dropClosed has finished, because the same program may ask for the lock
+	// again
 	dropping chan struct{}
 }
 
@@ -22,7 +23,7 @@ func newFileLocks(vol *ops.Volume, h *handles) *fileLocks {
 	return &fileLocks{vol: vol, handles: h, dropping: make(chan struct{}, 1)}
 }
 
-// lock reads what a program asks for.
+// lock returns the lock that the request describes.
 func (r *request) lock() locks.Lock {
 	in := args[fuse.LkIn](r)
 	start, end := min(in.Lk.Start, locks.End-1), min(in.Lk.End, locks.End-1)
@@ -50,7 +51,7 @@ func (f *fileLocks) getlk(r *request) error {
 			out.Lk.Typ = unix.F_WRLCK
 		}
 		if other.End() == locks.End {
-			out.Lk.End = locks.End // the last offset, for the kernel
+			out.Lk.End = locks.End // the kernel's value for "to the end of the file"
 		}
 	}
 	return nil
@@ -70,12 +71,12 @@ func (f *fileLocks) setlk(r *request) error {
 }
 
 func (f *fileLocks) setlkw(r *request) error {
-	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) waits for that too
+	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) sends its unlock as a blocking request, too
 		return f.setlk(r)
 	}
 	r.eager = true
 	defer func() {
-		if !r.waited() { // else the next request has a call of its own
+		if !r.waited() { // after a wait, the next request gets a new call anyway
 			r.eager = false
 		}
 	}()

@@ -21,13 +21,13 @@ import (
 // syncBatch is how many files one process syncs.
 const syncBatch = 1000
 
-// syncer has the kernel write back what programs store through mappings, by processes that sync the
-// files. Those find them below the root directory, by names that no listing has: prefix and the
-// number of the file.
+// syncer makes the kernel write back dirty mappings. It starts processes that sync the mapped
+// files. These processes find each file in the root directory under a hidden name: prefix and the
+// inode number.
 type syncer struct {
 	handles   *handles
 	dir       string   // where the volume is mounted
-	prefix    string   // begins those names
+	prefix    string   // of the hidden names
 	processes sync.Map // threads of the processes that writeBack has started
 }
 
@@ -35,8 +35,8 @@ func newSyncer(dir string, h *handles) *syncer {
 	return &syncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-"}
 }
 
-// find returns the file that such a name stands for. Only for writeBack, so only for who runs this
-// process.
+// find returns the file that a hidden name stands for. The names are only for writeBack, so they
+// work only for the user who runs this process.
 func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
 	if !ok || r.ino() != lcfs.RootIno || args[fuse.InHeader](r).Uid != uint32(os.Geteuid()) {
@@ -53,12 +53,13 @@ func (s *syncer) asks(r *request) bool {
 	return ours
 }
 
-// writeBack returns when the kernel has written back what programs had stored through
-// mappings. It does so for whoever syncs a file. That is left to another process, which finds
-// the files by such names: one that waits for the kernel while the kernel waits for its
-// answers cannot be killed, and to tell the kernel to drop its pages means to wait like that
-// too. What comes is dirty then, as if it had been written: the other process hears of no
-// loss, as it would take that from programs.
+// writeBack waits until the kernel has written back all dirty mappings. The kernel does so when a
+// program syncs a file, and writeBack leaves that sync to another process. This process must not
+// wait for the kernel while the kernel waits for its answers, because it could then not be killed.
+// A notification to drop the pages would wait in the same way.
+//
+// The pages arrive as dirty data, like any write. The other process is told of no loss, because the
+// loss would then count as reported and programs would miss it.
 func (s *syncer) writeBack(ctx context.Context) error {
 	var paths []string
 	s.handles.mu.RLock()
@@ -73,15 +74,16 @@ func (s *syncer) writeBack(ctx context.Context) error {
 			s.processes.Delete(uint32(cmd.Process.Pid))
 		}
 		if exit := (*exec.ExitError)(nil); err != nil && (ctx.Err() != nil || !errors.As(err, &exit)) {
-			// else a file was closed meanwhile, say
+			// sync's own failures are harmless: a file was closed meanwhile, say
 			return lcfs.E("write back", lcfs.IO, err)
 		}
 	}
 	return nil
 }
 
-// mayKeep reports whether the kernel may keep its pages of a file that is being opened. Without
-// that it writes them back first, so that who copies the file finds what was stored in its holes.
+// mayKeep reports whether the kernel may keep its pages of a file that is being opened. If not, the
+// kernel first writes them back, so that a program that copies the file finds the bytes that
+// mappings have stored in its holes.
 func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
 	if !f.handles.mappable(ino) {
 		return true
@@ -90,8 +92,8 @@ func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
 	return err == nil && !holes
 }
 
-// seek is ops.Volume.Seek, but through a handle that its program may have made a mapping
-// with, the file has no holes.
+// seek is like ops.Volume.Seek, but reports no holes through a handle that may have a writable
+// mapping.
 func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error) {
 	if !f.handles.open(fh).maps {
 		return f.vol.Seek(r.call, r.ino(), off, hole)

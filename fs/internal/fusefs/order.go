@@ -6,21 +6,21 @@ import (
 )
 
 const (
-	// lateClose is how long a lock may stand in the way of a program of the same mount although the
-	// kernel has not told yet that the holder has closed the file.
+	// lateClose is the longest that a lock request waits to learn whether the holder, a program of
+	// the same mount, has already closed the file.
 	lateClose = 50 * time.Millisecond
-	inOrder   = 4096 // requests whose order is known
-	// maxBackground is how many requests for which no program waits, such as RELEASE, the kernel
-	// sends before it has answers.
+	inOrder   = 4096 // requests whose order is tracked
+	// maxBackground is how many background requests, such as RELEASE, the kernel sends before it
+	// waits for answers. No program waits for a background request.
 	maxBackground = 64
 )
 
-// order knows which requests have been handled, or wait for something. The kernel numbers requests
-// by twos as it queues them, but several goroutines read the queue, and a later request may
-// overtake an earlier one.
+// order tracks which requests have been handled or have begun to wait. The kernel numbers requests
+// by twos as it queues them. But several goroutines read the queue, so a later request may overtake
+// an earlier one.
 type order struct {
-	handled [inOrder]atomic.Uint64 // by half of the number: the latest one there
-	all     atomic.Uint64          // every earlier request has been handled
+	handled [inOrder]atomic.Uint64 // indexed by half the request number: the latest number in each slot
+	all     atomic.Uint64          // every request before this number has been handled
 }
 
 func (o *order) note(unique uint64) { o.handled[unique/2%inOrder].Store(unique) }
@@ -37,13 +37,14 @@ func (o *order) before(unique uint64) bool {
 	return n >= unique
 }
 
-// heardCloses returns when this mount has heard of each close of the request's file that was
-// over when the program made the request, or after lateClose. The kernel does not wait for the
-// answer to a RELEASE, and sends none before the handle's reads and writes have been answered.
+// heardCloses waits until this mount has handled every close of the request's file that had
+// returned before the program made the request, or for lateClose at most. The kernel does not wait
+// for the answer to a RELEASE, and sends no RELEASE before the handle's reads and writes are
+// answered.
 func (r *request) heardCloses() {
 	for pause := 50 * time.Microsecond; !r.conn.toldOfCloses(r); pause *= 2 {
 		if time.Since(r.came) > lateClose {
-			r.conn.order.all.Store(r.unique) // the program of an earlier request was killed before we read it
+			r.conn.order.all.Store(r.unique) // an earlier request never arrives: its program was killed
 			return
 		}
 		select {

@@ -14,21 +14,22 @@ import (
 	"lcfs/pkg/locks"
 )
 
-// owner has asked for locks through a handle. If the program may have a descriptor of the file
-// whose close no FLUSH tells of, we look for ourselves whether it still has all that it had.
+// owner is a lock owner that has asked for locks through a handle. If its program may have a
+// descriptor of the file whose close sends no FLUSH, the mount checks in /proc whether the program
+// still has all its descriptors of the file.
 type owner struct {
 	id      uint64
-	seen    uint64 // latest silent handle of the file when we looked at the program
-	dev     string // what device gives for the file
-	process int    // pidfd; 0: there is no need to look
+	seen    uint64 // the file's latest silent handle when the program was inspected
+	dev     string // the device number of the file
+	process int    // pidfd; 0: the program needs no checks
 	pid     uint32
-	files   []string // its descriptors, in /proc
+	files   []string // the program's descriptors of the file, as paths in /proc
 }
 
-// silent is how many handles of a file are without FLUSH, and the latest of them.
+// silent counts the handles of a file that have no FLUSH, and names the latest of them.
 type silent struct{ count, latest uint64 }
 
-// sight is whose programs this process can look at: all, or those of its own user.
+// sight says which programs this process can inspect in /proc: all, or those of its own user.
 type sight struct {
 	all, own bool
 	uid      uint32
@@ -41,21 +42,21 @@ func newSight() sight {
 		(scope == "" || scope == "0"), uid: uint32(os.Geteuid())}
 }
 
-// traces reports whether this process may look at those of other users. Root in a
-// container mostly may not.
+// traces reports whether this process may inspect the processes of other users. Root in a container
+// usually may not.
 func traces() bool {
 	var caps [2]unix.CapUserData
 	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
 	return err == nil && caps[0].Effective&(1<<unix.CAP_SYS_PTRACE) != 0
 }
 
-// of reports whether we can look at the program of a thread: not at one outside of our
-// namespace, where it has no number.
+// of reports whether this process can inspect the program of a thread. A thread outside this
+// process's pid namespace has no number, and cannot be inspected.
 func (s sight) of(uid, thread uint32) bool { return thread != 0 && (s.all || s.own && uid == s.uid) }
 
-// newOwner finds the program whose thread asks for a lock. The kernel does not say whether
-// the lock is the program's or the open file's (F_OFD_SETLK), which outlives it, but which
-// system call the thread is in.
+// newOwner inspects the program whose thread asks for a lock. The request does not say whether the
+// lock belongs to the program or to the open file (F_OFD_SETLK), which can outlive the program. But
+// /proc shows the system call that the thread is in.
 func newOwner(id uint64, dev string, file lcfs.Ino, thread, pid uint32) owner {
 	o := owner{id: id, dev: dev, pid: pid}
 	for range 100 {
@@ -65,7 +66,7 @@ func newOwner(id uint64, dev string, file lcfs.Ino, thread, pid uint32) owner {
 		}
 		var call, fd, command int64
 		if n, _ := fmt.Sscanf(string(b), "%d 0x%x 0x%x", &call, &fd, &command); n < 3 {
-			time.Sleep(20 * time.Microsecond) // it is about to wait for our answer
+			time.Sleep(20 * time.Microsecond) // the thread is about to block for the answer
 			continue
 		}
 		if command != unix.F_SETLK && command != unix.F_SETLKW {
@@ -85,11 +86,11 @@ func newOwner(id uint64, dev string, file lcfs.Ino, thread, pid uint32) owner {
 	return o
 }
 
-// has reports whether a descriptor is one of the file.
+// has reports whether a descriptor refers to the file.
 func (o *owner) has(path string, file lcfs.Ino) bool { return isFile(path, file, o.dev) }
 
-// isFile reports whether a descriptor, as a path in /proc, is one of a file on the mount that dev
-// stands for. This does not ask the filesystem, which would be us.
+// isFile reports whether a descriptor, given as a path in /proc, refers to a file on the device
+// dev. It sends no request to the filesystem, which would be this process.
 func isFile(path string, file lcfs.Ino, dev string) bool {
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &st)
@@ -109,7 +110,8 @@ func (o *owner) closed(file lcfs.Ino) bool {
 	if !slices.ContainsFunc(o.files, func(path string) bool { return !o.has(path, file) }) {
 		return false
 	}
-	// missing if the first thread has ended before others: then there are no descriptors to see
+	// cwd is missing if the first thread has ended before the others; /proc then shows no
+	// descriptors
 	_, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", o.pid))
 	return err == nil
 }
@@ -120,9 +122,9 @@ func (o *owner) forget() {
 	}
 }
 
-// locks notes that a thread asks for a lock through a handle. One of flock is the open
-// file's, and outlives the program that asked. Other programs are looked at again if they may
-// have got a silent handle since.
+// locks records that a thread asks for a lock through a handle. A flock lock belongs to the open
+// file and outlives the program that asked, so it needs no checks. For other locks, the program is
+// inspected again if it may have got a silent handle since the last time.
 func (h *handles) locks(fh uint64, l locks.Lock, thread uint32) {
 	same := func(o owner) bool { return o.id == l.ID }
 	h.mu.RLock()
@@ -139,7 +141,7 @@ func (h *handles) locks(fh uint64, l locks.Lock, thread uint32) {
 	o.seen = latest
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f = h.files[fh] // which stays while a lock is asked for
+	f = h.files[fh] // the handle stays during a lock request
 	f.owners = slices.Clone(f.owners)
 	if i := slices.IndexFunc(f.owners, same); i >= 0 {
 		f.owners[i].forget()
@@ -159,7 +161,7 @@ func (h *handles) locks(fh uint64, l locks.Lock, thread uint32) {
 	}
 }
 
-// remove ends a handle and gives the owners of locks that came through it.
+// remove deletes a handle and returns the owners that asked for locks through it.
 func (h *handles) remove(fh uint64) []owner {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -177,14 +179,14 @@ func (h *handles) remove(fh uint64) []owner {
 	return f.owners
 }
 
-// dropClosed gives back the locks of programs that have closed their file without our
-// being told; ino 0: of any.
+// dropClosed releases the locks of programs that have closed the file without a FLUSH. With ino 0,
+// it checks all files.
 func (f *fileLocks) dropClosed(ctx context.Context, ino lcfs.Ino) {
 	select {
 	case f.dropping <- struct{}{}:
 	default:
 		if ino == 0 {
-			return // in a second there is another chance
+			return // the next check comes in a second
 		}
 		select {
 		case f.dropping <- struct{}{}:
@@ -204,7 +206,7 @@ type closedOwner struct {
 	ino lcfs.Ino
 }
 
-// closed takes out the owners for dropClosed.
+// closed removes and returns the owners whose locks dropClosed must release.
 func (h *handles) closed(ino lcfs.Ino) (gone []closedOwner) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

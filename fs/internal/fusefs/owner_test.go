@@ -57,9 +57,9 @@ func TestSight(t *testing.T) {
 	}
 }
 
-// TestDropInterrupted interrupts a program that asks for a lock, while those of others are on
-// their way back to masters out of reach. What looks every second does not wait for them, as
-// it would be more each time.
+// TestDropInterrupted interrupts a lock request while other locks are being released to unreachable
+// masters. The check that runs every second must not wait for that release, or such checks would
+// pile up.
 func TestDropInterrupted(t *testing.T) {
 	l := newFileLocks(nil, newHandles(""))
 	l.dropping <- struct{}{}

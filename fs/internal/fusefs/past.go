@@ -14,7 +14,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// tree is what programs can look at: the volume as it is, or as it was.
+// tree has the read operations that the present volume and its snapshots share.
 type tree interface {
 	GetAttr(context.Context, lcfs.Ino) (ops.Attr, error)
 	Readlink(context.Context, lcfs.Ino) ([]byte, error)
@@ -30,7 +30,7 @@ type trees struct {
 	past *snapshotfs.Tree
 }
 
-// at returns the one that has a node.
+// at returns the tree that has a node.
 func (t *trees) at(node lcfs.Ino) tree {
 	if snapshotfs.Is(node) {
 		return t.past
@@ -38,8 +38,8 @@ func (t *trees) at(node lcfs.Ino) tree {
 	return t.now
 }
 
-// inPast is how requests about nodes of snapshots are handled, indexed like operations. What is not
-// here would change something.
+// inPast has the handlers for requests about nodes of snapshots, indexed like operations. All other
+// requests would change something, and get EROFS.
 var inPast = [...]func(*filesystem, *request) error{
 	1:  (*filesystem).lookupPast,
 	3:  (*filesystem).getattr,
@@ -57,7 +57,7 @@ var inPast = [...]func(*filesystem, *request) error{
 	29: (*filesystem).releasedirPast,
 	30: nothing, // fsyncdir
 	31: (*filesystem).getlkPast,
-	32: nothing, // setlk: nobody can be in the way
+	32: nothing, // setlk: locks in a snapshot never conflict
 	33: nothing, // setlkw
 	39: (*filesystem).ioctl,
 	44: (*filesystem).readdirplus,
@@ -70,7 +70,7 @@ func nothing(*filesystem, *request) error { return nil }
 
 func readOnly(*filesystem, *request) error { return unix.EROFS }
 
-// handler returns what does an operation on a node.
+// handler returns the handler of an operation on a node.
 func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	switch {
 	case !snapshotfs.Is(node):
@@ -81,8 +81,8 @@ func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	return readOnly
 }
 
-// lookupPast finds a name in a snapshot, or a snapshot. What is the latest stays the same for a
-// program as long as it runs.
+// lookupPast finds a name in a snapshot, or a snapshot in the list of snapshots. For one program,
+// "latest" names the same snapshot as long as the program runs.
 func (fs *filesystem) lookupPast(r *request) error {
 	name := name[fuse.InHeader](r)
 	if !snapshotfs.IsList(r.ino()) {
@@ -111,8 +111,8 @@ func (r *request) fillPast(a *ops.Attr, node lcfs.Ino, out *fuse.EntryOut) {
 	out.NodeId = uint64(node)
 }
 
-// forget tells package past which of its nodes the kernel has forgotten. Of others nothing is
-// remembered.
+// forget tells package snapshotfs which of its nodes the kernel has forgotten. Other nodes have no
+// state to drop.
 func (fs *filesystem) forget(r *request) {
 	in := args[fuse.ForgetIn](r)
 	if in.Opcode == opForget {
@@ -121,7 +121,7 @@ func (fs *filesystem) forget(r *request) {
 		}
 		return
 	}
-	// struct fuse_batch_forget_in: their number, and behind it node and times of each
+	// struct fuse_batch_forget_in: a count, then the node and the lookup count of each entry
 	const size = 16
 	list := r.in[unsafe.Sizeof(*in):r.length()]
 	count := binary.NativeEndian.Uint32(r.in[unsafe.Sizeof(in.InHeader):])
@@ -133,7 +133,7 @@ func (fs *filesystem) forget(r *request) {
 	}
 }
 
-// snapshots answers a look-up of a name that a directory does not have, but shows its snapshots. ok
+// snapshots answers the lookup of the hidden name under which a directory shows its snapshots. ok
 // is false for all other names.
 func (fs *filesystem) snapshots(r *request, name string) (ok bool, err error) {
 	if !fs.past.Hidden(r.call, name) {
@@ -143,7 +143,8 @@ func (fs *filesystem) snapshots(r *request, name string) (ok bool, err error) {
 	return true, fs.entry(r, &a, err)
 }
 
-// vacant refuses to give a file the name of the snapshots. The kernel mostly does that itself.
+// vacant refuses to give a file the hidden name of the snapshots. The kernel usually refuses that
+// itself.
 func (fs *filesystem) vacant(r *request, name string) error {
 	if fs.past.Hidden(r.call, name) {
 		return unix.EEXIST
@@ -151,8 +152,8 @@ func (fs *filesystem) vacant(r *request, name string) error {
 	return nil
 }
 
-// gone is for what a request about a name that has to be there has come to: of the snapshots, which
-// no directory has among its names, it has asked for a change.
+// gone adjusts the error of a request that removes or renames a name. No directory stores the
+// hidden name of the snapshots, so the operation does not find it; the right answer is EROFS.
 func (fs *filesystem) gone(r *request, name string, err error) error {
 	if lcfs.KindOf(err) == lcfs.NotFound && fs.past.Hidden(r.call, name) {
 		return unix.EROFS

@@ -15,22 +15,23 @@ import (
 )
 
 const (
-	maxReaders = 64                     // of one file that are remembered
-	turn       = 20 * time.Millisecond  // on a processor, in which a thread has long copied from a page
-	maxTurn    = 300 * time.Millisecond // how long a larger size waits for them
+	maxReaders = 64                     // threads tracked for one file
+	turn       = 20 * time.Millisecond  // processor time after which a thread has surely copied a page
+	maxTurn    = 300 * time.Millisecond // the longest that a larger size waits for readers
 )
 
-// reader is a thread that has read a file. It first asks for the file's attributes.
+// reader is a thread that has read a file. Before each read, the kernel asks for the file's
+// attributes on the thread's behalf.
 type reader struct {
 	thread uint32
-	asked  atomic.Uint32 // how often it has
-	asks   atomic.Bool   // it has no answer yet
+	asked  atomic.Uint32 // how often the thread has asked for attributes
+	asks   atomic.Bool   // the thread waits for such an answer
 }
 
-// reader returns what is known of a thread that may read the kernel's pages of a file; nil if there
-// are none, or it cannot be looked at.
+// reader returns the record of a thread that may read the kernel's pages of a file. It returns nil
+// if the kernel has no pages of the file, or if the thread cannot be tracked.
 func (h *handles) reader(ino lcfs.Ino, thread uint32) *reader {
-	if thread == 0 { // it has no number here
+	if thread == 0 { // the thread is outside this pid namespace
 		return nil
 	}
 	h.mu.RLock()
@@ -46,8 +47,8 @@ func (h *handles) reader(ino lcfs.Ino, thread uint32) *reader {
 	return r
 }
 
-// asking notes that a thread asks for the attributes of a file before it reads it. The caller has
-// to call answered before it sends the answer.
+// asking records that a thread asks for the attributes of a file before it reads the file. The
+// caller must call answered before it sends the answer.
 func (h *handles) asking(ino lcfs.Ino, thread uint32) (answered func()) {
 	r := h.reader(ino, thread)
 	if r == nil {
@@ -65,7 +66,7 @@ func (c *content) reader(thread uint32) *reader {
 	return nil
 }
 
-// addReader returns nil if there are too many.
+// addReader begins to track a thread. It returns nil if the file has too many readers.
 func (h *handles) addReader(c *content, thread uint32) *reader {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,14 +82,15 @@ func (h *handles) addReader(c *content, thread uint32) *reader {
 }
 
 // leavePages waits until no other thread copies from pages of a file that the kernel has just
-// dropped, or for maxTurn. The kernel finds the pages first and looks at the file's size
-// afterwards. If that has grown in between, the thread gets the zeros behind the old end. Mostly it
-// takes less than a microsecond, but it may wait for the next page meanwhile, or for a processor.
+// dropped, or for maxTurn at most. In a read, the kernel finds the pages first and checks the
+// file's size afterwards. If the size has grown in between, the thread gets the zeros behind the
+// old end. The gap is usually shorter than a microsecond, but the thread may wait in it for the
+// next page or for a processor.
 func (h *handles) leavePages(r *request, ino lcfs.Ino) {
 	h.mu.RLock()
 	var readers []*reader
 	if c := h.content[ino]; c != nil {
-		readers = c.readers // which only grows in place
+		readers = c.readers // safe without the lock: its elements are never overwritten
 	}
 	h.mu.RUnlock()
 	var left []func() bool
@@ -108,7 +110,7 @@ func (h *handles) leavePages(r *request, ino lcfs.Ino) {
 	}
 }
 
-// copying returns what reports whether a thread may still be in the read that it is in now.
+// copying returns a function that reports whether the thread may still be in its current read.
 func (h *handles) copying(r *reader, ino lcfs.Ino) func() bool {
 	asked, before := r.asked.Load(), lookAt(r.thread)
 	return func() bool {
@@ -123,11 +125,11 @@ func (h *handles) copying(r *reader, ino lcfs.Ino) func() bool {
 	}
 }
 
-// thread is what the kernel says of one, proc(5).
+// thread is the state of a thread according to proc(5).
 type thread struct {
 	gone bool
-	runs bool          // it is on a processor, or waits for one
-	ran  time.Duration // how long it has been on a processor, as of a moment ago; 0 if the kernel does not say
+	runs bool          // the thread is on a processor, or waits for one
+	ran  time.Duration // its processor time, as of a moment ago; 0 if the kernel does not say
 }
 
 func lookAt(id uint32) (t thread) {
@@ -142,13 +144,13 @@ func lookAt(id uint32) (t thread) {
 	return t
 }
 
-// readCalls are the system calls that read a file's pages, with the argument that is its
-// descriptor.
+// readCalls maps each system call that reads a file's pages to the index of its descriptor
+// argument.
 var readCalls = map[int]int{unix.SYS_READ: 0, unix.SYS_PREAD64: 0, unix.SYS_READV: 0, unix.SYS_PREADV: 0,
 	unix.SYS_PREADV2: 0, unix.SYS_SENDFILE: 1, unix.SYS_SPLICE: 0, unix.SYS_COPY_FILE_RANGE: 0}
 
-// readsNow reports whether a thread waits for something in a system call that reads the file; false
-// if we may not know.
+// readsNow reports whether a thread is blocked in a system call that reads the file. It returns
+// false if this process may not inspect the thread.
 func readsNow(id uint32, ino lcfs.Ino, dev string) bool {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", id))
 	var call int

@@ -13,8 +13,8 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// Places in the buffers, chosen so that the data of a WRITE and of the answer to a READ begin at a
-// page.
+// Offsets in the buffers, chosen so that the data of a WRITE and of the answer to a READ begin at a
+// page border.
 const (
 	page     = 4096
 	inStart  = page - int(unsafe.Sizeof(fuse.WriteIn{}))
@@ -22,8 +22,8 @@ const (
 	bufSize  = page + maxWrite + page
 )
 
-// request is one request of the kernel and the answer to it. The buffers belong to the
-// reader, who uses them again.
+// request is one request of the kernel and its answer. The buffers belong to a reader, which reuses
+// them.
 type request struct {
 	in  []byte // header, arguments, data
 	out []byte // header, result
@@ -31,14 +31,14 @@ type request struct {
 	*call
 
 	came     time.Time  // when it was read
-	kind     tally.Kind // as what it counts
-	changes  [2]uint64  // of told, when the request began
-	answered time.Time  // the last one that the reader took into these buffers
-	quick    int        // how many in a row came fast
+	kind     tally.Kind // the kind under which the tally counts it
+	changes  [2]uint64  // told.changes when the request began
+	answered time.Time  // when the previous request in these buffers was answered
+	quick    int        // how many requests in a row came fast
 }
 
-// newRequest makes buffers outside of Go's heap: most of their pages are never touched, and
-// nobody has to clear them.
+// newRequest allocates the buffers outside Go's heap: most of their pages are never touched, and
+// need no clearing.
 func newRequest() (*request, error) {
 	b, err := unix.Mmap(-1, 0, 2*bufSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
 	if err != nil {
@@ -85,17 +85,17 @@ func name[T any](r *request) string {
 
 func (r *request) length() uint32 { return min(args[fuse.InHeader](r).Length, uint32(len(r.in))) }
 
-// call is the context of a request. It costs nothing until somebody asks for Done, which
-// means that the request is going to wait: from then on others see to the next requests,
-// and an interrupt can end it.
+// call is the context of a request. It costs nothing until an operation calls Done, which means
+// that the request is going to wait. From then on other goroutines read the next requests, and an
+// interrupt can end this one.
 type call struct {
 	conn   *conn
 	unique uint64
 	opcode uint32
 	node   uint64
-	thread uint32 // which asks; 0: it is outside of our namespace
-	eager  bool   // an interrupt ends it at once
-	brief  bool   // it does not wait for masters that are away; see cutOff
+	thread uint32 // the calling thread; 0: it is outside this pid namespace
+	eager  bool   // an interrupt ends the request at once
+	brief  bool   // the request does not wait for unreachable masters; see cutOff
 
 	mu          sync.Mutex
 	done        chan struct{} // nil: the request never waited
@@ -109,7 +109,7 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value has none.
+// Value always returns nil.
 func (c *call) Value(any) any { return nil }
 
 // Err is set when Done is closed.
@@ -119,7 +119,7 @@ func (c *call) Err() error {
 	return c.err
 }
 
-// Done is closed when the request was interrupted, or is over.
+// Done marks the request as waiting. The channel is closed when the request is interrupted or over.
 func (c *call) Done() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// What the operations of these tests do.
+// The operations of these tests.
 const (
 	opQuick  = 1 // answers at once
 	opWaits  = 2 // waits until it is cancelled, or told to end
@@ -168,8 +168,8 @@ func TestInterrupt(t *testing.T) {
 	k.want(spared, fuse.OK)
 }
 
-// Whoever starts a reader from outside counts it first. If the only other one leaves at that
-// moment, nobody reads, and the connection must stay all the same.
+// conn.start counts a reader before the reader runs. If the only other reader leaves at that
+// moment, no goroutine reads, and the connection must survive all the same.
 func TestReaderLeavesBeforeTheNextBegins(t *testing.T) {
 	k := newKernel(t)
 	defer k.close()

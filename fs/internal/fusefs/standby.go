@@ -6,10 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// standby wakes a goroutine if the kernel has a request while no goroutine reads requests. A
-// program that syncs after each write sends none while it waits. A reader that is started for
-// each such wait costs the waking of a thread, and is then woken for requests which the first one
-// can take.
+// standby wakes a goroutine if the kernel has a request while there is no reader. This saves
+// starting a reader for every wait. A program that syncs after each write sends no request while it
+// waits. A new reader would cost a thread's wake-up each time, and would later be woken for
+// requests that the first reader can take.
 type standby struct {
 	fuse  int // /dev/fuse
 	epoll int
@@ -31,18 +31,18 @@ func newStandby(fuse int) (s standby, err error) {
 	return s, nil
 }
 
-// arm has wait return once, as soon as the kernel has a request, or has ended the connection. It
-// fails if the system has no room for that.
+// arm makes wait return once, as soon as the kernel has a request or has ended the connection. It
+// fails if the system lacks the resources.
 func (s standby) arm() error {
 	err := s.watch(unix.EPOLL_CTL_ADD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
-	if err == unix.EEXIST { // it has fired, and was not disarmed
+	if err == unix.EEXIST { // the event has fired and was not disarmed
 		err = s.watch(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
 	}
 	return err
 }
 
-// disarm takes that back. It is not enough to ask for no events: FUSE does not say which event it
-// has, so each request would wake the thread in wait, which then finds none.
+// disarm undoes arm. An empty event mask would not be enough: FUSE does not say which event it has,
+// so each request would wake the thread in wait for nothing.
 func (s standby) disarm() { _ = s.watch(unix.EPOLL_CTL_DEL, s.fuse, 0) }
 
 func (s standby) watch(op, fd int, events uint32) error {
@@ -60,7 +60,7 @@ func (s standby) wait() bool {
 	}
 }
 
-// end has wait return false from now on.
+// end makes wait return false from now on.
 func (s standby) end() { _, _ = unix.Write(s.stop, []byte{1, 0, 0, 0, 0, 0, 0, 1}) }
 
 func (s standby) close() {

@@ -13,22 +13,22 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// told remembers who has been told of an inode's attributes.
+// told records which threads have received an inode's attributes.
 //
-// The kernel takes attributes from an answer unless the inode has changed since it asked, for which
-// it compares versions. But it raises those of the inode that a program writes to or removes. Of a
-// directory in which a name changes, and of what is moved or gets an extended attribute, it only
-// notes that the attributes are old, as it does of a file that gets a hole or is written back from
-// a mapping; an answer from before the change that some program takes in after it makes them good
-// again for as long as it says. Nobody knows when a program takes in an answer, but one that asks
-// for something else has done so.
+// The kernel accepts the attributes in an answer unless the inode's version has changed since the
+// request. It raises the version when a program writes to the inode or removes it. After other
+// changes it only marks the attributes as expired: when a name changes in a directory, and when an
+// inode is moved, gets an extended attribute, gets a hole or is written back from a mapping. If a
+// thread processes an older answer after such a change, the old attributes become valid again for
+// the answer's whole timeout. The mount cannot see when a thread processes an answer; it only knows
+// that a thread which sends another request has done so.
 //
-// So a change raises the version itself, by a notification, if anybody else than the thread
-// that asks for it was told of the inode since the last one. An answer that was being made
-// meanwhile may not be kept.
+// So a change raises the version itself, by a notification, if any other thread has received the
+// inode's attributes since the last change. An answer that was being computed during a change gets
+// the timeout 0.
 type told struct {
-	changes [2]atomic.Uint64       // of others and of directories, before anybody is notified
-	last    [1 << 12]atomic.Uint64 // by inode number: the thread, 0 for none, or several
+	changes [2]atomic.Uint64       // counts changes of non-directories and of directories, before notifying
+	last    [1 << 12]atomic.Uint64 // by inode number: a thread, 0 for none, or several
 }
 
 // several stands for more than one thread, or an unknown one.
@@ -41,7 +41,7 @@ func kind(dir bool) int {
 	return 0
 }
 
-// note is called before the answer that tells a thread of an inode.
+// note is called before the answer that gives a thread an inode's attributes.
 func (t *told) note(ino lcfs.Ino, thread uint32) {
 	last := &t.last[int(ino)%len(t.last)]
 	for {
@@ -55,22 +55,22 @@ func (t *told) note(ino lcfs.Ino, thread uint32) {
 	}
 }
 
-// others reports whether other threads were told of an inode since the last call.
+// others reports whether other threads have received an inode's attributes since the last call.
 func (t *told) others(ino lcfs.Ino, thread uint32) bool {
 	old := t.last[int(ino)%len(t.last)].Swap(0)
 	return old != 0 && old != uint64(thread)
 }
 
-// begin is called before a request is looked at.
+// begin records the counts of changes before the request is handled.
 func (r *request) begin() {
 	for i := range r.changes {
 		r.changes[i] = r.conn.told.changes[i].Load()
 	}
 }
 
-// keep says how long the kernel may keep attributes that this request answers with.
+// keep returns how long the kernel may cache the attributes in this request's answer.
 func (r *request) keep(a *ops.Attr) time.Duration {
-	if a.Trust == 0 || snapshotfs.Is(a.Ino) { // what was never changes
+	if a.Trust == 0 || snapshotfs.Is(a.Ino) { // snapshots never change
 		return a.Trust
 	}
 	t, i := &r.conn.told, kind(a.IsDir())
@@ -81,8 +81,8 @@ func (r *request) keep(a *ops.Attr) time.Duration {
 	return a.Trust
 }
 
-// changed is called between a change and its answer, with the inodes of which the kernel only notes
-// that their attributes are old.
+// changed is called between a change and its answer, with the inodes whose attributes the kernel
+// only marks as expired.
 func (r *request) changed(dir bool, inos ...lcfs.Ino) {
 	r.conn.told.changes[kind(dir)].Add(1)
 	for _, ino := range inos {
@@ -92,15 +92,15 @@ func (r *request) changed(dir bool, inos ...lcfs.Ino) {
 	}
 }
 
-// invalidate has the kernel ask again for the attributes of an inode, and for its content from off
-// on unless that is negative. While a request writes to a file its pages are locked, and the
-// kernel would wait for it.
+// invalidate makes the kernel ask again for the attributes of an inode, and for its content from
+// off on unless off is negative. Do not invalidate content during a write request to the file: its
+// pages are locked, and the kernel would wait for that request.
 func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 	out := struct {
 		fuse.OutHeader
 		fuse.NotifyInvalInodeOut
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_INODE}, fuse.NotifyInvalInodeOut{Ino: uint64(ino), Off: off}}
 	out.OutHeader.Length = uint32(unsafe.Sizeof(out))
-	// the kernel may have forgotten all of it
+	// an error only means that the kernel has forgotten the inode
 	_, _ = unix.Write(c.fd, unsafe.Slice((*byte)(unsafe.Pointer(&out)), unsafe.Sizeof(out)))
 }

@@ -1,24 +1,26 @@
-// Package losses remembers of which files and directories something was lost that programs take for
-// done: bytes that could not be written, changes that the masters refused. Everybody whom it
-// concerns hears of it, as from Linux's own disks (errseq_t).
+// Package losses records the files and directories that have lost changes which programs believe to
+// be done: bytes that could not be written, and changes that the masters refused. Every affected
+// program gets an error, as with Linux's local filesystems (errseq_t).
 //
-// Losses are numbered. A Log keeps the latest of each inode, and each Handle knows up to which
-// number it has heard. So what one program is told, no other one misses:
+// Losses are numbered. A Log keeps the latest loss of each inode, and each Handle stores the number
+// up to which it has reported. So a report to one program hides the loss from no other program:
 //
-//   - fsync says it once to each handle. That is one open(2): descriptors that dup(2) and fork(2)
-//     make of it share the handle.
-//   - close says it to each descriptor that can write, until an fsync has. It takes nothing
-//     from fsync: many programs do not look at what close returns, and for those that are
-//     killed the kernel closes.
-//   - write says it once to a handle that had written before, so that nobody goes on
-//     filling a disk that is full.
-//   - Who opens the inode later hears of it from fsync unless an fsync has said it to somebody, and
-//     from close unless close, rename or link has too.
-//   - Sync (`lcfs sync`) says everything once, and takes nothing from the others.
-//   - The end of the mount says what nobody has heard of in any of these ways.
+//   - fsync reports a loss once to each handle. A handle is one open(2): descriptors from dup(2)
+//     and fork(2) share it.
+//   - close reports the loss to each descriptor that can write, until an fsync on the handle has
+//     reported it. fsync still reports it after close, because many programs ignore the result of
+//     close, and the kernel closes the files of killed programs.
+//   - write reports the loss once to a handle that has written before, so that no program goes on
+//     writing to a full disk.
+//   - A handle that is opened after the loss gets it from fsync, unless an earlier fsync has
+//     reported it. It gets the loss from close, unless an earlier fsync, close, rename or link has
+//     reported it.
+//   - Sync (`lcfs sync`) reports every loss once, and does not affect the reports above.
+//   - The end of the mount reports the losses that were reported in none of these ways.
 //
-// The latest loss of an inode stays as long as it is open, or until somebody has heard of it from
-// fsync. If more than 65,536 wait that nobody has open, any of them are forgotten, except by Sync.
+// The Log keeps an inode's latest loss while the inode is open, and until an fsync has reported the
+// loss. If more than 65,536 closed inodes have such a loss, the Log forgets arbitrary ones; Sync
+// still counts them.
 //
-// The lock of a Log is taken below all others.
+// The lock of a Log is taken after all other locks.
 package losses

@@ -10,34 +10,34 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxIdle is how many inodes that nobody has open may wait for somebody who hears of their loss.
+// maxIdle is how many inodes with a loss the Log keeps while they are not open.
 const maxIdle = 1 << 16
 
-// Log is what was lost in a mount. Safe for concurrent use.
+// Log records the losses of one mount. Safe for concurrent use.
 type Log struct {
 	last atomic.Uint64 // number of the latest loss; set with mu held
 
 	mu     sync.Mutex
-	inodes map[lcfs.Ino]*inode // open, or with a loss that nobody has heard of; guarded by mu
-	idle   int                 // how many of them nobody has open; guarded by mu
-	since  map[lcfs.Kind]*sum  // what Sync has to say; guarded by mu
-	synced uint64              // latest loss that Sync has said; guarded by mu
+	inodes map[lcfs.Ino]*inode // open, or with a loss that no fsync has reported; guarded by mu
+	idle   int                 // how many of them are not open; guarded by mu
+	since  map[lcfs.Kind]*sum  // the losses for the next Sync; guarded by mu
+	synced uint64              // latest loss that Sync has reported; guarded by mu
 }
 
-// inode has the latest loss of one. Guarded by Log.mu.
+// inode holds the latest loss of one inode. Guarded by Log.mu.
 type inode struct {
 	opens  int
 	number uint64 // 0: none
 	err    error
-	heard  bool // fsync has said it to somebody
-	told   bool // close or the like has
-	writer bool // write has
+	heard  bool // fsync has reported the loss
+	told   bool // close, rename or link has reported it
+	writer bool // write has reported it
 }
 
-// unheard reports whether nobody has heard of a loss in any way.
+// unheard reports whether the inode has a loss that no call has reported.
 func (i *inode) unheard() bool { return i.number > 0 && !i.heard && !i.told && !i.writer }
 
-// sum is what was lost for one reason.
+// sum counts the losses of one error kind.
 type sum struct {
 	losses int
 	latest error
@@ -46,7 +46,7 @@ type sum struct {
 // New makes an empty log.
 func New() *Log { return &Log{inodes: map[lcfs.Ino]*inode{}, since: map[lcfs.Kind]*sum{}} }
 
-// Add notes that something of an inode was lost. Everybody is told err.
+// Add records a loss of an inode. Every report of the loss returns err.
 func (l *Log) Add(ino lcfs.Ino, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -74,7 +74,7 @@ func (l *Log) Add(ino lcfs.Ino, err error) {
 	s.losses, s.latest = s.losses+1, err
 }
 
-// Forget drops what was lost of an inode that is gone.
+// Forget drops the loss of a deleted inode.
 func (l *Log) Forget(ino lcfs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,7 +84,7 @@ func (l *Log) Forget(ino lcfs.Ino) {
 	}
 }
 
-// tidy forgets an inode of which nobody has to hear any more. The caller holds mu.
+// tidy forgets an inode that is not open and has no loss left to report. The caller holds mu.
 func (l *Log) tidy(ino lcfs.Ino, i *inode) {
 	if i.opens == 0 && (i.number == 0 || i.heard) {
 		delete(l.inodes, ino)
@@ -92,7 +92,7 @@ func (l *Log) tidy(ino lcfs.Ino, i *inode) {
 	}
 }
 
-// Untold returns what was lost of an inode if nobody has heard of it yet.
+// Untold returns an inode's latest loss, unless fsync, close, rename or link has reported it.
 func (l *Log) Untold(ino lcfs.Ino) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,8 +102,8 @@ func (l *Log) Untold(ino lcfs.Ino) error {
 	return nil
 }
 
-// Fate tells of the latest loss of an inode whether somebody has heard of it, and whether somebody
-// who has the inode open still may.
+// Fate returns whether an inode's latest loss has been reported, and whether the inode is open, so
+// that a handle may still report the loss.
 func (l *Log) Fate(ino lcfs.Ino) (heard, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,8 +111,8 @@ func (l *Log) Fate(ino lcfs.Ino) (heard, open bool) {
 	return i == nil || !i.unheard(), i != nil && i.opens > 0
 }
 
-// Unheard returns how much was lost that nobody has heard of, not even from Sync, with the latest
-// reason.
+// Unheard returns an error if there are losses that no call has reported, not even Sync. The error
+// has their number and the latest reason.
 func (l *Log) Unheard() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +132,7 @@ func (l *Log) Unheard() error {
 	return latest.err
 }
 
-// Told notes that somebody has heard of it, but not from fsync.
+// Told records that a call other than fsync has reported an inode's loss.
 func (l *Log) Told(ino lcfs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -141,7 +141,8 @@ func (l *Log) Told(ino lcfs.Ino) {
 	}
 }
 
-// Sync returns how much was lost since it was called last, and for each reason the latest.
+// Sync returns the losses since its last call: for each error kind, their number and the latest
+// error.
 func (l *Log) Sync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -158,16 +159,16 @@ func (l *Log) Sync() error {
 	return errors.Join(all...)
 }
 
-// Handle is what one open file or directory has heard. Safe for concurrent use.
+// Handle tracks which losses one open file or directory has reported. Safe for concurrent use.
 type Handle struct {
 	log   *Log
 	inode *inode
-	write atomic.Uint64 // 1 more than the latest loss when it wrote last; 0: it has not written
+	write atomic.Uint64 // 1 + the number of the latest loss at the last write; 0: no write yet
 
-	fsync, close uint64 // latest losses of which each has nothing to say; guarded by log.mu
+	fsync, close uint64 // each of the two calls reports only later losses; guarded by log.mu
 }
 
-// Open makes a handle for an inode. Log.Close has to follow.
+// Open returns a new handle for an inode. The caller must call Log.Close.
 func (l *Log) Open(ino lcfs.Ino) *Handle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -189,7 +190,7 @@ func (l *Log) Open(ino lcfs.Ino) *Handle {
 	return h
 }
 
-// Reads has close say nothing, as the handle cannot write.
+// Reads marks the handle as read-only, so that close reports no loss.
 func (h *Handle) Reads() {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
@@ -207,7 +208,7 @@ func (l *Log) Close(ino lcfs.Ino) {
 	}
 }
 
-// Fsync returns what fsync(2) has to say.
+// Fsync returns the loss that fsync(2) must report, or nil.
 func (h *Handle) Fsync() error {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
@@ -219,7 +220,7 @@ func (h *Handle) Fsync() error {
 	return i.err
 }
 
-// Flush returns what close(2) has to say.
+// Flush returns the loss that close(2) must report, or nil.
 func (h *Handle) Flush() error {
 	h.log.mu.Lock()
 	defer h.log.mu.Unlock()
@@ -231,8 +232,8 @@ func (h *Handle) Flush() error {
 	return i.err
 }
 
-// Write returns what write(2) has to say. It costs next to nothing unless something was lost since
-// the last time. A nil handle hears nothing.
+// Write returns the loss that write(2) must report, or nil. It takes no lock unless the Log has a
+// new loss since the last call. A nil handle reports nothing.
 func (h *Handle) Write() error {
 	if h == nil {
 		return nil

@@ -16,48 +16,48 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// call is one request and who waits for its answer.
+// call is one request and the callback for its answer.
 type call struct {
 	up   *wire.Up
 	seq  uint64                  // 0 unless it is a command
-	done func(*wire.Down, error) // nil if there is no answer
-	over bool                    // nobody waits any more
+	done func(*wire.Down, error) // nil if the request gets no answer
+	over bool                    // the caller has stopped waiting
 }
 
-// calls are what this mount asks of the masters, from when it is queued until it is answered, over
-// any number of streams. Commands are sent in the order of their numbers, and again until they have
-// a result. Session sends the queue and hands in the answers.
+// calls tracks each request to the masters from the queue to its answer, over any number of
+// streams. Commands are sent in the order of their numbers, and sent again until they have a
+// result. Session sends the queue and delivers the answers.
 type calls struct {
 	clock  func() time.Duration
 	log    *slog.Logger
 	flush  func()        // Session.Send
 	number atomic.Uint64 // of the last request for a lock
 
-	mu     sync.Mutex // guards what follows, and what Session and stream say
+	mu     sync.Mutex // guards the fields below, and the marked fields of Session and stream
 	sid    lcfs.SessionID
 	seq    uint64                   // of the last command
-	open   map[uint64]time.Duration // commands without a result: when they were made, by number
+	open   map[uint64]time.Duration // commands without a result, by number: when each was submitted
 	queue  []*call                  // to be sent, in order
-	full   bool                     // what is in front has to wait for answers
+	full   bool                     // the head of the queue must wait for earlier results
 	asked  map[uint64]*call         // sent on the present stream and not answered, by id
 	lastID uint64                   // of the last message
-	barred error                    // why the masters serve this mount no longer; nil: they do
+	barred error                    // why the masters no longer serve this mount; nil: they do
 	fenced bool                     // the session is over, the next has not begun
 	closed bool
 }
 
-// Submit has a command sent after all earlier ones and returns at once. build is called with the
-// session and the number that the command will have, with a lock held: it must not call the
-// session. It is not called if the session is over. done is called once, from another goroutine, in
-// any order, and must not wait for replies. Kinds of the error: what the master refused with;
-// Fenced. With Conflict, the result has the current records.
+// Submit queues a command behind all earlier ones, has it sent, and returns at once. build gets the
+// session id and the command's number. It runs with a lock held, so it must not call the session,
+// and it does not run if the session is over. done is called once, from another goroutine, in any
+// order among commands; it must not wait for answers. Its error has the kind of the master's
+// refusal, or Fenced. With Conflict, the result has the current records.
 func (cs *calls) Submit(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
 	cs.submit(build, done, false)
 	go cs.flush()
 }
 
-// Queue is Submit for those who call Send next, as soon as they have no lock: no goroutine has to
-// be woken for the command then.
+// Queue is like Submit, but the caller must call Send as soon as it holds no lock. No goroutine has
+// to wake for the command then.
 func (cs *calls) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done func(*wire.Result, error)) {
 	cs.submit(build, done, false)
 }
@@ -81,8 +81,9 @@ func (cs *calls) submit(build func(lcfs.SessionID, uint64) *wire.Command, done f
 		done: func(d *wire.Down, err error) { done(d.GetResult(), err) }})
 }
 
-// Restart ends the session because the masters contradict themselves. Changes that they take before
-// are not lost, and another session begins. It returns at once, and may be called with locks held.
+// Restart ends the session because the masters contradict themselves, and a new session begins.
+// Changes that the masters apply before the end are not lost. Restart returns at once, and may be
+// called with locks held.
 func (cs *calls) Restart(why error) {
 	cs.log.Error("the masters contradict what they have said before, perhaps as they come from a backup: "+
 		"this mount begins a new session", "err", why)
@@ -139,13 +140,15 @@ func (cs *calls) ask(ctx context.Context, up *wire.Up) (*wire.Down, error) {
 	}
 }
 
-// send has a call sent by somebody else, as the caller has locks or must not wait. mu is held.
+// send queues a call and starts a goroutine to send it, because the caller holds locks or must not
+// wait. mu is held.
 func (cs *calls) send(c *call) {
 	cs.queue = append(cs.queue, c)
 	go cs.flush()
 }
 
-// acked tells the master which results it may forget: all up to this one have come. mu is held.
+// acked returns the number up to which all results have arrived. The masters may forget these
+// results. mu is held.
 func (cs *calls) acked() uint64 {
 	low := cs.seq + 1
 	for q := range cs.open {
@@ -154,7 +157,7 @@ func (cs *calls) acked() uint64 {
 	return low - 1
 }
 
-// drain forgets some calls and returns them. mu is held.
+// drain removes and returns the calls that which selects. mu is held.
 func (cs *calls) drain(which func(*call) bool) (out []*call) {
 	cs.unsend()
 	var rest []*call
@@ -211,7 +214,7 @@ func (cs *calls) newID() uint64 {
 	return cs.lastID
 }
 
-// answered forgets a call that was sent. mu is held.
+// answered removes a call that has got its answer. mu is held.
 func (cs *calls) answered(c *call) {
 	delete(cs.asked, c.up.Id)
 	delete(cs.open, c.seq)
@@ -220,18 +223,18 @@ func (cs *calls) answered(c *call) {
 	}
 }
 
-// unsend puts what was sent and not answered in front of the queue again. mu is held.
+// unsend moves the unanswered calls back to the front of the queue. mu is held.
 func (cs *calls) unsend() {
 	again := slices.SortedFunc(maps.Values(cs.asked), func(a, b *call) int { return cmp.Compare(a.up.Id, b.up.Id) })
 	for _, c := range again {
-		c.up = proto.CloneOf(c.up) // it gets another id, and a master in this process may still read it
+		c.up = proto.CloneOf(c.up) // the copy gets a new id; a master in this process may still read the original
 	}
 	cs.queue = append(again, cs.queue...)
 	clear(cs.asked)
 }
 
-// resend readies the queue for another stream: what has no answer comes first. Returns and releases
-// are left out, as the hello is newer. mu is held.
+// resend prepares the queue for a new stream: unanswered calls come first. It drops returns and
+// releases, because the hello supersedes them. mu is held.
 func (cs *calls) resend() {
 	cs.unsend()
 	cs.queue = slices.DeleteFunc(cs.queue, func(c *call) bool { return c.done == nil })

@@ -7,16 +7,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A bootClock tells how long the machine has been up, sleep included. Asking the kernel for that is
-// a system call, which is too dear for each operation, so it is asked how far its clock is ahead of
-// Go's monotonic one. That changes when the machine has slept: the monotonic clock stands still
-// then, but the wall clock does not. When the two part, or after a second, the kernel is asked
-// again.
+// A bootClock tells how long the machine has been up, including suspension. Asking the kernel is a
+// system call, too expensive for each operation. So bootClock stores how far the kernel's clock is
+// ahead of Go's monotonic clock. That offset changes during a suspension, when the monotonic clock
+// stops but the wall clock does not. bootClock asks the kernel again when these two clocks diverge,
+// and after a second.
 type bootClock struct {
 	mu    sync.Mutex
 	began time.Time     // when the monotonic clock was at 0
-	read  time.Time     // when the kernel was asked last
-	ahead time.Duration // of the monotonic clock
+	read  time.Time     // when the kernel was last asked
+	ahead time.Duration // offset from the monotonic clock
 }
 
 const (
@@ -26,8 +26,8 @@ const (
 
 func (c *bootClock) now() time.Duration { return c.at(time.Now()) }
 
-// at is now for somebody who has looked at the clock, perhaps a while ago: he may have had to wait
-// for the processor.
+// at converts a reading of time.Now. The reading may be old, because the caller may have waited for
+// a processor.
 func (c *bootClock) at(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -38,7 +38,8 @@ func (c *bootClock) at(now time.Time) time.Duration {
 	return now.Sub(c.began) + c.ahead
 }
 
-// ask compares the clocks. This may be interrupted too, so what fits is left as it is.
+// ask measures the offset between the clocks. The measurement may be interrupted too, so ask keeps
+// the old offset if it is consistent with the measurement.
 func (c *bootClock) ask() {
 	before := time.Now()
 	at := bootTime()
@@ -50,8 +51,8 @@ func (c *bootClock) ask() {
 	c.ahead = min(max(c.ahead, at-after.Sub(c.began)), at-before.Sub(c.began))
 }
 
-// doubtful reports whether to ask the kernel, after so much time by the monotonic clock and by the
-// wall clock.
+// doubtful reports whether to ask the kernel again, given the time passed on the monotonic clock
+// and on the wall clock.
 func doubtful(passed, wall time.Duration) bool {
 	return passed > clockAge || (wall-passed).Abs() > clockSlip
 }
@@ -65,10 +66,9 @@ func bootTime() time.Duration {
 	return time.Duration(ts.Nano())
 }
 
-// A masterClock tells the masters' time by this machine's clock that never stops, so that nobody
-// here notices when the wall clock is set. It never goes back, and no two answers are the same: by
-// them a mount knows which of two changes to a file came first. Only if the masters' clock is set
-// back by more than clockLeap, so is this one.
+// A masterClock derives the masters' time from this machine's boot clock, so that setting the local
+// wall clock has no effect. Its readings rise strictly, because a mount uses them to order two
+// changes of a file. It goes back only if the masters' clock is set back by more than clockLeap.
 type masterClock struct {
 	zero int64 // the masters' time, in nanoseconds since 1970, when this machine's clock was at 0
 	last int64
@@ -76,14 +76,14 @@ type masterClock struct {
 
 const clockLeap = 10 * time.Second
 
-// heard takes a time that a master told in an answer. It was so at some moment between sent and
-// now, so what fits is left as it is.
+// heard adjusts the clock to a time in a master's answer. The master read that time between sent
+// and now, so heard keeps the old offset if it is consistent with that.
 func (c *masterClock) heard(told int64, sent, now time.Duration) {
 	c.zero = min(max(c.zero, told-int64(now)), told-int64(sent))
 }
 
-// saw takes the time of a change that another mount has made: what is changed here from now on is
-// younger, also if that mount's idea of the masters' time is ahead of this one's.
+// saw records the time of another mount's change. Later changes on this mount get later times, even
+// if the other mount's estimate of the masters' time is ahead.
 func (c *masterClock) saw(change int64, now time.Duration) {
 	if change-c.zero-int64(now) < int64(clockLeap) {
 		c.last = max(c.last, change)

@@ -9,14 +9,14 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// cancelFor is how long the master may take to say what has become of a request for a lock that was
-// cancelled.
+// cancelFor is how long the master may take to report the outcome of a cancelled lock request.
 const cancelFor = 3 * time.Second
 
-// Lock asks for a lock; with wait it waits for it. took is called in the order in which the master
-// decided, before the next hello, with nil if the lock was given: also when nobody waits for the
-// answer any more. Kinds Locked, Deadlock, NoLocks; Interrupted if ctx ended first, and then the
-// lock was not given, unless the master was out of reach.
+// Lock asks for a lock; with wait, it blocks until the lock is free. took gets the outcome, nil if
+// the lock was granted, even if the caller has stopped waiting. It is called in the order of the
+// master's decisions, and before the next hello. The error kinds are Locked, Deadlock, NoLocks, and
+// Interrupted if ctx ended first. After Interrupted the lock was not granted, unless the master was
+// unreachable.
 func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(error)) error {
 	what := wire.SetLock_TRY
 	if wait {
@@ -35,7 +35,7 @@ func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(er
 	case <-ctx.Done():
 	}
 	cs.mu.Lock()
-	c.over = true // the next leader is not asked, which would give it before it hears of the end
+	c.over = true // do not resend: the next leader could grant the lock before it sees the cancellation
 	cs.mu.Unlock()
 	cs.put(&call{up: &wire.Up{Body: &wire.Up_CancelLock{CancelLock: &wire.CancelLock{Number: number}}},
 		done: func(*wire.Down, error) {}})
@@ -47,8 +47,8 @@ func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(er
 	}
 }
 
-// Unlock gives locks back. It returns when others can have them; that they will is
-// sure, whatever the error.
+// Unlock releases locks, and returns when other owners can take them. The release takes effect even
+// if Unlock returns an error.
 func (cs *calls) Unlock(ctx context.Context, l locks.Lock) error {
 	ch := make(chan error, 1)
 	cs.put(&call{up: setLock(wire.SetLock_UNLOCK, l, 0), done: func(_ *wire.Down, err error) { ch <- err }})
@@ -60,7 +60,7 @@ func (cs *calls) Unlock(ctx context.Context, l locks.Lock) error {
 	}
 }
 
-// TestLock returns a lock that stands in the way of l, nil if there is none.
+// TestLock returns a lock that conflicts with l, or nil if there is none.
 func (cs *calls) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
 	d, err := cs.ask(ctx, setLock(wire.SetLock_TEST, l, 0))
 	if err != nil || d.GetLock() == nil {
@@ -70,8 +70,8 @@ func (cs *calls) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error
 	return &other, err
 }
 
-// LeaseLocks asks for the right to decide about a file's locks, and returns at once. answered
-// is called once: behind the answers to earlier requests, before a recall.
+// LeaseLocks asks for the right to decide about a file's locks, and returns at once. answered is
+// called once, after the answers to earlier requests and before any recall of the lease.
 func (cs *calls) LeaseLocks(file locks.File, answered func(granted bool)) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -83,8 +83,8 @@ func (cs *calls) LeaseLocks(file locks.File, answered func(granted bool)) {
 		done: func(_ *wire.Down, err error) { answered(err == nil) }})
 }
 
-// ReturnLocks gives that right back, with the locks that programs have on the file. It returns at
-// once.
+// ReturnLocks returns the lease on a file's locks, with the locks that programs hold on the file.
+// It does not block.
 func (cs *calls) ReturnLocks(file locks.File, held []locks.Lock) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

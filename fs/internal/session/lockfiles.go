@@ -13,22 +13,22 @@ import (
 
 const maxDead = 64 // sessions that one hello reports
 
-// lockFiles is a directory where each session of this machine has a file with its id as its name,
-// locked (flock) while its process lives. Whoever can lock one knows that the process is dead, and
-// tells the masters, which then need not wait for it. The directory has to vanish when the machine
-// restarts, as /run does: a copy of it elsewhere would report the living.
+// lockFiles is a directory in which each session of this machine has a file, named by its id and
+// locked (flock) while its process lives. A mount that can lock such a file knows that the process
+// is dead. It tells the masters, which then need not wait for that session. The directory must
+// vanish at a reboot, as /run does: a copy of it elsewhere would report living sessions as dead.
 //
-// Nothing here may fail a mount: without the file the masters find out by themselves, in ten
-// seconds. So it is with a directory that others can change, who could say that the living are
-// dead. Session.run uses it, and Close after its end.
+// No error here may fail a mount: without the file, the masters find out by themselves in ten
+// seconds. A directory that other users can change is not used, because they could report living
+// sessions as dead. Only Session.run uses lockFiles, and Close after run has ended.
 type lockFiles struct {
 	dir  string // "" = none
 	sid  lcfs.SessionID
-	own  *os.File // of sid
+	own  *os.File // the file of sid
 	dead []*os.File
 }
 
-// report notes that sid lives, and lists the sessions that do not.
+// report creates the file of sid if needed, and lists the dead sessions.
 func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
 	if r.dir == "" || os.MkdirAll(r.dir, 0o700) != nil || !private(r.dir) {
 		return nil
@@ -53,14 +53,15 @@ func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
 	return dead
 }
 
-// private reports whether only this user and root can change what is in dir.
+// private reports whether only this user and root can change the entries of dir.
 func private(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(dir, &st) == nil && int(st.Uid) == os.Geteuid() && st.Mode&unix.S_IFMT == unix.S_IFDIR &&
 		st.Mode&0o022 == 0
 }
 
-// Lives reports whether the process of a session lives, if its file is in a directory below dir.
+// Lives reports whether the process of a session is alive. The session's file must be in a
+// subdirectory of dir.
 func Lives(dir string, sid lcfs.SessionID) bool {
 	// the pattern is well-formed
 	files, _ := filepath.Glob(filepath.Join(dir, "*", hex.EncodeToString(sid[:])))
@@ -81,7 +82,7 @@ func Lives(dir string, sid lcfs.SessionID) bool {
 	return false
 }
 
-// create makes the file of a session. It has its name only once it is locked.
+// create creates the file of a session. The file gets its name only after it is locked.
 func (r *lockFiles) create(sid lcfs.SessionID) *os.File {
 	f, err := os.CreateTemp(r.dir, "new-")
 	if err != nil {
@@ -114,15 +115,15 @@ func (r *lockFiles) release() {
 	r.dead = nil
 }
 
-// close gives up the session's own file. If the masters do not know that it is over,
-// whoever comes next tells them.
+// close unlocks the session's own file. It removes the file if the masters know that the session is
+// over; otherwise the next mount reports the session as dead.
 func (r *lockFiles) close(known bool) {
 	if r.own == nil {
 		return
 	}
 	if known {
 		os.Remove(r.path(r.sid))
-		os.Remove(r.dir) // unless there are others
+		os.Remove(r.dir) // fails if other sessions have files there
 	}
 	_ = disk.Unlock(r.own)
 	r.own = nil

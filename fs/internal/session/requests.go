@@ -16,21 +16,21 @@ func (cs *calls) Get(ctx context.Context, get *wire.Get) (*wire.Rows, error) {
 	return d.GetRows(), err
 }
 
-// StatFS asks how much the cluster can take.
+// StatFS returns the cluster's capacity and free space.
 func (cs *calls) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{}}})
 	return d.GetStatFs(), err
 }
 
-// Older asks for inodes behind after, at most limit, whose records are sealed under an epoch before
-// this one. Kind Unsupported: the master is of an older release.
+// Older lists at most limit inodes, with numbers above after, whose records are sealed under a key
+// older than epoch. Kind Unsupported: the master runs an older release.
 func (cs *calls) Older(ctx context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error) {
 	older := &wire.Older{Epoch: epoch, After: uint64(after), Limit: uint32(limit)}
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Older{Older: older}})
 	return d.GetOlder(), err
 }
 
-// Snapshots returns which there are. Kind Unsupported: the master is of an older release.
+// Snapshots lists the snapshots. Kind Unsupported: the master runs an older release.
 func (cs *calls) Snapshots(ctx context.Context) (*wire.Snapshots, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}})
 	return d.GetSnapshots(), err
@@ -42,8 +42,8 @@ func (cs *calls) Members(ctx context.Context) (*wire.MembersReply, error) {
 	return d.GetMembers(), err
 }
 
-// Changes returns inodes that differ between two snapshots, or with to = 0 between one and now, a
-// page at a time: see wire.Changes.
+// Changes returns one page of the inodes that differ between the snapshots from and to (0 = the
+// present). See wire.Changes.
 func (cs *calls) Changes(ctx context.Context, from, to uint64, after []byte) (*wire.ChangesReply, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Changes{Changes: &wire.Changes{From: from, To: to, After: after}}})
 	return d.GetChanges(), err
@@ -56,8 +56,8 @@ func (cs *calls) Redo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([
 	return d.GetRedo().GetData(), err
 }
 
-// Release says that inodes are no longer held open. It never blocks. The master heeds it at once,
-// also before what came earlier and has to wait there.
+// Release tells the masters that inodes are no longer open. It never blocks. The master applies a
+// release at once, even ahead of earlier requests that still wait there.
 func (cs *calls) Release(inos ...lcfs.Ino) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()

@@ -19,55 +19,59 @@ import (
 const (
 	keepAliveEvery = 2 * time.Second
 	trustFor       = 8 * time.Second // the masters wait for 10 s
-	deadAfter      = 5 * time.Second // without any answer: the stream is given up
+	deadAfter      = 5 * time.Second // a stream without any answer for this long is given up
 	retryEvery     = 100 * time.Millisecond
-	// of masters that say they do not know this mount: one may be wrong, while the others elect a
-	// leader
+	// how long masters must refuse this mount before its calls fail: one master may be wrong while
+	// the others elect a leader
 	barAfter    = 3 * time.Second
 	retryBarred = 2 * time.Second
 	tallyEvery  = 10 * time.Second
 )
 
-// Events is what happens to a session without being asked for.
+// Events is the set of callbacks through which a session notifies and queries its mount.
 type Events interface {
-	// Servers brings the list of chunkservers, or what has changed in it. Must return soon, and not
-	// wait for this session.
+	// Servers delivers the list of chunkservers, or changes to it. It must return soon, and must
+	// not wait for this session.
 	Servers(*wire.Servers)
-	// Granted: nobody else changes what leases on these directories cover, nor with write
-	// reads it. lcfs.WholeVolume covers everything. Must return soon.
+	// Granted announces leases on directories: no other mount changes the metadata that they cover,
+	// and with write no other mount reads it. lcfs.WholeVolume covers everything. Granted must
+	// return soon.
 	Granted(dirs []lcfs.Ino, write bool)
-	// Recalled: others want these leases. Each is over when done is called with it, and with what
-	// is held open there; done may be called with locks held. Must return soon, and not wait for
-	// this session: what has to be flushed first is for the function that it returns, if it is not
-	// nil. May come for leases that this mount does not have.
+	// Recalled asks for leases that another mount needs. The mount returns a lease by calling done
+	// with it, and with the inodes that are open under it; done may be called with locks held.
+	// Recalled must return soon, and must not wait for this session. If the mount must flush first,
+	// Recalled returns a function that does so, otherwise nil. dirs may name leases that this mount
+	// does not have.
 	Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func())
-	// Ended: the session is over and what was pending is lost. The next one begins when renew is
-	// called, which may be done with locks held; until then commands fail. Must return soon.
+	// Ended announces that the session is over and that pending changes are lost. Commands fail
+	// until the mount calls renew, which begins the next session; renew may be called with locks
+	// held. Ended must return soon.
 	Ended(err error, renew func())
-	// Compact asks for files' bytes to be sealed again elsewhere, so that chunks with little else
-	// can go. Must return soon.
+	// Compact asks the mount to seal the bytes of files again into other chunks, so that mostly
+	// dead chunks can be erased. It must return soon.
 	Compact(*wire.Compact)
-	// Locks lists the locks that programs hold, and returns all leases on locks.
+	// Locks lists the locks that programs hold, and gives up all leases on locks.
 	Locks() []locks.Lock
-	// Slept: the masters have not heard of this mount for so long that its leases on directories to
-	// read are over. Must return soon.
+	// Slept announces that the mount's read leases have ended, because the masters heard nothing
+	// from it for too long. It must return soon.
 	Slept()
-	// Rekeyed: the keyring has changed, and what comes next may be sealed with a new key. Must
-	// return soon, and not wait for this session. May come again with the same, and before Open has
-	// returned, also where that fails because there is no slot in it for this mount.
+	// Rekeyed delivers a changed keyring; later rows may be sealed with a new key. It must return
+	// soon, and must not wait for this session. It may be called again with the same keyring. It
+	// may be called before Open returns, even if Open then fails because the mount has no slot.
 	Rekeyed(keyring []byte)
-	// Holdings calls tell with what this mount has, before any of it changes.
+	// Holdings calls tell with the mount's open inodes and leases, which must not change until tell
+	// returns.
 	Holdings(tell func(Holdings))
 }
 
-// Holdings are what a mount has: inodes that are open, and leases on directories. Returning are
-// those of them that are on their way back.
+// Holdings lists a mount's open inodes and its leases on directories. Returning lists the leases
+// that the mount is returning.
 type Holdings struct{ Open, Read, Write, Returning []lcfs.Ino }
 
 // Conn is a connection to a master.
 type Conn = client.Conn
 
-// Config of a session; all fields without a default are needed.
+// Config holds the settings of a session. All fields without a default are required.
 type Config struct {
 	Masters []string // HOST:PORT; any of them
 	Dial    func(addr string) (Conn, error)
@@ -75,26 +79,26 @@ type Config struct {
 	DialLane func(ctx context.Context, addr string) (net.Conn, error)
 	Mount    string // mount point, for `lcfs status`
 	Host     string
-	// ReadOnly mounts are asked for nothing that changes the volume.
+	// ReadOnly tells the masters not to ask this mount for work that changes the volume.
 	ReadOnly bool
 	Events   Events
-	// RecallLocks is called when another mount wants the lease on a file's locks. It must return
-	// soon, and may come for a lease that this mount does not have. Needed for LeaseLocks.
+	// RecallLocks is called when another mount needs the lease on a file's locks. It must return
+	// soon, and may name a lease that this mount does not have. LeaseLocks requires it.
 	RecallLocks func(locks.File)
-	// Claim gives the member key and a signature for a session, by which the masters see whose it
-	// is.
+	// Claim returns the member key and a signature for a session. They prove to the masters which
+	// member the session belongs to.
 	Claim func(lcfs.SessionID) (member, proof []byte)
-	// Flush sends the masters all that programs have changed, before a snapshot that a person asks
-	// for. nil: this mount does not, and the snapshot is taken without.
+	// Flush sends all changes of programs to the masters, before a snapshot that a person has asked
+	// for. If it is nil, the snapshot is taken without this mount's pending changes.
 	Flush func(context.Context) error
-	Tally *tally.Counter // of what programs do, for the masters; nil: they hear nothing
+	Tally *tally.Counter // counts the operations of programs, for the masters; nil = none are reported
 	Log   *slog.Logger
-	// LockDir is a directory through which the sessions of this machine learn of one another's
-	// death; "" = none. It must not outlive the machine's present run.
+	// LockDir is a directory through which the sessions of this machine detect one another's death;
+	// "" = none. It must vanish at a reboot.
 	LockDir string
-	// Clock never stops, not even while the machine sleeps; nil = the kernel's.
+	// Clock runs even while the machine is suspended; nil = the kernel's.
 	Clock func() time.Duration
-	// nil but for tests; points: session.send, session.receive, at which the connection breaks
+	// nil except in tests; the points session.send and session.receive break the connection
 	Fault *fault.Set
 }
 
@@ -105,42 +109,42 @@ type Session struct {
 	cfg       Config
 	cancel    context.CancelFunc
 	ended     chan struct{} // closed when run has returned
-	ready     chan struct{} // closed when there is a first welcome, or no hope of one
+	ready     chan struct{} // closed at the first welcome, or when none can be expected
 	lockFiles lockFiles
 	masters   *client.Masters
-	returns   sync.WaitGroup // of leases and for snapshots: something is flushed
-	returning atomic.Int32   // how many
-	// when the first master since then did not know this mount; 0: none. Only run uses it.
+	returns   sync.WaitGroup // goroutines that flush for a recall or a snapshot
+	returning atomic.Int32   // how many flush for a recall
+	// since when the masters have refused this mount; 0: they have not. Only run uses it.
 	unknownSince time.Duration
-	// since then a leader may have taken the session without this mount's hearing of it. Only run
-	// uses it.
+	// since the last welcome, a leader may have accepted the session and its welcome got lost. Only
+	// run uses it.
 	maybeWelcomed bool
-	servers       *wire.KnownServers // what Events.Servers was last told. Only run uses it.
-	claim         struct {           // to the present session. Only run uses it.
+	servers       *wire.KnownServers // the list as last given to Events.Servers. Only run uses it.
+	claim         struct {           // for the present session. Only run uses it.
 		of            lcfs.SessionID
 		member, proof []byte
 	}
 
-	// what follows is guarded by mu, which is in calls
-	stream  *stream       // the present one, if it takes messages
+	// calls.mu guards the fields below
+	stream  *stream       // the present stream, if it takes messages
 	welcome *wire.Welcome // of the last stream
-	failure error         // why there is none yet
+	failure error         // why there is no welcome yet
 	lease   uint64        // number of the lease on the whole volume, 0 = none
-	// the newest that the masters have sent in this session, for the leaders that follow
+	// the newest log position of this session, to show to later leaders
 	position *wire.LogPosition
-	trust    time.Duration // until when, by the clock that never stops, leases may be believed
+	trust    time.Duration // the reading of Config.Clock until which leases may be trusted
 	time     masterClock
-	tallied  tally.Sum     // what the masters have been told
-	toldAt   time.Duration // when, 0: never
-	undone   struct {      // what Undid was last told
+	tallied  tally.Sum     // the totals last reported to the masters
+	toldAt   time.Duration // when they were reported; 0: never
+	undone   struct {      // the last call of Undid
 		at      int64
 		changes uint32
 	}
 }
 
-// Open starts a session and waits for the first welcome, until ctx ends. The error
-// names why no master took it; one that will not get better (Unauthenticated,
-// VersionMismatch, Invalid) comes at once.
+// Open starts a session and waits for the first welcome, or until ctx ends. The error says why no
+// master accepted the session. A permanent error (Unauthenticated, VersionMismatch, Invalid) is
+// returned at once.
 func Open(ctx context.Context, cfg Config) (*Session, error) {
 	if cfg.Clock == nil {
 		cfg.Clock = new(bootClock).now
@@ -170,8 +174,9 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	return nil, lcfs.E("open session", lcfs.KindOf(err), err)
 }
 
-// Close ends the session at the master, waits for that until ctx ends, and stops all goroutines.
-// What was submitted before is answered first. Calls after Close fail with Kind Fenced.
+// Close ends the session at the master, waits for the confirmation until ctx ends, and stops all
+// goroutines. Commands submitted earlier are answered first. Calls after Close fail with Kind
+// Fenced.
 func (s *Session) Close(ctx context.Context) error {
 	s.mu.Lock()
 	s.closed = true
@@ -196,14 +201,14 @@ func (s *Session) abandon() {
 	s.returns.Wait()
 }
 
-// Welcome is what the master said at the start of the last stream.
+// Welcome returns the leader's first message on the latest stream.
 func (s *Session) Welcome() *wire.Welcome {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.welcome
 }
 
-// Now is the master's clock as far as this mount knows it.
+// Now returns this mount's estimate of the masters' time.
 func (s *Session) Now() time.Time {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -211,7 +216,8 @@ func (s *Session) Now() time.Time {
 	return s.time.at(now)
 }
 
-// Saw notes when something was changed that this mount has just read: Now is later from then on.
+// Saw records the change time of an inode that this mount has just read. Now returns later times
+// from then on.
 func (s *Session) Saw(change int64) {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -219,7 +225,8 @@ func (s *Session) Saw(change int64) {
 	s.time.saw(change, now)
 }
 
-// Trust returns for how long from now on leases may be believed, if there are any.
+// Trust returns how much longer the mount may trust its leases, if it has any. The result is
+// negative once the trust has expired.
 func (s *Session) Trust() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -1,35 +1,36 @@
-// Package past shows programs the snapshots of a volume: which there are, and the files as they
-// were then. Nothing in it changes anything.
+// Package snapshotfs serves the snapshots of a volume to programs: the list of snapshots, and the
+// files in each. It changes nothing.
 //
 // # One snapshot
 //
-// The masters tell the rows that a snapshot has as they tell the present ones, sealed and
-// authenticated in the same way. So a Snapshot is a names.Volume of its own, whose Master asks for
-// the rows of that moment (rows.go), with the operations of package ops that read. As nobody
-// changes what was, it believes what it has read for ever. Rows may be sealed with keys that have
-// been retired since (keys.Ring.Past).
+// The masters serve the rows of a snapshot like the present rows, sealed and authenticated in the
+// same way. So a Snapshot is a metadata.DB of its own, whose Master asks for the rows of that
+// moment (rows.go), together with the read operations of package ops. A snapshot never changes, so
+// its cached rows never expire. Rows may be sealed with keys that have been retired since
+// (keys.Ring.PastAt).
 //
-// Bytes lie in chunks as those of all files do, and come through the mount's one filedata.Data,
-// with its cache.
+// The bytes of files lie in ordinary chunks, and are read through the mount's one filedata.Data and
+// its cache.
 //
 // # Nodes
 //
-// Programs see an inode's own 48 bits and 16 upper bits that say when, which are 0 in the present
-// (node.go). So the same file now and then is not the same to them, and hard links within a
-// snapshot are. Package filedata knows files by the same numbers. The kernel has others, its nodes,
-// whose upper bits also say in which directory somebody entered the snapshot (views.go).
+// Programs see inode numbers that consist of the inode's own 48 bits and 16 upper bits for the
+// snapshot, which are 0 in the present (node.go). So a file and its old version have different
+// numbers, while hard links within a snapshot have the same number. Package filedata uses these
+// numbers, too. The kernel uses other numbers, the nodes, whose upper bits also identify the
+// directory through which a program entered the snapshot (views.go).
 //
-// Tree answers for all nodes that are not in the present: for directories that have the snapshots
-// of a directory as their names, for the link to the latest, and for what is in snapshots.
+// Tree serves all nodes outside the present: the directories that list the snapshots of a
+// directory, the link to the latest snapshot, and the files in snapshots.
 //
-// # How long
+// # Caching
 //
-// What the masters have said of which snapshots there are is good for a second. Then a snapshot
-// that has been deleted is Stale, also where what was asked for is in memory. At most maxOpen
-// snapshots have rows in memory; the one that was used last stays.
+// The masters' list of snapshots is cached for a second. After that, a deleted snapshot is Stale,
+// even if the requested rows are in memory. At most maxOpen snapshots have rows in memory; the
+// least recently used snapshot is evicted.
 //
-// # Locks
+// # Locks and goroutines
 //
 // Each type's mu guards its fields and is never held over a request. One goroutine can outlive a
-// call: it asks the masters again which snapshots there are, until they answer or the session ends.
+// call: it refreshes the list of snapshots, and runs until the masters answer or the session ends.
 package snapshotfs

@@ -11,39 +11,40 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// How old what the masters have said may be.
+// How long the masters' answer may be cached.
 const (
 	listAge = time.Second
-	nameAge = time.Minute // the name of the directory that has the snapshots, which hardly ever changes
+	nameAge = time.Minute // for the name of the snapshots' directory, which hardly ever changes
 )
 
-// Info is what the masters tell of a snapshot.
+// Info is the masters' description of a snapshot.
 type Info struct {
-	Number    uint64 // rises
+	Number    uint64 // later snapshots have higher numbers
 	Name      string
 	Taken     time.Time
-	Scheduled bool  // it goes by itself
-	Bytes     int64 // that are only kept for it
+	Scheduled bool  // the schedule took it and will delete it
+	Bytes     int64 // bytes that only this snapshot keeps
 }
 
-// known is which snapshots there are, as the masters say.
+// known caches the masters' list of snapshots.
 type known struct {
 	master Master
 
 	mu     sync.Mutex
-	said   *said         // nil: nothing yet
-	asking chan struct{} // closed when a question is answered; nil: none is under way
+	said   *said         // nil: no answer yet
+	asking chan struct{} // closed when the running request is answered; nil: none is running
 }
 
-// said is one answer. It is not changed.
+// said is one answer of the masters. It never changes.
 type said struct {
-	at        time.Time // when it was asked for
-	dir       string    // name of the directory that has the snapshots; "": no master knows of any
-	snapshots []Info    // the oldest first
+	at        time.Time // when the request was sent
+	dir       string    // name of the snapshots' directory; "": the masters know no snapshots
+	snapshots []Info    // oldest first
 }
 
-// get returns what the masters say, or have said at most age ago. Many who ask at once share a
-// question. Who goes on asking does not wait for the masters, as it comes once half of age is over.
+// get returns an answer of the masters that is at most age old. Concurrent callers share one
+// request. After half of age, get refreshes the answer in the background, so that frequent callers
+// never wait for the masters.
 func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
 	for oldest := time.Now().Add(-age); ; {
 		k.mu.Lock()
@@ -51,7 +52,7 @@ func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
 		if said != nil && !said.at.Before(oldest) {
 			if asking == nil && time.Since(said.at) > age/2 {
 				k.asking = make(chan struct{})
-				go func() { _, _ = k.ask(context.Background()) }() // if it fails, the next one asks
+				go func() { _, _ = k.ask(context.Background()) }() // after a failure, the next caller asks
 			}
 			k.mu.Unlock()
 			return said, nil
@@ -73,7 +74,7 @@ func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
 func (k *known) ask(ctx context.Context) (*said, error) {
 	now := &said{at: time.Now()}
 	r, err := k.master.Snapshots(ctx)
-	if lcfs.KindOf(err) == lcfs.Unsupported { // it is of a release before there were any
+	if lcfs.KindOf(err) == lcfs.Unsupported { // the master runs a release without snapshots
 		r, err = &wire.Snapshots{}, nil
 	}
 	now.read(r)
@@ -88,7 +89,7 @@ func (k *known) ask(ctx context.Context) (*said, error) {
 	return now, nil
 }
 
-// read takes what the masters say, but for names that would not do in a directory.
+// read copies the masters' answer. It skips snapshots whose names a directory cannot hold.
 func (s *said) read(r *wire.Snapshots) {
 	s.dir = r.GetDir()
 	seen := map[string]bool{"": true, ".": true, "..": true, Latest: true}
@@ -101,7 +102,7 @@ func (s *said) read(r *wire.Snapshots) {
 	}
 }
 
-// find returns the snapshot for which is returns true, or nil.
+// find returns the first snapshot that matches the predicate is, or nil.
 func (s *said) find(is func(*Info) bool) *Info {
 	i := slices.IndexFunc(s.snapshots, func(i Info) bool { return is(&i) })
 	if i < 0 {

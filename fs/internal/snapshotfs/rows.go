@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// rows reads the rows of one snapshot for package names, and refuses to change any.
+// rows reads the rows of one snapshot for package metadata, and refuses to change any.
 type rows struct {
 	master Master
 	number uint64
@@ -39,12 +39,12 @@ func (rows) Do(context.Context, *wire.Command) (*wire.Result, error) { return ni
 
 func (rows) Release(...lcfs.Ino) {}
 
-// Trust is for ever.
+// Trust never runs out, because a snapshot never changes.
 func (rows) Trust() time.Duration { return time.Hour }
 
 func (rows) Now() time.Time { return time.Now() }
 
 func (rows) Saw(int64) {}
 
-// Restart does nothing: the session is not to blame for what is wrong with a snapshot.
+// Restart does nothing: a new session would not repair a faulty snapshot.
 func (rows) Restart(error) {}

@@ -18,50 +18,51 @@ import (
 
 const (
 	maxOpen  = 8      // snapshots with rows in memory
-	maxNodes = 25_000 // inodes of each, about
+	maxNodes = 25_000 // cached inodes of each snapshot, roughly
 )
 
-// Master is what this package needs of the session.
+// Master is the part of the session that this package needs.
 type Master interface {
 	Get(context.Context, *wire.Get) (*wire.Rows, error)
 	Snapshots(context.Context) (*wire.Snapshots, error)
 }
 
-// Config of Snapshots.
+// Config holds the dependencies of Snapshots.
 type Config struct {
 	Master Master
-	Ring   *keys.Ring // of the present
+	Ring   *keys.Ring // the volume's present keys
 	Root   lcfs.FID   // fid that the root directory must have
 	Log    *slog.Logger
 }
 
-// Snapshots are those of a volume. Safe for concurrent use.
+// Snapshots finds and opens the snapshots of a volume. Safe for concurrent use.
 type Snapshots struct {
 	cfg   Config
 	known known
 	data  *filedata.Data
 
 	mu   sync.Mutex
-	open []*Snapshot // the one that was used last at the end
+	open []*Snapshot // most recently used last
 }
 
-// Snapshot is the volume as it was. Inodes have the numbers that they have in the present. It goes
-// on working until it is deleted: then what is not in memory is Stale. Safe for concurrent use.
+// Snapshot is the read-only state of the volume at one moment. Its inodes have the same numbers as
+// in the present. After the snapshot is deleted, reads of uncached rows fail with Kind Stale. Safe
+// for concurrent use.
 type Snapshot struct {
 	*ops.Reader
 	Info
 	files ops.ExtentStore
 }
 
-// New makes Snapshots that need Join before files are read.
+// New returns a Snapshots. Call Join before reading files.
 func New(cfg Config) *Snapshots {
 	return &Snapshots{cfg: cfg, known: known{master: cfg.Master}}
 }
 
-// Join says where the content of files comes from. That asks Extents for what it needs.
+// Join sets the Data through which files are read. That Data calls Extents to locate the bytes.
 func (s *Snapshots) Join(d *filedata.Data) { s.data = d }
 
-// All returns which snapshots there are, the oldest first.
+// All lists the snapshots, oldest first.
 func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
 	said, err := s.known.get(ctx, 0)
 	if err != nil {
@@ -70,7 +71,7 @@ func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
 	return said.snapshots, nil
 }
 
-// Hidden reports whether a name that a directory does not have is that of its snapshots.
+// Hidden reports whether name is the hidden name under which directories show their snapshots.
 func (s *Snapshots) Hidden(ctx context.Context, name string) bool {
 	said, err := s.known.get(ctx, nameAge)
 	return err == nil && name == said.dir && name != ""
@@ -89,7 +90,7 @@ func (s *Snapshots) times(ctx context.Context) ([]byte, error) {
 	return json.Marshal(times)
 }
 
-// Find returns the snapshot with a name. Kind NotFound.
+// Find returns the snapshot with this name. Kind NotFound: there is no such snapshot.
 func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 	is := func(i *Info) bool { return i.Name == name }
 	said, err := s.known.get(ctx, listAge)
@@ -105,8 +106,7 @@ func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is none of this name")
 }
 
-// slot returns the snapshot whose inodes have these upper bits. Kind Stale if it is not there any
-// more.
+// slot returns the snapshot whose inode numbers have these upper bits. Kind Stale: it was deleted.
 func (s *Snapshots) slot(ctx context.Context, slot uint64) (*Snapshot, error) {
 	return s.at(ctx, func(i *Info) bool { return i.slot() == slot })
 }
@@ -122,7 +122,7 @@ func (s *Snapshots) at(ctx context.Context, is func(*Info) bool) (*Snapshot, err
 	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "it is not there any more")
 }
 
-// use returns a snapshot with what is in memory of it, and has it stay there.
+// use returns a snapshot with its cached rows, and marks it as most recently used.
 func (s *Snapshots) use(i *Info) *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +142,7 @@ func (s *Snapshots) use(i *Info) *Snapshot {
 	return made
 }
 
-// make returns a snapshot of which nothing is in memory.
+// make returns a snapshot with an empty cache.
 func (s *Snapshots) make(i *Info) *Snapshot {
 	n := metadata.New(metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, MaxNodes: maxNodes,
 		Log: s.cfg.Log}, rows{s.cfg.Master, i.Number})
@@ -152,10 +152,10 @@ func (s *Snapshots) make(i *Info) *Snapshot {
 		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
 }
 
-// Rows are what the snapshot is read from.
+// Rows returns the snapshot's metadata.
 func (s *Snapshot) Rows() *metadata.DB { return s.files.Names }
 
-// Extents returns the extents of a file that touch r, and its size, for package filedata.
+// Extents returns the extents of a file that overlap r, and the file's size, for package filedata.
 func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
 	slot, ino := split(number)
 	at, err := s.slot(ctx, slot)
@@ -165,14 +165,14 @@ func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) 
 	return at.files.Extents(ctx, ino, r)
 }
 
-// having returns the snapshots that have a directory of the present. What is there now was there
-// ever since it was made, so they are those from one on.
+// having returns the snapshots that contain a directory of the present. The directory has existed
+// ever since its creation, so a binary search finds the first of them.
 func (s *Snapshots) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
 	all, err := s.All(ctx)
 	if err != nil {
 		return nil, err
 	}
-	without, end := 0, len(all) // the first so many do not have it, and from end on all do
+	without, end := 0, len(all) // all[:without] lack the directory, and all[end:] have it
 	for without < end {
 		mid := (without + end) / 2
 		switch _, err := s.make(&all[mid]).GetAttr(ctx, dir); {

@@ -13,19 +13,20 @@ import (
 // Latest is the name of the link to the newest snapshot, beside the snapshots of a directory.
 const Latest = "latest"
 
-// Times is an extended attribute of the directory that has a directory's snapshots: a JSON object
-// with the moment at which each was taken, by name. No listing shows it. Names alone do not say
-// that: people choose some, and the others have the time where the masters are.
+// Times names an extended attribute of the directory that lists snapshots. Its value is a JSON
+// object that maps each snapshot's name to the time it was taken. ListXattr does not show it. The
+// names alone do not give the times: people choose some names, and the others use the masters' time
+// zone.
 const Times = "user.lcfs.times"
 
-// Present is the volume as it is.
+// Present is the part of the present volume that a Tree needs.
 type Present interface {
 	GetAttr(context.Context, lcfs.Ino) (ops.Attr, error)
 	GetXattr(ctx context.Context, ino lcfs.Ino, name string) ([]byte, error)
 }
 
-// Tree answers for nodes that are not in the present. Its methods do what those of ops.Volume with
-// the same names do. They take nodes, and give the numbers that programs see.
+// Tree serves the nodes outside the present. Its methods work like the methods of ops.Volume with
+// the same names. They take nodes, and return the inode numbers that programs see.
 type Tree struct {
 	all   *Snapshots
 	now   Present
@@ -37,10 +38,10 @@ func NewTree(all *Snapshots, now Present) *Tree {
 	return &Tree{all: all, now: now, views: views{all: map[uint64]*view{}, ids: map[entry]uint64{}}}
 }
 
-// Hidden reports whether a name that a directory does not have is that of its snapshots.
+// Hidden reports whether name is the hidden name under which directories show their snapshots.
 func (t *Tree) Hidden(ctx context.Context, name string) bool { return t.all.Hidden(ctx, name) }
 
-// in asks the snapshot that has a node, which may say things of the inode.
+// in calls ask with the snapshot and the inode that a node stands for.
 func in[T any](ctx context.Context, t *Tree, node lcfs.Ino, ask func(*Snapshot, lcfs.Ino) (T, error)) (T, error) {
 	id, ino := split(node)
 	number := t.views.number(id)
@@ -51,8 +52,8 @@ func in[T any](ctx context.Context, t *Tree, node lcfs.Ino, ask func(*Snapshot, 
 	return ask(s, ino)
 }
 
-// Node returns the node of an inode that was found in a directory of a snapshot. The kernel has to
-// be told of it.
+// Node returns the node of an inode that was found in a directory of a snapshot. It counts one
+// lookup, so the caller must pass the node to the kernel.
 func (t *Tree) Node(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
 	id, _ := split(parent)
 	_, ino := split(a.Ino)
@@ -60,14 +61,13 @@ func (t *Tree) Node(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
 	return nodeOf(id, ino)
 }
 
-// Forget is told when the kernel has forgotten a node as often as it was told of it, or some times
-// less.
+// Forget records that the kernel has forgotten some or all of its lookups of a node.
 func (t *Tree) Forget(node lcfs.Ino, times uint64) {
 	id, _ := split(node)
 	t.views.forget(id, times)
 }
 
-// number gives attributes the number of the inode that programs see.
+// number replaces the inode number in a with the number that programs see.
 func (i *Info) number(a ops.Attr, err error) (ops.Attr, error) {
 	if a.Ino != 0 {
 		a.Ino = nodeOf(i.slot(), a.Ino)
@@ -82,8 +82,8 @@ func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.At
 	})
 }
 
-// Enter finds a snapshot in the list of those of a directory. The kernel has to be told of the
-// node.
+// Enter finds a snapshot in a directory's list of snapshots. It counts one lookup, so the caller
+// must pass the node to the kernel.
 func (t *Tree) Enter(ctx context.Context, list lcfs.Ino, name string) (a ops.Attr, node lcfs.Ino, err error) {
 	s, err := t.all.Find(ctx, name)
 	if err != nil {
@@ -101,8 +101,8 @@ func (t *Tree) Enter(ctx context.Context, list lcfs.Ino, name string) (a ops.Att
 	return a, nodeOf(id, dir), err
 }
 
-// Latest returns a link to the newest snapshot, or to that with the number was, if it is still
-// there; and the number. Kind NotFound: there is none.
+// Latest returns a link to a snapshot, and the snapshot's number. It chooses the snapshot numbered
+// was if that still exists, otherwise the newest. Kind NotFound: there is no snapshot.
 func (t *Tree) Latest(ctx context.Context, was uint64) (a ops.Attr, number uint64, err error) {
 	said, err := t.all.known.get(ctx, listAge)
 	if err != nil {
@@ -121,8 +121,8 @@ func (t *Tree) Latest(ctx context.Context, was uint64) (a ops.Attr, number uint6
 	return i.link(), i.Number, nil
 }
 
-// link is what stands for a snapshot under the name Latest. It is another inode for each, as a link
-// never changes.
+// link returns the attributes of the link Latest that points to this snapshot. Each snapshot has
+// its own link inode, because the target of a link never changes.
 func (i *Info) link() ops.Attr {
 	taken := i.Taken.UnixNano()
 	return ops.Attr{Inode: meta.Inode{Ino: nodeOf(slotLatest, lcfs.Ino(i.slot())), Mode: meta.TypeSymlink | 0o777,
@@ -144,8 +144,8 @@ func (t *Tree) GetAttr(ctx context.Context, node lcfs.Ino) (ops.Attr, error) {
 	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (ops.Attr, error) { return s.number(s.GetAttr(ctx, ino)) })
 }
 
-// list is the directory with the snapshots of a directory. Who may look into one may look into the
-// other.
+// list returns the attributes of the directory that lists the snapshots of dir. A user who may read
+// dir may read the list.
 func (t *Tree) list(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
 	a, err := t.now.GetAttr(ctx, dir)
 	if err != nil {
@@ -172,7 +172,7 @@ func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
 	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) ([]byte, error) { return s.Readlink(ctx, ino) })
 }
 
-// Next reads on in a directory.
+// Next reads the next page of a directory.
 func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
 	if IsList(node) {
 		return t.snapshots(ctx, node, w)
@@ -190,7 +190,7 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 	return err
 }
 
-// snapshots lists those that have a directory.
+// snapshots lists the snapshots that contain a directory.
 func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
 	_, ino := split(node)
 	there, err := t.all.having(ctx, ino)
@@ -211,8 +211,8 @@ func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCurs
 	return nil
 }
 
-// Present returns the attributes of what stands under the names of a listing; of snapshots only the
-// numbers, as to look into all of them would take long.
+// Present returns the current attributes of the entries of a listing. For a list of snapshots it
+// returns only the inode numbers, because reading every snapshot would take long.
 func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) ([]ops.Attr, error) {
 	if IsList(dir) {
 		attrs := make([]ops.Attr, len(part))
@@ -233,7 +233,7 @@ func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry)
 // GetXattr returns an extended attribute.
 func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte, error) {
 	switch slot, ino := split(node); {
-	case slot == slotList && name == "system.posix_acl_access": // as list says
+	case slot == slotList && name == "system.posix_acl_access": // the list has the permissions of its directory
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
 		return t.all.times(ctx)
@@ -258,7 +258,7 @@ func (t *Tree) Read(ctx context.Context, node lcfs.Ino, off int64, dst []byte) (
 	})
 }
 
-// Extents returns those of a file that touch r, and its size.
+// Extents returns the extents of a file that overlap r, and the file's size.
 func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64, err error) {
 	size, err = in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (size int64, err error) {
 		list, size, err = s.files.Extents(ctx, ino, r)
@@ -267,7 +267,7 @@ func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list [
 	return list, size, err
 }
 
-// Seek finds the next data or hole at or behind off.
+// Seek finds the next data or hole at or after off.
 func (t *Tree) Seek(ctx context.Context, node lcfs.Ino, off int64, hole bool) (int64, error) {
 	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (int64, error) { return s.Seek(ctx, ino, off, hole) })
 }

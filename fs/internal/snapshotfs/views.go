@@ -6,10 +6,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// views are the places at which the kernel has entered snapshots. The kernel lets a directory stand
-// in one place only, and moves it there when it is found in another, which fails now and then while
-// others use it. So what was entered at different places has nodes of its own. Those go when the
-// kernel has forgotten them all.
+// views tracks the directories through which the kernel has entered snapshots. The kernel allows a
+// directory in one place only. If it finds the directory in another place, it moves it there, and
+// that move sometimes fails while programs use the directory. So each entry point gets a view with
+// nodes of its own. A view ends when the kernel has forgotten all its nodes.
 type views struct {
 	mu   sync.Mutex
 	all  map[uint64]*view // by the upper bits of their nodes
@@ -25,11 +25,11 @@ type entry struct {
 
 type view struct {
 	entry
-	told uint64 // how often the kernel was told of its nodes, less what it has forgotten
+	told uint64 // lookups of its nodes that the kernel has not forgotten
 }
 
-// enter returns the view that begins at a directory, of which the kernel is about to be told. If
-// there can be no more it is another of the same snapshot. Kind Limit: there is none.
+// enter returns the view that begins at a directory, and counts one lookup. If all ids are taken,
+// it returns another view of the same snapshot. Kind Limit: there is no such view either.
 func (v *views) enter(e entry) (id uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -63,7 +63,7 @@ func (v *views) number(id uint64) uint64 {
 	return 0
 }
 
-// tell notes that the kernel is told of a node.
+// tell counts one lookup of a node in a view.
 func (v *views) tell(id uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
