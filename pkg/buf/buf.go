@@ -11,7 +11,7 @@ const (
 	tagBits = 15 // from 32 KiB on, buffers have room for the tags of blocks
 )
 
-// Pool keeps buffers that were given back, up to a number of bytes. Safe for concurrent use.
+// Pool keeps returned buffers for reuse, up to a limit in bytes. Safe for concurrent use.
 type Pool struct {
 	limit int64
 
@@ -20,7 +20,7 @@ type Pool struct {
 	free [maxBits + 1][][]byte // by class, guarded by mu
 }
 
-// New returns a pool that holds at most limit bytes that nobody uses.
+// New returns a pool that holds at most limit bytes of unused buffers.
 func New(limit int64) *Pool { return &Pool{limit: limit} }
 
 // class returns the smallest class with room for n bytes, and its size. Sizes are powers of
@@ -41,7 +41,7 @@ func sizeOf(k int) int {
 	return 1<<k + 1<<(k-10)
 }
 
-// Get returns a buffer of length n with arbitrary content. Its capacity is what it costs.
+// Get returns a buffer of length n with arbitrary content. Its capacity is the memory that it uses.
 func (p *Pool) Get(n int) []byte {
 	k, size := class(n)
 	if k > maxBits {
@@ -67,8 +67,8 @@ func (p *Pool) take(k int) []byte {
 	return b
 }
 
-// Put takes a buffer that Get has given, in any length but with its whole capacity. The caller
-// must not use it any more.
+// Put returns a buffer from Get to the pool. The buffer may have any length, but must have its
+// whole capacity. The caller must not use it afterwards.
 func (p *Pool) Put(b []byte) {
 	k, size := class(cap(b))
 	if k > maxBits || size != cap(b) {

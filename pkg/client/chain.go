@@ -20,22 +20,22 @@ var (
 	errReceipt       = errors.New("its receipt is missing or not for these bytes")
 )
 
-// Chain is an open chunk on all its replicas: the first server gets the bytes and passes them on.
-// Append and Sync may be called by several goroutines as long as the appends come in order. The
-// first failure is final: every call from then on returns it, and it names the server that failed,
+// Chain writes an open chunk to all its replicas: the first chunkserver gets the bytes and forwards
+// them. Several goroutines may call Append and Sync, as long as the appends come in order. The
+// first failure is final: every later call returns it. The error names the chunkserver that failed,
 // which need not be the first.
 type Chain struct {
 	d     *Data
 	conn  *wire.DataConn
 	hops  []wire.Hop
-	keys  []replicaKey // nil in a chunkserver, which passes receipts on
+	keys  []replicaKey // nil in a chunkserver, which only forwards receipts
 	frame wire.Frame   // names the chunk
 
 	failed chan struct{} // closed with the first failure
 
 	mu     sync.Mutex
 	err    error                  // the first failure; guarded by mu, as all below
-	lastID uint64                 // of a request
+	lastID uint64                 // of the last request
 	waits  map[uint64]chan []byte // requests under way
 	closed uint64                 // ID of the OpClose, 0 before
 }
@@ -45,10 +45,10 @@ type replicaKey struct {
 	key   pki.ReceiptKey
 }
 
-// Open creates the replicas of a chunk: file, header and reserved space, synced. row is the answer
-// to OpenChunk, with capabilities and receipt keys; its replicas must not be empty. Close has to
-// follow. The error names the server that failed (lcfs.Error.Server), if one did. Kinds:
-// Unavailable, NoSpace, Unauthenticated, IO and others.
+// Open creates the replicas of a chunk: each chunkserver writes the header, reserves space and
+// syncs. row is the answer to OpenChunk, with capabilities and receipt keys, and must list a
+// replica. The caller must close the chain. If a chunkserver failed, the error names it
+// (lcfs.Error.Server). Kinds: Unavailable, NoSpace, Unauthenticated, IO and others.
 func (d *Data) Open(ctx context.Context, row *wire.ChunkRow) (*Chain, error) {
 	const op = "open"
 	h, err := seal.ParseHeader(row.GetHeader())
@@ -78,8 +78,8 @@ func (d *Data) Open(ctx context.Context, row *wire.ChunkRow) (*Chain, error) {
 	return c, nil
 }
 
-// Forward is Open for a chunkserver: hops is what is left of a mount's chain, salt the beginning of
-// the chunk's salt. The result can StartSync but not Sync.
+// Forward is Open for a chunkserver: hops is the rest of a mount's chain, and salt is the beginning
+// of the chunk's salt. The returned chain supports StartSync but not Sync.
 func (d *Data) Forward(ctx context.Context, chunk lcfs.ChunkID, salt uint32, hops wire.Hops) (*Chain, error) {
 	c := &Chain{
 		d: d, hops: hops.Hops, frame: wire.Frame{Chunk: chunk, Salt: salt},
@@ -91,7 +91,7 @@ func (d *Data) Forward(ctx context.Context, chunk lcfs.ChunkID, salt uint32, hop
 		err = c.open(ctx, conn, hops)
 		if again := c.err == nil || lcfs.KindOf(err) == lcfs.Unauthenticated; err != nil && reused && again &&
 			ctx.Err() == nil {
-			c.err = nil // it was closed while idle, or is that of a session which has ended
+			c.err = nil // the connection was closed while idle, or its session has ended
 			if conn, _, err = d.acquire(ctx, first, true); err == nil {
 				err = c.open(ctx, conn, hops)
 			}
@@ -131,7 +131,7 @@ func (c *Chain) open(ctx context.Context, conn *wire.DataConn, hops wire.Hops) e
 	}
 }
 
-// maxReply bounds everything that comes on a chain's connection: receipts, failures.
+// maxReply limits the size of a reply on a chain's connection: receipts or a failure.
 const maxReply = 8 << 10
 
 func readSmall(conn *wire.DataConn) (wire.Frame, []byte, error) {
@@ -146,7 +146,7 @@ func readSmall(conn *wire.DataConn) (wire.Frame, []byte, error) {
 	return f, b, conn.ReadPayload(b, silence)
 }
 
-// wrap names chunk and server: the first server unless err says another.
+// wrap adds the chunk and a server to err. It blames the first server unless err names another.
 func (c *Chain) wrap(op string, err error) error {
 	e := &lcfs.Error{Op: op, Kind: lcfs.KindOf(err), Chunk: c.frame.Chunk, Server: c.hops[0].Server, Err: err}
 	if b := wire.Blamed(err); b != nil {
@@ -158,7 +158,7 @@ func (c *Chain) wrap(op string, err error) error {
 	return e
 }
 
-// receive handles what the first server sends, until the chain is closed or its connection fails.
+// receive handles the first server's replies until the chain is closed or its connection fails.
 func (c *Chain) receive() {
 	for {
 		f, b, err := readSmall(c.conn)
@@ -188,8 +188,8 @@ func (c *Chain) receive() {
 	}
 }
 
-// fail ends the chain. Its connection goes too: the server may have stopped reading, and whoever
-// writes would wait for it.
+// fail ends the chain and closes its connection: the server may have stopped reading, and a writer
+// would block.
 func (c *Chain) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -200,7 +200,7 @@ func (c *Chain) fail(err error) {
 	}
 }
 
-// Failed is closed when the chain has failed; Err then has the reason.
+// Failed returns a channel that is closed when the chain has failed. Err then returns the reason.
 func (c *Chain) Failed() <-chan struct{} { return c.failed }
 
 // Err returns the failure of the chain, nil if there is none so far.
@@ -210,14 +210,13 @@ func (c *Chain) Err() error {
 	return c.err
 }
 
-// Append sends p, which belongs at offset off of the chunk's file, to all replicas. When it
-// returns, p is the caller's again: it has been handed to the kernel, nothing keeps it. It
-// does not wait for the servers, but blocks while they are some MiB behind. A nil error
-// promises nothing; Sync does.
+// Append sends p, which belongs at offset off of the chunk's file, to all replicas. The caller may
+// reuse p when Append returns. Append does not wait for the servers, but blocks while they are some
+// MiB behind. A nil error does not mean that the bytes have arrived: only Sync guarantees that.
 func (c *Chain) Append(off uint32, p []byte) error { return c.append(off, p, nil) }
 
-// AppendHashed is Append for whoever knows the root over the chunk up to the end of p, which takes
-// less time: see wire.DataConn.WriteAppend.
+// AppendHashed is a faster Append for a caller that knows the root over the chunk up to the end of
+// p. See wire.DataConn.WriteAppend.
 func (c *Chain) AppendHashed(off uint32, p []byte, root lcfs.Hash) error {
 	return c.append(off, p, &root)
 }
@@ -253,9 +252,9 @@ func (c *Chain) write(f wire.Frame, payload []byte, root *lcfs.Hash) error {
 	return nil
 }
 
-// Sync waits until every replica has [0, upTo) on its disk and found root over it, and gives one
-// receipt of each, which have been checked here. All appends up to there must have returned; later
-// ones may be under way. If ctx ends first, the chain can still be used.
+// Sync waits until every replica has [0, upTo) on its disk and has computed the same root over it.
+// Sync verifies and returns one receipt for each replica. All appends below upTo must have
+// returned; later ones may be under way. If ctx ends first, the chain stays usable.
 func (c *Chain) Sync(ctx context.Context, upTo uint32, root lcfs.Hash) (receipts [][]byte, err error) {
 	var nonce [8]byte
 	rand.Read(nonce[:])
@@ -284,8 +283,8 @@ func (c *Chain) Sync(ctx context.Context, upTo uint32, root lcfs.Hash) (receipts
 	return receipts, nil
 }
 
-// StartSync is Sync for a chunkserver: it sends the request, and wait gives the receipts as they
-// came, one behind the other in the order of the chain. wait must be called once.
+// StartSync is Sync for a chunkserver. It sends the request; wait returns the receipts unverified,
+// concatenated in the order of the chain. The caller must call wait once.
 func (c *Chain) StartSync(upTo uint32, root lcfs.Hash, nonce uint64) (wait func(context.Context) ([]byte, error),
 	err error) {
 	answer := make(chan []byte, 1)
@@ -311,7 +310,7 @@ func (c *Chain) StartSync(upTo uint32, root lcfs.Hash, nonce uint64) (wait func(
 	}, nil
 }
 
-// Close ends the use of the chain; what was not synced may or may not have arrived. It may block as
+// Close ends the chain. Bytes that were not synced may or may not have arrived. Close may block as
 // Append does. Further calls have no effect.
 func (c *Chain) Close() {
 	c.mu.Lock()
@@ -329,6 +328,6 @@ func (c *Chain) Close() {
 	}
 	c.mu.Unlock()
 	if err := c.conn.WriteFrame(f, nil); err != nil {
-		c.conn.Close() // which ends receive
+		c.conn.Close() // this ends receive
 	}
 }

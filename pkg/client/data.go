@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	silence     = 1750 * time.Millisecond // of an open chain's server, which speaks every 250 ms
+	silence     = 1750 * time.Millisecond // longest silence on an open chain; its server sends every 250 ms
 	dialTimeout = 2 * time.Second
-	newsTimeout = 2 * time.Second // masters gather what they tell for a second
+	newsTimeout = 2 * time.Second // the masters batch changes of the server list for a second
 	maxIdle     = 32              // connections kept per server
 	idleLife    = time.Minute
-	suspectFor  = 5 * time.Second // after a failure or a lost race
+	suspectFor  = 5 * time.Second // after a server failed or lost a hedged read
 )
 
 // Config configures a Data.
@@ -30,7 +30,7 @@ type Config struct {
 	Network Network
 }
 
-// Data is a client of all chunkservers. Safe for concurrent use.
+// Data is the client of all chunkservers. Safe for concurrent use.
 type Data struct {
 	cfg       Config
 	reporting chan struct{} // see reportBad
@@ -38,23 +38,23 @@ type Data struct {
 
 	mu       sync.Mutex
 	servers  map[lcfs.ServerID]*server // guarded by mu
-	suspects []*server                 // of them, says the master; guarded by mu
-	ticket   pki.Common                // that tickets are made of; guarded by mu
+	suspects []*server                 // servers that the leader suspects; guarded by mu
+	ticket   pki.Common                // the common part of all tickets; guarded by mu
 	closed   bool                      // guarded by mu
 	changed  chan struct{}             // closed by the next SetServers; guarded by mu
 }
 
-// server is what Data knows of a chunkserver. All fields are guarded by Data.mu.
+// server is the client's state for one chunkserver. All fields are guarded by Data.mu.
 type server struct {
 	addr    string
 	zone    string
 	ticket  []byte
 	secret  [32]byte
-	suspect bool // it is among the suspects
+	suspect bool // listed in Data.suspects
 	idle    []idleConn
 	busy    int           // reads under way
-	usual   time.Duration // of a read, moving average
-	avoid   time.Time     // until then others are asked first
+	usual   time.Duration // moving average of a read's duration
+	avoid   time.Time     // until then, reads prefer other servers
 }
 
 type idleConn struct {
@@ -62,7 +62,7 @@ type idleConn struct {
 	since time.Time
 }
 
-// NewData returns a Data without servers: SetServers brings them.
+// NewData returns a Data without servers. SetServers adds them.
 func NewData(cfg Config) *Data {
 	if cfg.Tree == 0 {
 		cfg.Tree = merkle.BLAKE3
@@ -74,7 +74,7 @@ func NewData(cfg Config) *Data {
 		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}}
 }
 
-// Close closes the idle connections; those in use are closed when their users are done.
+// Close closes the idle connections. A connection in use is closed when its user releases it.
 func (d *Data) Close() {
 	d.files.close()
 	d.mu.Lock()
@@ -92,8 +92,8 @@ func (s *server) drop() {
 	s.idle = nil
 }
 
-// find returns a server. It waits a little for one that is not in the list yet: news of it may come
-// by another way first. d.mu is held if it is there, and free if not.
+// find returns a server with d.mu held, or nil with d.mu free. It waits a little for an unknown
+// server: a chunk's row may name the server before the server list does.
 func (d *Data) find(ctx context.Context, id lcfs.ServerID) *server {
 	var late <-chan time.Time
 	for {
@@ -119,8 +119,8 @@ func (d *Data) find(ctx context.Context, id lcfs.ServerID) *server {
 	}
 }
 
-// acquire returns a connection to a server for one user: an idle one if there is one and fresh is
-// not set. Errors name the server. Kind Unavailable, or what the server refused with.
+// acquire returns a connection to a server for one user. It reuses an idle connection unless fresh
+// is set. Errors name the server. Kind: Unavailable, or the kind of the server's refusal.
 func (d *Data) acquire(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wire.DataConn, reused bool, err error) {
 	fail := func(kind lcfs.Kind, err error) (*wire.DataConn, bool, error) {
 		return nil, false, &lcfs.Error{Op: "connect", Kind: kind, Server: id, Err: err}
@@ -154,7 +154,7 @@ func (d *Data) acquire(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wi
 	return c, false, nil
 }
 
-// release takes a connection back, on which nothing is under way.
+// release returns a connection to the idle pool. No request may be under way on it.
 func (d *Data) release(id lcfs.ServerID, c *wire.DataConn) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

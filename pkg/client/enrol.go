@@ -22,47 +22,48 @@ import (
 const (
 	maxMessage   = 16 << 20 // of the control plane, in bytes
 	enrolTimeout = 10 * time.Second
-	// A connection has to be made within this time. Only TCP has to where a master may be busy.
+	// connectTimeout limits a connection attempt. With Network.Master it limits only the TCP part,
+	// as the master may be busy.
 	connectTimeout = 3 * time.Second
-	electionTime   = 5 * time.Second // within it masters that can be reached have a leader again
+	electionTime   = 5 * time.Second // reachable masters elect a leader within this time
 )
 
 func options(creds credentials.TransportCredentials, n Network) []grpc.DialOption {
 	return append(withReasons(creds, n),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)),
 		connectWithin(connectTimeout, 100*time.Millisecond, 2*time.Second),
-		// also where nothing is asked: a spare connection has to be good when it is needed
+		// ping idle connections, too: a spare connection must work when it is needed
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second,
 			PermitWithoutStream: true}),
 		grpc.WithInitialWindowSize(4<<20), grpc.WithInitialConnWindowSize(8<<20),
 	)
 }
 
-// connectWithin is how long a connection may take to be made, and when the next attempt follows on
-// one that failed.
+// connectWithin sets the time limit of a connection attempt, and the first and the longest pause
+// after a failed attempt.
 func connectWithin(limit, first, later time.Duration) grpc.DialOption {
 	return grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: limit,
 		Backoff: backoff.Config{BaseDelay: first, Multiplier: 1.6, Jitter: 0.2, MaxDelay: later}})
 }
 
-// DialMaster returns a connection to the master at addr (HOST:PORT), made when it is first used and
-// again when it breaks. The master has to show a certificate of id's cluster. The caller closes it.
-// Streams to a master in this process use no connection.
+// DialMaster returns a connection to the master at addr (HOST:PORT). It connects on first use, and
+// again after a failure. The master must show a certificate of id's cluster. The caller closes the
+// connection. Streams to a master in this process bypass the network.
 func (n Network) DialMaster(addr string, id *pki.Identity) (*grpc.ClientConn, error) {
 	return n.dialMaster(addr, id)
 }
 
-// Master returns what Masters connect with: DialMaster, but that a master may take long to shake
-// hands, since thousands may want that at once. Who searches makes another connection where one
-// has failed; a spare one has time.
+// Master returns the dial function for NewMasters. It differs from DialMaster in two ways. The
+// handshake may take long, as thousands of processes may connect at once. And it retries slowly:
+// Search replaces a failed connection anyway, and a spare connection is in no hurry.
 func (n Network) Master(id *pki.Identity) func(addr string) (Conn, error) {
 	return func(addr string) (Conn, error) {
 		return n.dialMaster(addr, id, connectWithin(time.Minute, spareEvery, spareEvery))
 	}
 }
 
-// Lane returns a function that makes the connection of a lane (package lane) to a master. A master
-// in this process needs none: kind Unsupported.
+// Lane returns a function that connects a lane (package lane) to a master. For a master in this
+// process, which needs no lane, the function fails with kind Unsupported.
 func (n Network) Lane(id *pki.Identity) func(ctx context.Context, addr string) (net.Conn, error) {
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		if n.Inside[addr] != nil {
@@ -99,8 +100,8 @@ func (n Network) dialMaster(addr string, id *pki.Identity, more ...grpc.DialOpti
 	return conn, nil
 }
 
-// freshTLS asks for its configuration at each connection: what is shown and trusted changes. It
-// calls the server as that says, not by its address.
+// freshTLS gets its configuration anew for each connection, because certificates and the trusted
+// authority change. It takes the server name from that configuration, not from the address.
 type freshTLS struct {
 	credentials.TransportCredentials
 	config func() *tls.Config
@@ -115,11 +116,13 @@ func (f freshTLS) ClientHandshake(ctx context.Context, _ string, raw net.Conn) (
 
 func (f freshTLS) Clone() credentials.TransportCredentials { return f }
 
-// Enrol joins the cluster that made the token, with a fresh key: it tries the token's masters in
-// turn, for up to 10 s each, and again if none was ready. id is the wanted server id, "" for a
-// client. addr and raftID are for masters only (wire.EnrolRequest). Nothing is saved: see
-// pki.Identity.Save. Kinds: Unauthenticated, and what the master says (wrong role, token used or
-// expired); Unavailable: no master answered, the token may still be good.
+// Enrol joins the cluster that made the token, with a fresh key. It tries the token's masters in
+// turn, for up to 10 s each, and repeats that if none was ready. id is the wanted server id, "" for
+// a client. addr and raftID are for masters only (wire.EnrolRequest). Enrol saves nothing: see
+// pki.Identity.Save.
+//
+// Kinds: Unauthenticated, or the kind of the master's refusal (wrong role, token used or expired);
+// Unavailable if no master answered, and then the token may still be good.
 func (n Network) Enrol(ctx context.Context, t pki.Token, role lcfs.Role, id, addr, raftID string) (*pki.Identity,
 	*wire.EnrolReply, error) {
 	key, csr, err := pki.NewKeyAndCSR()
@@ -129,7 +132,7 @@ func (n Network) Enrol(ctx context.Context, t pki.Token, role lcfs.Role, id, add
 	return n.join(ctx, t, key, &wire.EnrolRequest{Role: uint32(role), Id: id, Csr: csr, Addr: addr, RaftId: raftID})
 }
 
-// Rejoin is Enrol for a machine whose certificate has ended. It gets its name again.
+// Rejoin is Enrol for a machine whose certificate has expired. The machine keeps its name.
 func (n Network) Rejoin(ctx context.Context, t pki.Token, old *pki.Identity) (*pki.Identity, *wire.EnrolReply, error) {
 	csr, err := old.CSR()
 	if err != nil {
@@ -170,7 +173,7 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 	return identity, reply, nil
 }
 
-// enrol asks each of the token's masters once, until one knows the answer.
+// enrol asks each of the token's masters once, until one accepts or refuses the request.
 func (n Network) enrol(ctx context.Context, t pki.Token, req *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	var failures []error
 	for _, master := range t.Masters {
@@ -209,8 +212,8 @@ func (n Network) enrolAt(ctx context.Context, master string, ca [32]byte, req *w
 // ControlSocket is the name of a master's control socket in its data directory.
 const ControlSocket = "control.sock"
 
-// DialLocal returns a connection to the control socket of a master on this machine. Who may open
-// the socket may use it. The caller closes the connection.
+// DialLocal returns a connection to the control socket of a master on this machine. The socket's
+// permissions are the only access check. The caller closes the connection.
 func DialLocal(socket string) (*grpc.ClientConn, error) {
 	conn, err := grpc.NewClient("unix:"+socket, options(insecure.NewCredentials(), Network{})...)
 	if err != nil {

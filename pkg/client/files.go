@@ -18,47 +18,48 @@ import (
 
 const (
 	maxFiles = 1024
-	// Then the server is asked again: it may have erased the replica, or the session have ended.
+	// fileLife limits how long a descriptor is used: the server may have erased the replica, or the
+	// session may have ended.
 	fileLife    = 10 * time.Second
 	fileTimeout = 500 * time.Millisecond // for one server; the next may have the file, too
 
-	// moment is how long the goroutine that answers the kernel looks whether the disk has brought
-	// something. To wake another one takes as long.
+	// moment is how long the goroutine that answers the kernel polls for bytes from the disk.
+	// Waking another goroutine takes as long.
 	moment     = 300 * time.Microsecond
-	firstPause = 50 * time.Microsecond // between looks of others; doubled up to
+	firstPause = 50 * time.Microsecond // between polls of other goroutines; doubles up to lastPause
 	lastPause  = time.Millisecond
 
-	// Once some reads had to wait for the disk in a region, it brings all of that: a MiB takes
-	// little longer than a block.
+	// After regionAfter reads in a region had to wait for the disk, the whole region is prefetched:
+	// a MiB takes little longer than a block.
 	region      = 1 << 20
 	regionAfter = 2
 )
 
-// files are descriptors of replicas on this machine, which are read without their servers. Nobody
-// ever waits for a disk in a system call: one that hangs must not hold up what others can answer.
-// Safe for concurrent use.
+// files caches descriptors of replicas on this machine, which are read without their servers. No
+// read blocks in a system call: a disk that hangs must not delay a read that another replica can
+// answer. Safe for concurrent use.
 type files struct {
-	late atomic.Pointer[time.Time] // when a disk let somebody wait for too long
+	late atomic.Pointer[time.Time] // start of the last read that timed out on a disk
 
 	mu   sync.Mutex
-	open map[lcfs.ChunkID]*file // nil: it is being asked for, or is not here; guarded by mu
+	open map[lcfs.ChunkID]*file // nil: requested, or not on this machine; guarded by mu
 }
 
 // file is a replica's file. The replica may be gone by now, or bad.
 type file struct {
 	*os.File
 	raw    syscall.RawConn
-	waited [lcfs.MaxChunkSize/region + 1]atomic.Int32 // reads in each region
+	waited [lcfs.MaxChunkSize/region + 1]atomic.Int32 // reads that waited for the disk, by region
 }
 
-// ReadNear fills dst with a chunk's bytes from offset off on, if a replica on this machine has them
-// at hand. Nobody has checked them.
+// ReadNear fills dst with a chunk's bytes from offset off on, and reports whether a replica on this
+// machine delivered them at once. The caller must verify the bytes.
 func (d *Data) ReadNear(row *wire.ChunkRow, off uint32, dst []byte) bool {
 	return d.readFile(row, off, dst, moment)
 }
 
-// readFile is ReadNear with another patience. What not all replicas have synced may be left over
-// from a failure, so it is not taken from a file.
+// readFile is ReadNear with a given timeout. It reads only bytes that all replicas have synced:
+// later bytes in a file may be left over from a failure.
 func (d *Data) readFile(row *wire.ChunkRow, off uint32, dst []byte, patience time.Duration) bool {
 	if uint64(off)+uint64(len(dst)) > uint64(row.Synced) {
 		return false
@@ -93,7 +94,7 @@ func (fs *files) close() {
 	}
 }
 
-// discard closes a file, for which nobody waits: who has sent it may make that take long.
+// discard closes a file in the background: the process that sent it can make closing slow.
 func (f *file) discard() {
 	if f != nil {
 		go f.Close()
@@ -115,7 +116,7 @@ func (d *Data) openFile(id lcfs.ChunkID, row *wire.ChunkRow) {
 		d.files.mu.Lock()
 		defer d.files.mu.Unlock()
 		came := &file{File: f, raw: raw}
-		if old, asked := d.files.open[id]; err != nil || !asked || old != nil { // it comes late
+		if old, asked := d.files.open[id]; err != nil || !asked || old != nil { // the descriptor comes too late
 			came.discard()
 			return
 		}
@@ -141,7 +142,7 @@ func (d *Data) shareFile(r Replica) *os.File {
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
 	conn, err := wire.ConnectData(raw, d.cfg.CID, ticket, secret)
 	if lcfs.KindOf(err) == lcfs.Unavailable {
-		d.distrust(r.Server) // it may hang
+		d.distrust(r.Server) // the server may hang
 	}
 	if err != nil {
 		return nil
@@ -161,7 +162,7 @@ func (d *Data) shareFile(r Replica) *os.File {
 	return f
 }
 
-// read takes what the kernel has in memory, has the disk bring the rest, and looks again.
+// read takes bytes from the page cache, prefetches the missing ones, and polls for them.
 func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (ok bool) {
 	_ = f.raw.Control(func(fd uintptr) {
 		var asked time.Time
@@ -171,7 +172,7 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 			case n > 0:
 				off, dst = off+int64(n), dst[n:]
 				continue
-			case err != unix.EAGAIN: // it was cut, or this filesystem always waits
+			case err != unix.EAGAIN: // the file was truncated, or this filesystem always blocks
 				return
 			case !asked.IsZero() && time.Since(asked) > patience:
 				if patience > moment {
@@ -180,7 +181,7 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 				return
 			case asked.IsZero():
 				if late := fs.late.Load(); late != nil && time.Since(*late) < suspectFor {
-					return // even to ask a disk may take long if it hangs
+					return // even a prefetch may block if the disk hangs
 				}
 				asked = time.Now()
 				f.fetch(int(fd), off, int64(len(dst)))
@@ -195,7 +196,7 @@ func (fs *files) read(f *file, off int64, dst []byte, patience time.Duration) (o
 	return ok
 }
 
-// fetch has the disk bring something, and does not wait for it.
+// fetch starts a prefetch from the disk, and does not wait for it.
 func (f *file) fetch(fd int, off, size int64) {
 	end := off + size
 	if f.waited[off/region].Add(1) > regionAfter {

@@ -8,8 +8,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// gather reads from a closed chunk of which no replica is right all over: each leaf from one that
-// has it as it was committed. Kind Corrupt if there is none, or if nobody has noted the leaves.
+// gather reads from a closed chunk whose replicas are all damaged. It takes each leaf from a
+// replica where the leaf has the committed hash. Kind Corrupt if no replica has a leaf, or if no
+// server has stored the leaf hashes.
 func (d *Data) gather(ctx context.Context, row *wire.ChunkRow, replicas []Replica, off uint32, dst []byte) error {
 	tree, leaves := d.committed(ctx, row, replicas)
 	b := make([]byte, lcfs.LeafSize)
@@ -34,8 +35,8 @@ func (d *Data) gather(ctx context.Context, row *wire.ChunkRow, replicas []Replic
 	return nil
 }
 
-// committed returns the leaves that make the root of a closed chunk, as one of its servers has
-// noted them; nil if none has.
+// committed returns the leaf hashes that a server has stored for a closed chunk, if they give the
+// chunk's root; nil if no server has such hashes.
 func (d *Data) committed(ctx context.Context, row *wire.ChunkRow, replicas []Replica) (merkle.Algo, []lcfs.Hash) {
 	for _, r := range replicas {
 		tree, length, leaves, err := d.ReplicaLeaves(ctx, r, wire.LeavesNoted)

@@ -7,18 +7,17 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// A chunkserver can be reached from its own machine at a socket without a file, too, whose name
-// follows from what every client knows: descriptors can be passed over it. For bytes TCP is faster.
-// Who takes the name first can do what somebody at the server's port could, as the handshake is the
-// same.
+// localSocket returns the abstract Unix socket at which a chunkserver passes descriptors to clients
+// on its machine. For bytes, TCP is faster. Every client can compute the name. A process that takes
+// the name first gains no more than an impostor at the server's port, as the handshake is the same.
 
 func localSocket(cid lcfs.ClusterID, id lcfs.ServerID, addr string) *net.UnixAddr {
 	_, port, _ := net.SplitHostPort(addr)
 	return &net.UnixAddr{Net: "unix", Name: "@lcfs/" + cid.String() + "/" + string(id) + "/" + port}
 }
 
-// ListenLocal takes connections of this machine for the chunkserver that listens at addr. It
-// returns nil without an error if n is no real network.
+// ListenLocal listens on the local socket of the chunkserver whose TCP address is addr. It returns
+// nil without an error if n is simulated.
 func (n Network) ListenLocal(cid lcfs.ClusterID, id lcfs.ServerID, addr string) (net.Listener, error) {
 	if n.Listener != nil {
 		return nil, nil

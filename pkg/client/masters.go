@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// A connection to a master may take this long before the next one is asked, while it goes on
-	// being made: a machine that is gone does not even refuse.
+	// Search waits this long for a connection before it asks the next master; the attempt goes on
+	// meanwhile. A machine that is gone does not even refuse connections.
 	reachFor = time.Second
-	// Then a master may take this long to say whether it leads, and twice as long after each that
-	// did not: one may hang, or have thousands to answer.
+	// A connected master has this long to say whether it leads. The limit doubles after each late
+	// answer: a master may hang, or may have thousands of peers to answer.
 	answerFor    = 10 * time.Second
 	maxDoublings = 4
-	maxHints     = 2 // in a round
-	// between two looks at the spare connections, on average
+	maxHints     = 2 // redirections to the leader that one round follows
+	// average time between two checks of the spare connections
 	spareEvery = 10 * time.Second
 )
 
@@ -32,39 +32,39 @@ type Conn interface {
 	io.Closer
 }
 
-// Masters are the addresses of a cluster's masters, and the search for the one that leads. Safe for
-// concurrent use, but for Search.
+// Masters holds the addresses of a cluster's masters, and searches for the leader. Safe for
+// concurrent use, but only one Search may run at a time.
 //
-// Connections to the others are kept, and made if there are none. So nobody has to shake hands when
-// the leader dies, which thousands would do at once, and what has begun is never thrown away
-// because a master is busy.
+// Masters keeps spare connections to the followers. So no handshake is needed when the leader dies,
+// which thousands of processes would start at once. A connection attempt is never dropped because a
+// master is busy.
 type Masters struct {
 	dial  func(addr string) (Conn, error)
 	mu    sync.Mutex
 	addrs []string
-	last  string    // that led last
-	leads bool      // it still does, as far as is known
-	since time.Time // when it was found
-	late  int       // answers that took too long since then
-	// to masters that do not lead or have yet to answer, by address
+	last  string    // address of the last leader
+	leads bool      // last still leads, as far as is known
+	since time.Time // when that leader was found
+	late  int       // answers that timed out since then
+	// connections to masters that do not lead or have yet to answer, by address
 	spare map[string]Conn
 }
 
-// NewMasters returns masters at addresses (HOST:PORT) that some of them have, or had. dial returns
-// a connection that is made when it is first used.
+// NewMasters returns a Masters that starts with addrs (HOST:PORT), present or former addresses of
+// some masters. dial returns a connection that connects on first use.
 func NewMasters(addrs []string, dial func(addr string) (Conn, error)) *Masters {
 	return &Masters{addrs: addrs, dial: dial, spare: map[string]Conn{}}
 }
 
-// Addrs returns the addresses of the masters, as one of them said last. The slice must not be
-// changed.
+// Addrs returns the masters' addresses as a master last reported them. The caller must not change
+// the slice.
 func (m *Masters) Addrs() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.addrs
 }
 
-// SetAddrs takes the addresses that a master has sent. An empty list changes nothing.
+// SetAddrs stores the addresses that a master has sent. An empty list changes nothing.
 func (m *Masters) SetAddrs(addrs []string) {
 	if len(addrs) == 0 {
 		return
@@ -74,7 +74,7 @@ func (m *Masters) SetAddrs(addrs []string) {
 	m.addrs = addrs
 }
 
-// Visit is a master that is asked whether it leads.
+// Visit is one attempt of Search to find out whether a master leads.
 type Visit struct {
 	Conn         // nil if Err is set
 	Addr  string // HOST:PORT
@@ -84,7 +84,7 @@ type Visit struct {
 	watch *time.Timer
 	at    stage
 	late  bool // guarded by the mu of m
-	// who leads, as this one says; "" if it does not know
+	// the leader's address according to this master; "" if it knows none
 	leader string
 }
 
@@ -97,11 +97,11 @@ const (
 	leading
 )
 
-// Search calls serve with one master after another until it returns false or ctx ends. serve opens
-// a stream with the context that it gets, which ends when the master takes too long, and says with
-// Reached, Refused and Leads how far it has come; with one that leads it returns when the
-// connection has ended. After each round Search waits for pause, which gets the number of rounds
-// without a leader.
+// Search calls serve with one master after another until serve returns false or ctx ends. serve
+// opens a stream with the context that it gets, which ends if the master takes too long. serve
+// reports its progress with Reached, Refused and Leads. If the master leads, serve returns when the
+// connection has ended. After each round, Search sleeps for pause(rounds), where rounds counts the
+// rounds without a leader.
 func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit) (again bool),
 	pause func(rounds int) time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -110,10 +110,11 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 	defer m.hangUp(nil)
 	defer running.Wait()
 	defer cancel()
-	gone := "" // could not be reached, and may have led
+	gone := "" // an unreachable master, which may have been the leader
 	for rounds := 0; ctx.Err() == nil; {
-		// All of one list are asked before the next one counts: each master may tell them in
-		// another order. But who leads is asked next, if one knows. They may send on in a circle.
+		// Finish one list before taking the next: each master may list the addresses in another
+		// order. If a master names the leader, ask the leader next. maxHints ends redirections in a
+		// circle.
 		for next, hints := m.round(), 0; len(next) > 0; {
 			v, ctx := m.visit(ctx, next[0])
 			if gone != "" {
@@ -147,13 +148,13 @@ func (m *Masters) Search(ctx context.Context, serve func(context.Context, *Visit
 	}
 }
 
-// round returns whom to ask next, in order.
+// round returns the addresses of the next round, in order.
 func (m *Masters) round() []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	addrs := slices.Clone(m.addrs)
 	if i := slices.Index(addrs, m.last); i >= 0 {
-		// its machine may be gone, and does not even refuse
+		// ask the former leader last: its machine may be gone, and not even refuse connections
 		addrs = append(slices.Delete(addrs, i, i+1), m.last)
 	}
 	return addrs
@@ -179,7 +180,7 @@ func (v *Visit) giveUp() {
 	v.end()
 }
 
-// Reached says that there is a connection, and the master has been asked.
+// Reached records that the connection is up and the master has been asked.
 func (v *Visit) Reached() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -187,23 +188,23 @@ func (v *Visit) Reached() {
 	v.watch.Reset(answerFor << min(v.m.late, maxDoublings))
 }
 
-// Refused says that the master does not take who asks. leader is the address of the one that may,
-// "" if it knows none.
+// Refused records that the master has refused the caller. leader is the address of the leader, ""
+// if the master knows none.
 func (v *Visit) Refused(leader string) { v.at, v.leader = refused, leader }
 
-// Leads says that the master leads, and takes who asks: it has all the time that it wants. SetAddrs
-// comes before.
+// Leads records that the master leads and accepts the caller, and stops the timeout. Call SetAddrs
+// first.
 func (v *Visit) Leads() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.watch.Stop()
 	v.at, v.m.last, v.m.leads, v.m.since, v.m.late = leading, v.Addr, true, time.Now(), 0
-	if !slices.Contains(v.m.addrs, v.Addr) { // it calls itself otherwise, and first
+	if !slices.Contains(v.m.addrs, v.Addr) { // the leader lists itself first, under another address
 		v.m.last = v.m.addrs[0]
 	}
 }
 
-// leave keeps the connection, unless it has failed or was one to the leader.
+// leave keeps the connection as a spare, unless it has failed or led to the leader.
 func (v *Visit) leave() {
 	v.end()
 	v.watch.Stop()
@@ -223,7 +224,7 @@ func (v *Visit) leave() {
 	}
 }
 
-// hangUp closes the spare connections to all but these masters.
+// hangUp closes all spare connections except to the addresses in but.
 func (m *Masters) hangUp(but []string) {
 	m.mu.Lock()
 	var over []Conn
@@ -239,12 +240,12 @@ func (m *Masters) hangUp(but []string) {
 	}
 }
 
-// keepSpares has connections to all masters that do not lead, while one does, until ctx ends. One
-// that has just begun to lead has thousands to welcome; nobody shakes hands then with the others.
+// keepSpares keeps connections to all followers while there is a leader, until ctx ends. It makes
+// none just after a leader change, when the new leader has thousands of peers to welcome.
 func (m *Masters) keepSpares(ctx context.Context) {
 	for {
 		select {
-		case <-time.After(spareEvery/2 + rand.N(spareEvery)): // not all at once
+		case <-time.After(spareEvery/2 + rand.N(spareEvery)): // spread the processes' handshakes
 		case <-ctx.Done():
 			return
 		}
@@ -261,7 +262,7 @@ func (m *Masters) keepSpares(ctx context.Context) {
 				}
 			}
 			if conn, ok := m.spare[addr].(interface{ Connect() }); ok {
-				conn.Connect() // if it is not
+				conn.Connect() // does nothing if it is connected
 			}
 		}
 		m.mu.Unlock()

@@ -12,16 +12,16 @@ import (
 	"lcfs/pkg/inside"
 )
 
-// Network opens the connections of lcfs processes. The zero value is TCP; a simulation has one in
-// memory.
+// Network opens the connections of lcfs processes. The zero value uses TCP; simulations use a
+// network in memory.
 type Network struct {
 	Listener func(addr string) (net.Listener, error)                  // nil = TCP
 	Dialer   func(ctx context.Context, addr string) (net.Conn, error) // nil = TCP
 	Inside   map[string]*inside.Server                                // masters in this process, by address
 }
 
-// Listen takes connections at HOST:PORT. If the port is taken, Listen tries again for two seconds:
-// a server that has just ended may still have a child process with a copy of its socket.
+// Listen listens at HOST:PORT. If the port is taken, Listen retries for two seconds: a server that
+// has just ended may still have a child process with a copy of its socket.
 func (n Network) Listen(addr string) (net.Listener, error) {
 	if n.Listener != nil {
 		return n.Listener(addr)
@@ -34,8 +34,8 @@ func (n Network) Listen(addr string) (net.Listener, error) {
 	return l, err
 }
 
-// arrives is how long bytes may be on their way over TCP before the connection fails. Where only
-// large packets are lost, because of a wrong MTU, the peer still seems to live.
+// arrives is how long sent bytes may stay unacknowledged before a TCP connection fails. Without
+// this limit, the peer seems alive if only large packets are lost, as with a wrong MTU.
 const arrives = 15 * time.Second
 
 // Dial connects to HOST:PORT, never through a proxy that the environment may name.
@@ -44,7 +44,7 @@ func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return n.Dialer(ctx, addr)
 	}
 	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { // a socket without it is good enough
+		return c.Control(func(fd uintptr) { // a socket without the option is good enough
 			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(arrives.Milliseconds()))
 		})
 	}}

@@ -16,13 +16,13 @@ import (
 )
 
 const (
-	// a busy disk may take its time; another replica is asked long before
+	// long, as a disk may be busy; a hedged read asks another replica much sooner
 	readSilence   = 10 * time.Second
 	leavesSilence = time.Minute // the server reads the whole chunk
 	hedgeAfter    = 100 * time.Millisecond
 	hedgeFactor   = 10
 
-	maxReporting  = 2 // replicas at once that servers are asked to look at
+	maxReporting  = 2 // concurrent requests to servers to check a replica
 	reportTimeout = 10 * time.Second
 )
 
@@ -36,15 +36,19 @@ type Replica struct {
 	Capability []byte
 }
 
-// Read reads len(dst) bytes (at most lcfs.MaxDataFrame) at offset off of the chunk's file, from
-// one replica after another: near and idle servers first, suspects last, and a second one beside
-// the first if that takes unusually long. accept judges what is in dst, and may change it; an
-// error means that this replica is bad, and the next is tried. If all are, each leaf is taken
-// from whoever has it right.
+// Read reads len(dst) bytes (at most lcfs.MaxDataFrame) at offset off of the chunk's file. It tries
+// one replica after another: near and idle servers first, suspects last. If a replica is unusually
+// slow, Read asks a second one in parallel. accept verifies dst and may change it; after an error
+// from accept, Read tries the next replica. If all replicas are bad, Read takes each leaf from a
+// replica where that leaf is intact.
 //
-// Kinds: Unauthenticated: the row is out of date, get it again; Unavailable: a replica does not
-// answer or has not got these bytes yet (above the synced length the masters have them as redo);
-// Corrupt: all replicas answer and none is good; IO: by its row, the chunk has no replica any more.
+// Kinds:
+//
+//   - Unauthenticated: the row is out of date; get it again.
+//   - Unavailable: a replica does not answer or lacks these bytes so far. Above the synced length,
+//     the masters have the bytes as redo.
+//   - Corrupt: all replicas answer and none is good.
+//   - IO: the row lists no replica.
 func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []byte, accept func([]byte) error) error {
 	const op = "read"
 	h, err := seal.ParseHeader(row.GetHeader())
@@ -72,7 +76,7 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 			err = &lcfs.Error{Op: op, Kind: lcfs.Corrupt, Chunk: h.Chunk, Server: replicas[tried-1].Server, Err: err}
 			d.cfg.Log.Error("bad replica", "chunk", h.Chunk, "server", replicas[tried-1].Server, "err", err)
 			d.reportBad(replicas[tried-1])
-			// The one that lost the race may still be good.
+			// The replica that lost the race may still be good.
 			replicas[0], replicas[tried-1] = replicas[tried-1], replicas[0]
 			tried = 1
 		}
@@ -90,13 +94,13 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 	return &lcfs.Error{Op: op, Kind: verdict(failures), Chunk: h.Chunk, Err: errors.Join(failures...)}
 }
 
-// reportBad asks a server to check its replica, in the background. The server reports what it finds
-// to the masters, who have it repaired: nobody believes a reader.
+// reportBad asks a server, in the background, to check its replica. The server reports damage to
+// the masters, which repair it. The masters do not trust a reader's report.
 func (d *Data) reportBad(r Replica) {
 	select {
 	case d.reporting <- struct{}{}:
 	default:
-		return // enough for now: who reads it next says it again, and so does a scrub
+		return // the next reader reports the replica again, and a scrub finds it, too
 	}
 	go func() {
 		defer func() { <-d.reporting }()
@@ -106,8 +110,8 @@ func (d *Data) reportBad(r Replica) {
 	}()
 }
 
-// verdict returns the Kind of a read that has failed on all replicas: first of all one that the
-// caller can do something about.
+// verdict returns the Kind of a read that has failed on all replicas. It prefers a kind that the
+// caller can act on.
 func verdict(failures []error) lcfs.Kind {
 	worst := lcfs.Corrupt
 	for _, err := range failures {
@@ -136,7 +140,7 @@ func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
 	d.mu.Lock()
 	for _, r := range row.Replicas {
 		if r.State == uint32(meta.ReplicaCopying) {
-			// one that is being erased is only told of if it may still be read
+			// an erasing replica stays: the masters list it only while it is still readable
 			continue
 		}
 		c := choice{Replica: Replica{h.Chunk, h.Salt.Tag(), lcfs.ServerID(r.Server), r.Capability}}
@@ -167,8 +171,8 @@ func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
 	return out
 }
 
-// readHedged reads from the first replica and, if that takes long, from the second too. tried tells
-// how many replicas have been asked; the last of them is the one that answered.
+// readHedged reads from the first replica and, if that takes long, also from the second. tried is
+// the number of replicas asked; the last of them has answered.
 func (d *Data) readHedged(ctx context.Context, r []Replica, off uint32, dst []byte) (tried int, err error) {
 	if len(r) == 1 {
 		return 1, d.ReadReplica(ctx, r[0], off, dst)
@@ -195,7 +199,7 @@ func (d *Data) readHedged(ctx context.Context, r []Replica, off uint32, dst []by
 		return 2, errors.Join(err, err2)
 	}
 	if first.Err() != nil {
-		d.distrust(r[0].Server) // it lost, and may be stopped
+		d.distrust(r[0].Server) // the first server lost the race, and may be stopped
 	}
 	copy(dst, other)
 	return 2, nil
@@ -211,8 +215,8 @@ func (d *Data) hedgeDelay(id lcfs.ServerID) time.Duration {
 	return hedgeAfter
 }
 
-// ReadReplica reads from one replica and does not check what comes. Kinds as Read's; RangeInvalid:
-// the replica is shorter.
+// ReadReplica reads from one replica and does not verify the bytes. Kinds: as for Read;
+// RangeInvalid if the replica is too short.
 func (d *Data) ReadReplica(ctx context.Context, r Replica, off uint32, dst []byte) error {
 	start := time.Now()
 	d.countRead(r.Server, 1, 0)
@@ -237,9 +241,9 @@ func (d *Data) countRead(id lcfs.ServerID, change int, took time.Duration) {
 	}
 }
 
-// Leaves makes a server read its replica and hash it anew, for `lcfs verify`: the length
-// of its file and the leaves over it. Whether they make the committed root is for the
-// caller to see. Kinds as Read's.
+// Leaves makes a server read and hash its replica again, for `lcfs verify`. It returns the length
+// of the replica's file and the leaf hashes. The caller checks whether they give the committed
+// root. Kinds: as for Read.
 func (d *Data) Leaves(ctx context.Context, row *wire.ChunkRow, server lcfs.ServerID) (length uint32, leaves []lcfs.Hash,
 	err error) {
 	h, err := seal.ParseHeader(row.GetHeader())
@@ -263,15 +267,15 @@ func (d *Data) Count() int {
 	return len(d.servers)
 }
 
-// Serves reports whether the masters say that a chunkserver serves now.
+// Serves reports whether the masters list a chunkserver as serving now.
 func (d *Data) Serves(id lcfs.ServerID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.servers[id] != nil
 }
 
-// ReplicaLeaves asks for the leaves of a replica; which is one of the Leaves constants of package
-// wire. A server that finds itself wrong tells the masters.
+// ReplicaLeaves returns the leaf hashes of a replica. The argument which is one of the Leaves
+// constants of package wire. A server that finds its replica damaged tells the masters.
 func (d *Data) ReplicaLeaves(ctx context.Context, r Replica, which uint32) (tree merkle.Algo, length uint32,
 	leaves []lcfs.Hash, err error) {
 	f := wire.Frame{Op: wire.OpLeaves, Chunk: r.Chunk, Salt: r.Salt, Count: which}
@@ -289,16 +293,16 @@ func (d *Data) ReplicaLeaves(ctx context.Context, r Replica, which uint32) (tree
 	return merkle.Algo(b[0]), f.Offset, leaves, nil
 }
 
-// request sends one request and reads its answer: into dst, which must have its length, if dst is
-// not nil. It tries again if an idle connection turns out to be closed, or that of a session which
-// has ended. Errors name the server.
+// request sends one request and reads the answer. If dst is not nil, it receives the answer and
+// must have its length. request retries on a new connection if an idle one turns out to be closed,
+// or to belong to an ended session. Errors name the server.
 func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte, quiet time.Duration) (wire.Frame,
 	[]byte, error) {
 	for fresh := false; ; fresh = true {
 		conn, reused, err := d.acquire(ctx, r.Server, fresh)
 		if err != nil {
 			if lcfs.KindOf(err) != lcfs.Unauthenticated {
-				// else the session has ended, and the server is well
+				// Unauthenticated only means that the session has ended
 				d.distrust(r.Server)
 			}
 			return f, nil, err
@@ -320,7 +324,7 @@ func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte,
 		case err == nil:
 			return answer, b, nil
 		case reused && ctx.Err() == nil && !errors.Is(err, os.ErrDeadlineExceeded):
-			continue // it was closed while idle
+			continue // the connection was closed while idle
 		}
 		if ctx.Err() == nil {
 			d.distrust(r.Server)
@@ -330,7 +334,7 @@ func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte,
 }
 
 // exchange sends one request on a connection and reads the answer. After an error the connection is
-// of no use any more.
+// unusable.
 func exchange(conn *wire.DataConn, f wire.Frame, capability, dst []byte, quiet time.Duration) (wire.Frame, []byte,
 	error) {
 	f.ID = 1

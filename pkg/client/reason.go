@@ -16,8 +16,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// reasons makes calls on a connection fail with the reason why it could not be made: gRPC itself
-// says Unavailable for everything, so that callers would try a server of another cluster for ever.
+// reasons makes calls fail with the reason why their connection could not be made. gRPC itself
+// reports Unavailable for every failure, so callers would retry a server of another cluster for
+// ever.
 type reasons struct {
 	credentials.TransportCredentials
 	network Network
@@ -42,7 +43,7 @@ func withReasons(creds credentials.TransportCredentials, n Network) []grpc.DialO
 	}
 }
 
-// ClientHandshake records why it failed.
+// ClientHandshake shakes hands, and records the reason of a failure.
 func (r reasons) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo,
 	error) {
 	conn, info, err := r.TransportCredentials.ClientHandshake(ctx, authority, raw)
@@ -52,7 +53,7 @@ func (r reasons) ClientHandshake(ctx context.Context, authority string, raw net.
 	return conn, info, err
 }
 
-// dial connects to HOST:PORT or to unix:PATH, and records why it could not.
+// dial connects to HOST:PORT or to unix:PATH, and records the reason of a failure.
 func (r reasons) dial(ctx context.Context, addr string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()

@@ -10,30 +10,30 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// RenewEvery returns how often a process asks the masters for another certificate, if those last
-// for life. The masters decide whether it needs one, and learn which one it has.
+// RenewEvery returns how often a process asks the masters for a new certificate, if certificates
+// last for life. The masters decide whether it needs one, and learn which certificate it has.
 func RenewEvery(life time.Duration) time.Duration { return min(time.Minute, life/20) }
 
-// KeepRenewed renews the certificate of id long before it ends, and keeps each new one in dir,
-// until ctx ends. masters returns the addresses of the masters. It goes on asking if they cannot be
-// reached, or are of an older release, which renews nothing.
+// KeepRenewed renews the certificate of id long before it expires, and saves each new one in dir,
+// until ctx ends. masters returns the masters' addresses. KeepRenewed keeps asking if the masters
+// are unreachable, or run an older release that renews nothing.
 func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, masters func() []string,
 	log *slog.Logger) {
 	said := ""
 	for ctx.Err() == nil {
 		if kept, err := pki.Load(dir); err == nil && kept.Cert.Leaf.NotAfter.After(id.Current().Cert.Leaf.NotAfter) {
-			// another process of this machine has renewed it; if that is nothing for
-			// this one, it gets its own
+			// Another process of this machine has renewed the certificate. If Adopt refuses that
+			// one, this process gets its own.
 			_ = id.Adopt(kept, time.Now())
 		}
 		next, err := n.renewed(ctx, id, masters())
 		if err == nil && next != nil {
 			if err = id.Adopt(next, time.Now()); err == nil {
-				err = next.Save(dir) // the next start can do with the old one
+				err = next.Save(dir) // if this fails, the next start uses the old certificate
 			}
 			if err == nil {
 				log.Info("certificate renewed", "until", next.Cert.Leaf.NotAfter)
-				continue // so that the masters see it
+				continue // show the new certificate to the masters at once
 			}
 		}
 		if err != nil && lcfs.KindOf(err) != lcfs.Unavailable && err.Error() != said && ctx.Err() == nil {
@@ -47,8 +47,8 @@ func (n Network) KeepRenewed(ctx context.Context, id *pki.Identity, dir string, 
 	}
 }
 
-// renewed asks one master after another, until the leader answers. It returns nil if the present
-// certificate is good for long.
+// renewed asks one master after another until the leader answers. It returns nil if the present
+// certificate needs no renewal yet.
 func (n Network) renewed(ctx context.Context, id *pki.Identity, masters []string) (*pki.Identity, error) {
 	key, csr, err := pki.NewKeyAndCSR()
 	if err != nil {
@@ -63,7 +63,7 @@ func (n Network) renewed(ctx context.Context, id *pki.Identity, masters []string
 		case e == nil:
 			return pki.NewIdentity(key, reply.Certificate, reply.Ca)
 		case lcfs.KindOf(e) != lcfs.VersionMismatch && lcfs.KindOf(err) == lcfs.Unavailable:
-			// what the leader says counts most
+			// prefer the leader's error
 			err = e
 		}
 	}

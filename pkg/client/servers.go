@@ -9,9 +9,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// SetServers takes what the masters tell of the chunkservers: addresses, tickets and their secrets,
-// suspects. It is the whole list, or what has changed since the last that was taken. It may come at
-// any time. Connections that are open stay open. list is not kept.
+// SetServers applies the masters' list of chunkservers: addresses, tickets, their secrets, and
+// suspects. list is the whole list, or the changes since the previous one. SetServers may be called
+// at any time. Connections in use stay open. SetServers does not keep list.
 func (d *Data) SetServers(list *wire.Servers) {
 	change, err := list.Changes()
 	if err != nil {
@@ -30,7 +30,7 @@ func (d *Data) SetServers(list *wire.Servers) {
 	d.changed = make(chan struct{})
 }
 
-// change takes over which servers there are. mu is held.
+// change adds and removes servers, and replaces the suspects. mu is held.
 func (d *Data) change(c *wire.ServersChange) {
 	gone := map[lcfs.ServerID]bool{}
 	for _, id := range c.Gone {
@@ -56,7 +56,7 @@ func (d *Data) change(c *wire.ServersChange) {
 			s.drop()
 		}
 		s.addr, s.zone = in.Addr, in.Zone
-		if len(in.Secret) == len(s.secret) { // of an older master
+		if len(in.Secret) == len(s.secret) { // only older masters send a ticket for each server
 			s.ticket, s.secret = slices.Clone(in.Ticket), [32]byte(in.Secret)
 		}
 		delete(gone, id)
@@ -79,8 +79,8 @@ func (d *Data) change(c *wire.ServersChange) {
 	}
 }
 
-// setSecrets takes a new ticket with the secrets for all servers, or those for some under the
-// ticket that it has. mu is held.
+// setSecrets stores a new ticket with the secrets of all servers. If the ticket is unchanged, it
+// stores the secrets of the servers in some. mu is held.
 func (d *Data) setSecrets(ticket, secrets []byte, some []*wire.Server) {
 	var ids []lcfs.ServerID
 	if string(ticket) != string(d.ticket[:]) {

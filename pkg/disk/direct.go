@@ -10,21 +10,21 @@ import (
 )
 
 const (
-	// PageSize is the size of the system's pages of memory, or of a disk's blocks where pages are
-	// larger, in bytes.
+	// PageSize is the unit of direct writes, in bytes: a page of memory, or a disk block on systems
+	// with larger pages.
 	PageSize  = 4096
 	maxDirect = 1 << 20 // bytes of one write
 )
 
 // Direct is OS for files in which a Sync follows each write, as in a log. On ext4 and xfs, a write
-// that ends with a page goes past the page cache and is durable when it returns (O_DIRECT,
-// O_DSYNC); the Sync then has nothing to do. That spares the system a copy, fresh pages and their
-// writeback, and a disk that can write through its cache (FUA) is not asked to empty the cache. All
-// other writes, and other filesystems, work as with OS.
+// that ends at a page boundary bypasses the page cache and is durable when it returns (O_DIRECT,
+// O_DSYNC). The Sync then has nothing to do. That saves a copy, fresh pages and their writeback,
+// and a disk with FUA need not flush its cache. All other writes, and other filesystems, work as
+// with OS.
 type Direct struct{ OS }
 
-// directFile has two descriptors of one file. The system keeps the cached pages of the first in
-// step with what the second writes.
+// directFile has a buffered and a direct descriptor of one file. The kernel keeps the page cache
+// consistent with the direct writes.
 type directFile struct {
 	osFile
 	direct *os.File
@@ -43,7 +43,7 @@ func (d Direct) OpenFile(name string, flag int, perm os.FileMode) (File, error) 
 		return nil, err
 	}
 	var st unix.Statfs_t
-	// others may lack room only when they sync, or take the flag and ignore it
+	// other filesystems may run out of space only at the sync, or accept O_DIRECT and ignore it
 	if unix.Fstatfs(int(f.Fd()), &st) != nil || st.Type != unix.EXT4_SUPER_MAGIC && st.Type != unix.XFS_SUPER_MAGIC {
 		return osFile{f}, nil
 	}
@@ -54,14 +54,14 @@ func (d Direct) OpenFile(name string, flag int, perm os.FileMode) (File, error) 
 	return &directFile{osFile: osFile{f}, direct: direct, cached: true}, nil
 }
 
-// directBuffers begin at a page, as O_DIRECT demands.
+// directBuffers are page-aligned, as O_DIRECT demands.
 var directBuffers = sync.Pool{New: func() any {
 	b := make([]byte, maxDirect+PageSize)
 	return (*[maxDirect]byte)(b[-uintptr(unsafe.Pointer(&b[0]))%PageSize:])
 }}
 
-// WriteAt implements File. A direct write includes the sync, so Sync reports its failure: nothing
-// is known then about what is on the disk.
+// WriteAt implements File. A direct write includes the sync, so Sync reports its failure: the
+// content on the disk is then unknown.
 func (f *directFile) WriteAt(p []byte, off int64) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -81,7 +81,7 @@ func (f *directFile) WriteAt(p []byte, off int64) (int, error) {
 	copy(buf[before:], p)
 	_, err := f.direct.WriteAt(buf[:size], start)
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		// larger blocks than a page, or shared ones and no room: the usual way tells what follows
+		// blocks are larger than a page, or shared on a full disk: let a buffered write decide
 		return f.writeCached(p, off)
 	}
 	f.page, f.at, f.failed = append(f.page[:0], buf[size-PageSize:size]...), start+int64(size-PageSize), err

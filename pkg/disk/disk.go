@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// SectorSize is what a disk writes whole or not at all, in bytes.
+// SectorSize is the unit that a disk writes atomically, in bytes.
 const SectorSize = 512
 
 // FS is a directory tree. Names are paths of the operating system. Safe for concurrent use.
 type FS interface {
 	OpenFile(name string, flag int, perm os.FileMode) (File, error) // flag as in package os
-	// within one directory; replaces what is there
+	// Rename works within one directory, and replaces an existing file.
 	Rename(from, to string) error
 	Remove(name string) error
 	ReadDir(dir string) ([]string, error) // names of files, sorted
@@ -24,17 +24,18 @@ type FS interface {
 	SyncDir(dir string) error
 }
 
-// File is an open file. Safe for concurrent use, as far as ranges do not overlap.
+// File is an open file. Safe for concurrent use as long as the ranges do not overlap.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
 	Truncate(size int64) error
-	// fdatasync: content and size. After an error nothing is known about earlier writes: never
-	// retry
+	// Sync is fdatasync: it makes content and size durable. After an error the state of earlier
+	// writes is unknown: never retry.
 	Sync() error
-	// reserves space up to size and grows the file to it; new bytes read as zeros. If the file was
-	// empty, a full disk refuses no write there, but for what Copies tells of
+	// Preallocate reserves space up to size and grows the file to that size; new bytes read as
+	// zeros. If the file was empty, writes there succeed on a full disk, unless Copies reports
+	// true.
 	Preallocate(size int64) error
 	Size() (int64, error)
 }
@@ -57,8 +58,8 @@ func (OS) Remove(name string) error     { return os.Remove(name) }
 func (OS) MkdirAll(dir string) error    { return MkdirAll(dir) }
 func (OS) SyncDir(dir string) error     { return SyncDir(dir) }
 
-// MkdirAll makes a directory and those that it lies in, as far as they are missing, with mode 0700.
-// They are durable then: syncing what is in a directory does not keep the directory.
+// MkdirAll durably creates a directory and its missing parents, with mode 0700. Syncing the files
+// in a directory would not make the directory itself durable.
 func MkdirAll(dir string) error {
 	if info, err := os.Stat(dir); err == nil && info.IsDir() {
 		return nil
@@ -75,7 +76,7 @@ func MkdirAll(dir string) error {
 	return SyncDir(parent)
 }
 
-// MkdirUndo is MkdirAll. undo removes what it has made, as far as nothing is in it.
+// MkdirUndo is MkdirAll. undo removes the directories that it has created, if they are empty.
 func MkdirUndo(dir string) (undo func(), err error) {
 	var made []string
 	for at := filepath.Clean(dir); ; at = filepath.Dir(at) {
@@ -102,8 +103,9 @@ func SyncDir(dir string) error {
 	return errors.Join(d.Sync(), d.Close())
 }
 
-// ReplaceBy is Replace with a function that writes the content. The file grows in tmp, a directory
-// of the same filesystem that the caller empties now and then: a crash leaves it there.
+// ReplaceBy is Replace with a function that writes the content. It writes the file in tmp, a
+// directory on the same filesystem. A crash leaves the file there, so the caller empties tmp now
+// and then.
 func ReplaceBy(tmp, path string, write func(*os.File) error) error {
 	f, err := os.CreateTemp(tmp, filepath.Base(path)+".tmp-*") // mode 0600
 	if err != nil {
@@ -149,7 +151,7 @@ func (f osFile) Preallocate(size int64) error {
 		err := unix.Fallocate(int(f.Fd()), 0, 0, size)
 		switch err {
 		case unix.EINTR:
-		case unix.EOPNOTSUPP, unix.ENOSYS: // the space is then found missing when it is written
+		case unix.EOPNOTSUPP, unix.ENOSYS: // a lack of space then shows at the write
 			if old, err := f.Size(); err != nil || old >= size {
 				return err
 			}

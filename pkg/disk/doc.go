@@ -1,11 +1,12 @@
-// Package disk is the seam between our own files (the masters' log, among others) and the disk
-// below them, so that tests can take the power away at any moment.
+// Package disk is the interface between lcfs's own files, such as the masters' log, and the disk.
+// It lets tests cut the power at any moment.
 //
-// OS is the real thing. Mem is a disk in memory that knows what was synced: Crash gives the disk as
-// it may look after a power cut. A write is durable once Sync has returned, a name once SyncDir of
-// its directory has; before that either may survive in parts, torn at SectorSize. What a failed
-// Sync should have written can be read, and is never on the disk unless it is written again, as on
-// Linux. Errors are those of the operating system, not wrapped.
+// OS is the real filesystem. Direct is OS for a log: it bypasses the page cache where that is safe.
+// Mem is a disk in memory that tracks syncs, and Mem.Crash returns the disk as a power cut may
+// leave it.
 //
-// Direct is OS for a log: it writes past the page cache where that is safe.
+// A write is durable once Sync has returned, and a name once SyncDir of its directory has returned.
+// Before that, a crash may keep any part of the changes, torn at SectorSize. As on Linux, the bytes
+// of a failed Sync stay readable, but never reach the disk unless they are written again. Errors
+// are the operating system's, not wrapped.
 package disk

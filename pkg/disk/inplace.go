@@ -17,17 +17,17 @@ const (
 	bcachefs     = 0xCA451A4E
 )
 
-// writeInPlace has btrfs write over a file's blocks instead of copying them, for which a full disk
-// has no room. Btrfs then keeps no checksums of the file, and takes the flag for an empty file
-// only. Other filesystems refuse it: most write in place anyway.
+// writeInPlace makes btrfs overwrite a file's blocks in place, as a full disk has no space for
+// copy-on-write. Btrfs then keeps no checksums of the file, and accepts the flag only for an empty
+// file. Other filesystems refuse the flag; most write in place anyway.
 func (f osFile) writeInPlace() {
 	if flags, err := unix.IoctlGetUint32(int(f.Fd()), unix.FS_IOC_GETFLAGS); err == nil {
 		_ = unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags|noCopyFlag))
 	}
 }
 
-// Copies reports whether the filesystem needs new blocks to write over n bytes of a file that have
-// some: because it always does that, or because a snapshot or another file shares them.
+// Copies reports whether overwriting n allocated bytes of a file needs new blocks. That is so on a
+// copy-on-write filesystem, or if a snapshot or another file shares the blocks.
 func Copies(f io.ReaderAt, off, n int64) bool {
 	of, ok := f.(interface{ Fd() uintptr }) // Mem writes in place
 	var st unix.Statfs_t
@@ -46,7 +46,8 @@ func Copies(f io.ReaderAt, off, n int64) bool {
 	return shared(of.Fd(), off, n)
 }
 
-// shared looks at the first extents of a range: struct fiemap in linux/fiemap.h.
+// shared reports whether one of the first extents of a range is shared. See struct fiemap in
+// linux/fiemap.h.
 func shared(fd uintptr, off, n int64) bool {
 	const head, extent, most = 32, 56, 64
 	var p [head + most*extent]byte

@@ -14,10 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const beside = ".tmp-" // between the name of a file and a number, while the next one is written
+const beside = ".tmp-" // between a file's name and a number, in the name of a temporary file
 
-// Replace writes a file with mode 0600, in one durable step: after a crash there is the old one or
-// the new one.
+// Replace writes a file with mode 0600, atomically and durably: a crash leaves the old file or the
+// new one.
 func Replace(path string, content []byte) error {
 	return Rewrite(path, func(w io.Writer) error {
 		_, err := w.Write(content)
@@ -25,9 +25,9 @@ func Replace(path string, content []byte) error {
 	})
 }
 
-// Rewrite is Replace with a function that writes the content. Until all is written, the new file
-// has no name, so that it goes with a process that is killed. Where the filesystem cannot do that,
-// it has the name of path with ".tmp-" and a number, and the next Rewrite removes what is left.
+// Rewrite is Replace with a function that writes the content. The new file has no name until it is
+// complete, so it vanishes if the process is killed. On filesystems without O_TMPFILE, its name is
+// path with ".tmp-" and a number, and the next Rewrite removes leftovers.
 func Rewrite(path string, write func(io.Writer) error) error {
 	dir := filepath.Dir(path)
 	removeLeft(dir, filepath.Base(path)+beside)
@@ -43,7 +43,7 @@ func Rewrite(path string, write func(io.Writer) error) error {
 		name, err = link(f, path)
 	}
 	if err == nil {
-		err = f.Sync() // with its name: what follows is as with any other file
+		err = f.Sync() // sync after linking: from here on it is an ordinary file
 	}
 	if err == nil {
 		err = os.Rename(name, path)
@@ -90,8 +90,8 @@ func link(f *os.File, path string) (name string, err error) {
 	}
 }
 
-// named makes a file beside path, and locks it. Another process may have taken it for left over
-// before that: then it makes the next one.
+// named creates a file beside path, and locks it. Before the lock, another process may remove the
+// file as a leftover; named then creates another.
 func named(path string) (f *os.File, name string, err error) {
 	for {
 		if f, err = os.CreateTemp(filepath.Dir(path), filepath.Base(path)+beside+"*"); err != nil { // mode 0600
@@ -99,14 +99,14 @@ func named(path string) (f *os.File, name string, err error) {
 		}
 		err = flock(f)
 		if _, gone := os.Lstat(f.Name()); gone == nil && !errors.Is(err, unix.EWOULDBLOCK) {
-			return f, f.Name(), nil // without a lock where there are none
+			return f, f.Name(), nil // unlocked if the filesystem has no locks
 		}
 		f.Close()
 	}
 }
 
-// removeLeft removes the files that begin with a name and end with a number, if they are this
-// user's and no process has locked them.
+// removeLeft removes the files whose name is begin and a number, if they belong to this user and no
+// process has locked them.
 func removeLeft(dir, begin string) {
 	d, err := os.Open(dir)
 	if err != nil {

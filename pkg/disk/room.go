@@ -7,21 +7,21 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// patience is how long who asks for room waits for a disk.
+// patience is how long Room.Of waits for a disk.
 const patience = time.Second
 
-// Room tells how much room there is on a filesystem, and never waits long for one that hangs. The
-// zero value is ready.
+// Room reports the free space of a filesystem, and never waits long for a filesystem that hangs.
+// The zero value is ready.
 type Room struct {
 	mu     sync.Mutex
-	answer chan struct{} // closed when the question that is under way has its answer; guarded by mu
+	answer chan struct{} // closed when the running statfs has returned; guarded by mu
 	last   unix.Statfs_t // guarded by mu
 
 	statfs func(dir string, st *unix.Statfs_t) error // nil: unix.Statfs; set by tests
 }
 
-// Of asks the filesystem of dir, which is the same each time. While it does not answer, all is as
-// it was; zeros say that it never has, or has failed.
+// Of returns the statfs of dir, which must be the same in each call. While the filesystem hangs, Of
+// returns the previous result. Zeros mean that the filesystem has never answered, or has failed.
 func (r *Room) Of(dir string) unix.Statfs_t {
 	r.mu.Lock()
 	answer := r.answer

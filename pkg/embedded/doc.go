@@ -1,5 +1,5 @@
-// Package embedded is where lcfs/embedded was before it moved out of pkg. It forwards to it, so
-// that programs which import this path go on building.
+// Package embedded forwards to lcfs/embedded, so that programs which import this older path still
+// build.
 //
 // Deprecated: import lcfs/embedded.
 package embedded
@@ -10,7 +10,7 @@ import (
 	"lcfs/embedded"
 )
 
-// Config of an embedded cluster.
+// Config configures an embedded cluster.
 //
 // Deprecated: use embedded.Config of lcfs/embedded.
 type Config = embedded.Config

@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// ErrInjected is what an armed point returns if no other error was given.
+// ErrInjected is the default error of an armed point.
 var ErrInjected = errors.New("injected fault")
 
 // Set holds the armed points of one process. A nil *Set is valid and never fires. Safe for
@@ -28,8 +28,8 @@ type armed struct {
 	do  func() error
 }
 
-// At counts a hit of the point and does what a test has armed there: nothing, return an error,
-// end the process, or block.
+// At counts a hit of the point, and runs the action that a test has armed there, if any: return an
+// error, kill the process, or block.
 func (s *Set) At(point string) error {
 	if s == nil {
 		return nil
@@ -84,26 +84,27 @@ func kill() {
 	select {} // until the signal arrives
 }
 
-// Passed is what the name of a point has behind it in a watched directory once some process has
-// passed it.
+// Passed is the suffix of the file that a process creates in a watched directory when it first
+// passes a point: POINT.passed.
 const Passed = ".passed"
 
-// Watch returns a Set that asks a directory at each hit: if a file there has the point's name, this
-// process renames it to POINT.PID and ends as with Kill. Of several processes one does.
+// Watch returns a Set that looks into a directory at each hit. If a file there has the point's
+// name, the process renames the file to POINT.PID and dies as with Kill. Of several processes, only
+// one dies.
 func Watch(dir string) *Set { return &Set{dir: dir} }
 
 func (s *Set) ask(point string, first bool) {
 	path := filepath.Join(s.dir, point)
 	if first {
-		_ = os.WriteFile(path+Passed, nil, 0o600) // who misses it will say so
+		_ = os.WriteFile(path+Passed, nil, 0o600) // a test that misses the file reports that
 	}
 	if os.Rename(path, fmt.Sprint(path, ".", os.Getpid())) == nil {
 		kill()
 	}
 }
 
-// Block makes the given hit wait for release. reached is closed when it waits. release may be
-// called once.
+// Block makes the given hit wait until release is called. reached is closed when the hit waits.
+// release may be called once.
 func (s *Set) Block(point string, hit int) (reached <-chan struct{}, release func()) {
 	at, free := make(chan struct{}), make(chan struct{})
 	var once sync.Once
@@ -124,9 +125,9 @@ func (s *Set) arm(point string, hit int, do func() error) {
 	s.points[point] = append(s.points[point], armed{hit, do})
 }
 
-// Parse reads "point=fail@3,other=kill@1": comma-separated points, each with fail or kill and
-// the hit at which it fires, or without "@N" at every hit. The path of a directory is for Watch.
-// An empty text is a nil Set.
+// Parse reads "point=fail@3,other=kill@1": comma-separated points, each with fail or kill and the
+// hit at which it fires. Without "@N" a point fires at every hit. An absolute path is passed to
+// Watch. An empty text gives a nil Set.
 func Parse(text string) (*Set, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil

@@ -1,4 +1,4 @@
-// Package fields reads and writes what the records of lcfs consist of: big-endian integers, arrays,
-// and byte strings that begin with their length. What a record is, its version and the error for
-// one that makes no sense are its own package's affair.
+// Package fields reads and writes the fields of lcfs's records: big-endian integers, arrays, and
+// byte strings with a length prefix. The package that owns a record defines its layout, its version
+// and its errors.
 package fields

@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// Reader takes fields off the front of a byte string. The first one that is not all there makes it
-// fail; that one and all later ones are zero. Byte strings that it returns share the memory.
+// Reader reads fields from the front of a byte string. It fails at the first incomplete field; that
+// field and all later ones read as zero. Returned byte strings share the input's memory.
 type Reader struct {
 	b      []byte
 	failed bool
@@ -15,16 +15,16 @@ type Reader struct {
 // Read returns a Reader of b.
 func Read(b []byte) Reader { return Reader{b: b} }
 
-// Fail is for fields whose value makes no sense.
+// Fail makes the Reader fail. Call it for a field with an invalid value.
 func (r *Reader) Fail() { r.failed = true }
 
-// Failed reports whether a field was not there, or made no sense.
+// Failed reports whether a field was incomplete or invalid.
 func (r *Reader) Failed() bool { return r.failed }
 
-// Done reports whether every field was there, and nothing follows.
+// Done reports whether all fields were good, and no bytes remain.
 func (r *Reader) Done() bool { return !r.failed && len(r.b) == 0 }
 
-// Rest returns what has not been read.
+// Rest returns the unread bytes.
 func (r *Reader) Rest() []byte { return r.b }
 
 // Take returns the next n bytes, or nil if there are fewer.
@@ -76,8 +76,9 @@ func (r *Reader) U64() uint64 {
 // Bytes reads a byte string as AppendBytes writes it.
 func (r *Reader) Bytes() []byte { return r.Take(int(r.U16())) }
 
-// Count reads the number, in four bytes, of the elements that follow. Each is at least size bytes
-// long: so whoever makes room for them never makes more than the record is worth.
+// Count reads the number, in four bytes, of the elements that follow. It fails if that many
+// elements of size bytes do not fit into the rest, so a caller never allocates more than the record
+// justifies.
 func (r *Reader) Count(size int) int {
 	n := r.U32()
 	if uint64(n)*uint64(size) > uint64(len(r.b)) {
@@ -89,8 +90,8 @@ func (r *Reader) Count(size int) int {
 	return int(n)
 }
 
-// AppendBytes appends a byte string behind its length, a u16. It panics if that is not enough: the
-// caller has a limit far below.
+// AppendBytes appends a byte string behind its length, a u16. It panics if the length does not fit;
+// callers have much lower limits.
 func AppendBytes[S ~string | ~[]byte](dst []byte, s S) []byte {
 	if len(s) > math.MaxUint16 {
 		panic("fields: byte string too long")

@@ -1,15 +1,15 @@
-// Package inside lets parts of one process call one another's gRPC streams without a network: what
-// a mount and a chunkserver use towards a master beside them.
+// Package inside carries gRPC streams within one process, without a network. A mount and a
+// chunkserver use it to reach a master in the same process.
 //
-// The server's handlers, interceptors and limits are those of its network. So are the checks of who
-// calls: each stream begins with a TLS handshake in memory, of which only the outcome is kept, as
-// nobody else can read or change what a process keeps for itself. Messages are bytes on their way,
-// as over a network, so that neither side sees what the other one does with its own.
+// The server has the same handlers, interceptors, limits and authentication as on the network. Each
+// stream begins with a TLS handshake in memory. Only the handshake's result is kept: messages
+// within a process need no encryption. Messages are encoded as on a network, so the two sides share
+// no memory.
 //
-// A stream is a queue in each direction, with room enough that senders seldom wait. Its handler has
-// a goroutine; messages need none: who sends wakes who receives. One goroutine at a time may send
-// at an end, and one receive.
+// A stream has a queue in each direction, large enough that senders seldom wait. The stream's
+// handler has a goroutine. Messages need none: the sender wakes the receiver. At each end, one
+// goroutine at a time may send, and one may receive.
 //
-// Hand is for a message whose sender waits for the answer: a receiver that waits in Each takes it
-// in the sender's goroutine, and gets the message itself, not its bytes.
+// Hand is a shortcut for a sender that waits for the answer. A receiver that waits in Each then
+// runs in the sender's goroutine, and gets the message itself, not a copy.
 package inside

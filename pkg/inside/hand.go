@@ -9,14 +9,14 @@ type Stream interface {
 	RecvMsg(m any) error
 }
 
-// endKey finds the end of a stream in its context, which passes through whatever wraps the stream.
+// endKey finds the end of a stream in its context, which wrappers of the stream pass on.
 type endKey struct{}
 
 // Each calls take with each message of a stream, one at a time and in order, until the stream or
-// take fails. It returns that error, and take is not running then.
+// take fails. When Each returns that error, take is not running.
 //
-// A message that its sender gives to Hand is taken in the sender's goroutine, and handed is true.
-// Only then may take return a function: the rest of its work, which the sender runs.
+// If the sender used Hand, take may run in the sender's goroutine, and handed is then true. Only
+// then may take return a function: the rest of its work, which the sender runs.
 func Each[M any](s Stream, take func(m *M, handed bool) (rest func(), err error)) error {
 	recv := s.RecvMsg
 	if e, ok := s.Context().Value(endKey{}).(*end); ok {
@@ -35,11 +35,11 @@ func Each[M any](s Stream, take func(m *M, handed bool) (rest func(), err error)
 }
 
 // Hand sends a message as SendMsg does. But if the receiver is in this process and waits in Each,
-// it takes the message in the caller's goroutine, and no goroutine has to be woken. The receiver
-// gets m itself then, so neither side may ever change m.
+// the receiver handles the message in the caller's goroutine, and no goroutine has to be woken. The
+// receiver then gets m itself, so neither side may ever change m.
 //
-// The caller has to run rest, unless that is nil. It may take as long as a sync of a disk, so the
-// caller first lets other goroutines send.
+// The caller must run rest unless it is nil. rest may take as long as a disk sync, so the caller
+// first lets other goroutines send.
 func Hand(s Stream, m any) (rest func(), err error) {
 	if e, ok := s.Context().Value(endKey{}).(*end); ok && e.ctx.Err() == nil {
 		if rest, ok := e.out.hand(m); ok {

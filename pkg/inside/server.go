@@ -17,23 +17,23 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Config of a server: what its network has, too.
+// Config configures a Server. Its values should match those of the gRPC server on the network.
 type Config struct {
 	TLS         *tls.Config // demands a certificate, and issues no tickets
-	Addr        net.Addr    // callers seem to come from here
+	Addr        net.Addr    // the peer address that handlers see
 	MaxMessage  int         // bytes
 	Interceptor grpc.StreamServerInterceptor
 }
 
-// Server answers calls of its own process. Safe for concurrent use once services are registered.
+// Server serves streams from its own process. Safe for concurrent use once services are registered.
 type Server struct {
 	cfg     Config
 	methods map[string]method
 	ctx     context.Context // of all handlers
-	stop    func()          // ends it
+	stop    func()          // ends ctx
 
 	mu      sync.Mutex
-	ended   bool           // no handler begins any more
+	ended   bool           // no new handler starts
 	running sync.WaitGroup // handlers
 }
 
@@ -59,7 +59,7 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 // Stop ends the contexts of all handlers.
 func (s *Server) Stop() { s.stop() }
 
-// GracefulStop takes no more calls, and returns when the handlers have.
+// GracefulStop refuses new streams, and waits until all handlers have returned.
 func (s *Server) GracefulStop() {
 	s.mu.Lock()
 	s.ended = true
@@ -67,7 +67,8 @@ func (s *Server) GracefulStop() {
 	s.running.Wait()
 }
 
-// NewStream calls a method, as somebody who would use caller to connect. The stream ends with ctx.
+// NewStream opens a stream to the named method, and authenticates with the TLS configuration
+// caller. The stream ends with ctx.
 func (s *Server) NewStream(ctx context.Context, caller *tls.Config, name string) (grpc.ClientStream, error) {
 	m, ok := s.methods[name]
 	if !ok {
@@ -98,7 +99,7 @@ func (s *Server) NewStream(ctx context.Context, caller *tls.Config, name string)
 	return newEnd(ctx, down, up), nil
 }
 
-// outcome is what a caller reads at the end, after a handler has returned err.
+// outcome returns the error that the caller receives after a handler has returned err.
 func outcome(err error) error {
 	if err == nil {
 		return io.EOF
@@ -110,13 +111,14 @@ func outcome(err error) error {
 	return s.Err()
 }
 
-// meet has both ends show and check their certificates as over a network. The error is a status.
+// meet runs a TLS handshake in memory, so both ends check each other's certificates. The error is a
+// gRPC status.
 func meet(ctx context.Context, caller, server *tls.Config) (who credentials.TLSInfo, err error) {
 	here, there := net.Pipe()
 	answering, refused := tls.Server(there, server), make(chan error, 1)
 	go func() { refused <- answering.HandshakeContext(ctx) }()
 	err = tls.Client(here, caller).HandshakeContext(ctx)
-	here.Close() // all has been read by now, unless one has given up
+	here.Close() // the server has read everything, unless the handshake failed
 	no := <-refused
 	there.Close()
 	switch why, ours := err.(*lcfs.Error); {

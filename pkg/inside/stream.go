@@ -11,20 +11,20 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// room is how many bytes may wait in one direction of a stream. A mount must never wait for room
-// while it holds a lock.
+// room is how many bytes may be queued in one direction of a stream. A mount must never wait for
+// room while it holds a lock.
 const room = 8 << 20
 
 // queue carries messages in one direction.
 type queue struct {
-	most int // bytes of a message
+	most int // largest message, in bytes
 
 	mu      sync.Mutex
-	changed sync.Cond // for whoever waits: for a message at one end, for room at the other
+	changed sync.Cond // wakes the receiver for a message, and the sender for room
 	waiting [][]byte
-	size    int   // of all that wait
-	err     error // why nothing comes after that
-	// takes a message in its sender's goroutine; nil unless the receiver waits in Each
+	size    int   // bytes in waiting
+	err     error // why no more messages come
+	// direct handles a message in its sender's goroutine; nil unless the receiver waits in Each
 	direct   func(m any) (rest func(), err error)
 	handling bool // direct is running
 }
@@ -55,8 +55,8 @@ func (q *queue) put(m any) error {
 	return q.err
 }
 
-// hand has the receiver take m in this goroutine. ok is false if the receiver does not wait for
-// that, or earlier messages come first.
+// hand runs the receiver on m in this goroutine. ok is false if the receiver does not wait in Each,
+// or if earlier messages are queued.
 func (q *queue) hand(m any) (rest func(), ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -78,7 +78,7 @@ func (q *queue) hand(m any) (rest func(), ok bool) {
 	return rest, true
 }
 
-// take waits for a message. Meanwhile direct, unless it is nil, gets those that are handed over.
+// take waits for a queued message. Meanwhile direct, unless it is nil, gets the messages from Hand.
 func (q *queue) take(m any, direct func(any) (func(), error)) error {
 	q.mu.Lock()
 	q.direct = direct
@@ -101,7 +101,7 @@ func (q *queue) take(m any, direct func(any) (func(), error)) error {
 	return nil
 }
 
-// end lets nothing more in. What waits is still read, and then err.
+// end closes the queue. The receiver still gets the queued messages, and then err.
 func (q *queue) end(err error) {
 	q.mu.Lock()
 	defer q.changed.Broadcast()
@@ -111,7 +111,7 @@ func (q *queue) end(err error) {
 	}
 }
 
-// abort is end that also drops what waits.
+// abort closes the queue as end does, and drops the queued messages.
 func (q *queue) abort(err error) {
 	q.end(err)
 	q.mu.Lock()
@@ -119,7 +119,7 @@ func (q *queue) abort(err error) {
 	q.waiting, q.size = nil, 0
 }
 
-// end is what the caller or the handler has of a stream.
+// end is the caller's or the handler's side of a stream.
 type end struct {
 	ctx     context.Context
 	in, out *queue
@@ -140,7 +140,7 @@ func (e *end) CloseSend() error {
 	return nil
 }
 
-// No service of lcfs uses metadata.
+// Streams in a process carry no metadata.
 
 func (e *end) Header() (metadata.MD, error) { return nil, nil }
 func (e *end) Trailer() metadata.MD         { return nil }

@@ -11,14 +11,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// EncryptBackup encrypts what is written to it for the identity that made the volume, the one with
-// the root key. The bytes go to w as an age file, which is whole only after Close. w stays open.
+// EncryptBackup returns a writer that encrypts a backup for the volume's creator, the identity with
+// the root key. It writes an age file to w, which is complete only after Close. w stays open.
 func (k *Keyring) EncryptBackup(w io.Writer) (io.WriteCloser, error) {
 	const op = "encrypt backup"
 	if len(k.slots) == 0 {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "the keyring has no slot")
 	}
-	r, err := age.ParseX25519Recipient(k.slots[0].Recipient) // Format made it
+	r, err := age.ParseX25519Recipient(k.slots[0].Recipient) // slot 0 is the creator's
 	if err != nil {
 		return nil, lcfs.E(op, lcfs.Corrupt, err)
 	}
@@ -29,7 +29,7 @@ func (k *Keyring) EncryptBackup(w io.Writer) (io.WriteCloser, error) {
 	return out, nil
 }
 
-// DecryptBackup reads what EncryptBackup wrote. Kinds: NotPermitted if id has no root key,
+// DecryptBackup decrypts a backup from EncryptBackup. Kinds: NotPermitted if id has no root key,
 // Unauthenticated if the backup is not for id. Reading fails where bytes were changed.
 func DecryptBackup(id *Identity, r io.Reader) (io.Reader, error) {
 	const op = "decrypt backup"
@@ -43,15 +43,15 @@ func DecryptBackup(id *Identity, r io.Reader) (io.Reader, error) {
 	return in, nil
 }
 
-// Restored makes the keyring that a cluster goes on with once its masters are back from a backup:
-// of a later generation, so that mounts take it though they may have seen later ones. That is the
-// time in seconds, as the same backup may be restored again when mounts have seen what came of it
-// the first time. Kind NotPermitted without the volume's root key.
+// Restored returns the keyring for a cluster whose masters were restored from a backup. The keyring
+// has a later generation, so mounts accept it even if they have seen later serials. The generation
+// is the time in seconds, because the same backup may be restored again after mounts have seen the
+// first restore. Kind NotPermitted without the volume's root key.
 func (k *Keyring) Restored(root *Identity) (*Keyring, error) { return k.RestoredAfter(nil, root) }
 
-// RestoredAfter is Restored where a later keyring than the backup's has been seen, or nil. Its
-// slots and keys count, so that nobody comes back who has been taken out since; but what is
-// restored is sealed with the keys of its time.
+// RestoredAfter is Restored for a caller that has seen a later keyring than the backup's; seen may
+// be nil. The result has the slots and keys of seen, so a member who was removed since stays out.
+// The restored data keeps the keys with which it was sealed.
 func (k *Keyring) RestoredAfter(seen *Keyring, root *Identity) (*Keyring, error) {
 	if !k.rootOf(root) {
 		return nil, k.noRoot("restore keyring")
@@ -62,7 +62,7 @@ func (k *Keyring) RestoredAfter(seen *Keyring, root *Identity) (*Keyring, error)
 	case seen.continues(k):
 		next, next.domains = *seen, slices.Clone(seen.domains)
 		next.domains[0].oldest = min(k.domains[0].oldest, seen.domains[0].oldest)
-	default: // it came of another backup, and lacks keys of this one
+	default: // seen descends from another backup, and lacks keys of this one
 		own, err := k.next("restore keyring", root, func(next *Keyring, set keySet) error {
 			next.slots, next.generation = seen.Slots(), seen.generation
 			return next.beginEpoch(set)

@@ -1,24 +1,24 @@
-// Package keys holds who may open a volume: the keyring, which the masters store and
-// cannot forge, and the identity of a mount, which never leaves its machine but as a
+// Package keys controls access to a volume's keys. The keyring lists the members; the masters store
+// it and cannot forge it. An identity holds a mount's secret keys, and leaves its machine only as a
 // recovery copy under a passphrase.
 //
-// The keyring is signed by the volume's root key; the volume id is the hash of that key, and mounts
-// pin it. For each key domain and epoch there is one independent random key K[d,e]. Each slot of
-// the keyring has the newest keys in an age file for one recipient; older epochs and inner domains
-// are reached from there. age does not say who wrapped a key, so every key must also match the
-// commitment that the signed keyring has of it.
+// The volume's root key signs the keyring. The volume id is the hash of that key, and mounts pin
+// it. Each key domain and epoch has an independent random key K[d,e]. Each slot of the keyring
+// holds the newest keys in an age file for one recipient; these keys unwrap the keys of older
+// epochs and inner domains. age does not authenticate the sender, so every key must also match its
+// commitment in the signed keyring.
 //
-// Masters have no key, but they see whether a keyring follows on the present one (Succeeds), and
-// take no other. Nor do they give a session to anybody who cannot show that he holds a slot
-// (Claim), once somebody has been taken out.
+// The masters have no key. They accept only a keyring that follows on the present one (Succeeds).
+// Once a keyring is Closed, they give a session only to a mount that proves that it holds a slot
+// (Claim).
 //
-// Rotate takes slots out, and begins an epoch whose key they never get. What is sealed from then
-// on is beyond them. Rows of older epochs are sealed again one by one; when none is left,
-// RetireEpochs has mounts refuse them.
+// Rotate removes slots and begins an epoch whose key the removed members never get, so they cannot
+// read data sealed from then on. Mounts seal the rows of older epochs again, one by one. When no
+// old row is left, RetireEpochs makes mounts refuse such rows.
 //
-// Order of use: ParseKeyring, Verify against LastSeen, Keep, Unlock. Nothing of a keyring that did
-// not verify may be believed. Keyrings and Identities are not changed once made (but an Identity by
-// Format), and a Ring only by Renew; all are safe for concurrent use.
+// Order of use: ParseKeyring, Verify against LastSeen, Keep, Unlock. Trust nothing in a keyring
+// that has not passed Verify. A Keyring never changes, an Identity changes only in Format, and a
+// Ring only in Renew. All three are safe for concurrent use.
 //
 // This is the only package that imports age. docs/FORMATS.md has the layouts byte by byte.
 package keys

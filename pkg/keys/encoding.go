@@ -60,8 +60,8 @@ func (k *Keyring) encode() []byte {
 	return b
 }
 
-// marked returns the label with a line that says when the slot was made, for which the first
-// releases had no field.
+// marked returns the label, followed by a line with the slot's creation time. The format has no
+// field for that time.
 func (s *Slot) marked() string {
 	if s.Since.IsZero() {
 		return s.Label
@@ -78,8 +78,8 @@ func (s *Slot) mark(label string) {
 	}
 }
 
-// ParseKeyring reads a keyring. It keeps b. What it returns is only well-formed: ask Verify before
-// believing any of it. Kind Corrupt or VersionMismatch.
+// ParseKeyring decodes a keyring, and keeps b. It checks only the format: call Verify before
+// trusting the result. Kind Corrupt or VersionMismatch.
 func ParseKeyring(b []byte) (*Keyring, error) {
 	const op = "read keyring"
 	if len(b) < len(keyringMagic)+1 || len(b) > maxKeyring || string(b[:len(keyringMagic)]) != keyringMagic {

@@ -19,7 +19,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Identity is what one machine or person opens a volume with. It is secret.
+// Identity holds the secret keys with which one machine or person opens a volume.
 type Identity struct {
 	// Volume is the volume that this identity was made for; a mount accepts no other. Zero until it
 	// is known.
@@ -27,10 +27,10 @@ type Identity struct {
 
 	slot   *age.X25519Identity
 	member ed25519.PrivateKey
-	root   ed25519.PrivateKey // the volume's root key; nil but for its creator
+	root   ed25519.PrivateKey // the volume's root key; nil except for the volume's creator
 }
 
-// NewIdentity draws an identity without a root key.
+// NewIdentity generates an identity without a root key.
 func NewIdentity() (*Identity, error) {
 	slot, err := age.GenerateX25519Identity()
 	if err != nil {
@@ -45,16 +45,16 @@ func newKey() ed25519.PrivateKey {
 	return ed25519.NewKeyFromSeed(seed)
 }
 
-// Recipient returns the public half of the slot secret, "age1…": what to give to a holder of
-// the root key to be let in.
+// Recipient returns the public half of the slot secret, "age1…". The holder of the root key needs
+// it to add a slot for this identity.
 func (id *Identity) Recipient() string { return id.slot.Recipient().String() }
 
-// MemberKey returns the public half of the key that this member will sign with, as 64 hex digits.
+// MemberKey returns the public half of this member's signing key, as 64 hex digits.
 func (id *Identity) MemberKey() string {
 	return hex.EncodeToString(id.member.Public().(ed25519.PublicKey))
 }
 
-// HasRoot reports whether the volume's root key is here, without which slots cannot be added.
+// HasRoot reports whether the identity holds the volume's root key, which is needed to add slots.
 func (id *Identity) HasRoot() bool { return id.root != nil }
 
 const identityHeader = "lcfs-identity 1"
@@ -78,7 +78,7 @@ func (id *Identity) text() string {
 	return b.String()
 }
 
-// parseIdentity reads what text wrote. Errors never quote the text, which is secret.
+// parseIdentity parses the output of Identity.text. Errors never quote the text, which is secret.
 func parseIdentity(text string) (*Identity, error) {
 	lines := bufio.NewScanner(strings.NewReader(text))
 	if !lines.Scan() || strings.TrimSpace(lines.Text()) != identityHeader {
@@ -126,8 +126,8 @@ func parseSeed(s string) (ed25519.PrivateKey, error) {
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// LoadIdentity reads a file that Save wrote. Kind NotFound; AccessDenied also if others than the
-// owner could read the file; Invalid.
+// LoadIdentity reads a file that Save wrote. Kinds: NotFound, Invalid, and AccessDenied, also if
+// users other than the owner have access to the file.
 func LoadIdentity(path string) (*Identity, error) {
 	const op = "load identity"
 	f, err := os.Open(path)
@@ -163,9 +163,9 @@ func ioKind(err error) lcfs.Kind {
 	return lcfs.IO
 }
 
-// Save writes the identity to path, mode 0600, and makes its directory (0700) if it is missing. The
-// file is whole and synced, or as it was. It replaces only a file of the same identity that has no
-// root key which id lacks: Kind Exist.
+// Save writes the identity to path atomically and durably, with mode 0600. It creates a missing
+// directory with mode 0700. Kind Exist if the file holds another identity, or a root key that id
+// lacks.
 func (id *Identity) Save(path string) error {
 	const op = "save identity"
 	old, err := LoadIdentity(path)

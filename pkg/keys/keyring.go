@@ -21,12 +21,12 @@ const (
 	labelKeyring = "lcfs/v1/keyring" // Ed25519: a keyring
 )
 
-// Params are fixed when a volume is made.
+// Params are the parameters of a volume, fixed when it is formatted.
 type Params struct {
 	Suite       uint8       // cipher suite of new chunks, seal.Suite…
 	Tree        merkle.Algo // hash of the trees over chunks
 	BlockSize   int         // bytes of plaintext in a full block
-	NamePadding int         // what the length of a sealed name is a multiple of
+	NamePadding int         // a name is padded to a multiple of this before it is sealed
 }
 
 // DefaultParams suit machines with AES instructions.
@@ -43,13 +43,13 @@ func (p Params) valid() bool {
 		p.BlockSize >= 4<<10 && p.BlockSize <= 1<<20 && p.BlockSize&(p.BlockSize-1) == 0
 }
 
-// Keyring says who may open a volume. It is immutable: each change makes a new one with the next
-// serial.
+// Keyring lists the members that may open a volume, with their wrapped keys. It is immutable: each
+// change makes a new keyring with the next serial.
 type Keyring struct {
 	raw            []byte // signature included
 	vid            lcfs.VolumeID
 	rootKey        [32]byte // Ed25519
-	generation     uint64   // of restores: raised when the masters are restored from a backup
+	generation     uint64   // raised when the masters are restored from a backup
 	serial         uint64
 	previous       [32]byte // SHA-256 of the keyring with the serial before
 	params         Params
@@ -71,7 +71,8 @@ type epoch struct {
 	id         uint32
 	commitment [32]byte
 	previous   []byte // the key of the epoch before, wrapped under this one's; may be empty
-	// of a domain below domain 0; see RetireEpochsBefore for that one, which has no parent
+	// the parent domain's epoch for underParent; domain 0 has no parent, and stores the snapshot of
+	// RetireEpochsBefore here
 	parentEpoch uint32
 	underParent []byte // this key, wrapped under the parent domain's of parentEpoch; may be empty
 }
@@ -82,11 +83,11 @@ const (
 	RightWrite uint8 = 2
 )
 
-// Slot is one way into the volume.
+// Slot gives one member access to the volume's keys.
 type Slot struct {
-	ID        uint64    // the serial of the keyring that it came with
+	ID        uint64    // the serial of the keyring that added the slot
 	Label     string    // for people
-	Since     time.Time // zero if the release that let it in did not note that
+	Since     time.Time // when the slot was added; zero if an older release added it
 	Recipient string    // "age1…"
 	Rights    uint8
 	member    [32]byte // Ed25519
@@ -97,7 +98,7 @@ type Slot struct {
 // MemberKey returns the member's public key as 64 hex digits.
 func (s Slot) MemberKey() string { return hex.EncodeToString(s.member[:]) }
 
-// OnlyReads reports whether its member may change nothing.
+// OnlyReads reports whether the slot's member has no right to write.
 func (s Slot) OnlyReads() bool { return s.Rights&RightWrite == 0 }
 
 // Passphrase reports whether the slot is for a passphrase, not for a machine.
@@ -122,17 +123,17 @@ func (k *Keyring) RootFID() lcfs.FID { return k.domains[0].root }
 // Slots returns a copy of the slots.
 func (k *Keyring) Slots() []Slot { return append([]Slot(nil), k.slots...) }
 
-// Bytes returns the encoded keyring with its signature. Not to be changed.
+// Bytes returns the encoded keyring with its signature. The caller must not change the bytes.
 func (k *Keyring) Bytes() []byte { return k.raw }
 
 func volumeID(rootKey []byte) lcfs.VolumeID {
 	return sha256.Sum256(append([]byte(labelVolume), rootKey...))
 }
 
-// Format makes the first keyring of a new volume, with one slot, for id. The volume's root key,
-// which signs it, is drawn and put into id, and id.Volume is set: save id before the keyring is
-// sent anywhere. An id that already has a root key keeps it, so that a format that was interrupted
-// can be repeated; a second volume needs an identity of its own.
+// Format makes the first keyring of a new volume, with one slot, for id. It generates the volume's
+// root key, stores that key in id and sets id.Volume: save id before sending the keyring anywhere.
+// An id that already has a root key keeps it, so an interrupted format can be repeated. A second
+// volume needs an identity of its own.
 func Format(id *Identity, p Params) (*Keyring, error) {
 	if !p.valid() {
 		return nil, lcfs.Errorf("format volume", lcfs.Invalid, "parameters %+v", p)
@@ -160,7 +161,7 @@ func Format(id *Identity, p Params) (*Keyring, error) {
 	return k, nil
 }
 
-// add gives the slot the newest keys of set, and a place in k.
+// add gives the slot the newest keys of set, and appends the slot to k.
 func (k *Keyring) add(s Slot, set keySet) error {
 	s.ID, s.Since = k.serial, time.Now().Truncate(time.Second)
 	if err := k.give(&s, set); err != nil {
@@ -185,9 +186,10 @@ func (k *Keyring) sign(root ed25519.PrivateKey) {
 	k.raw = append(body, ed25519.Sign(root, append([]byte(labelKeyring), body...))...)
 }
 
-// Verify returns an error unless a mount may trust the keyring: it must be of the volume that the
-// mount has pinned, signed by its root key, and not older than the last one seen (zeros if none
-// was). Kind Unauthenticated; VersionMismatch if it asks for what this version cannot do.
+// Verify returns an error unless a mount may trust the keyring. The keyring must belong to the
+// pinned volume, be signed by its root key, and be no older than the last keyring seen (zeros if
+// there was none). Kind Unauthenticated; VersionMismatch if the keyring needs features that this
+// release lacks.
 func (k *Keyring) Verify(pinned lcfs.VolumeID, lastGeneration, lastSerial uint64) error {
 	const op = "verify keyring"
 	if err := k.signed(pinned); err != nil {
@@ -204,11 +206,11 @@ func (k *Keyring) Verify(pinned lcfs.VolumeID, lastGeneration, lastSerial uint64
 	return nil
 }
 
-// Succeeds decides whether masters may put the keyring in the place of old, which is nil for the
-// first one of a volume: it must be the next of the same volume, made from old, and signed by the
-// volume's root key. Kind Conflict if it is not the next, as when somebody else was faster;
-// Unauthenticated if who made it does not hold the root key. What else is in it is for the mounts
-// to judge (Verify), which may be newer than the masters.
+// Succeeds returns an error unless the masters may replace old with this keyring. old is nil for
+// the first keyring of a volume. The keyring must have the next serial, be made from old, and be
+// signed by the same volume's root key. Kinds: Conflict if it does not follow on old, as when
+// another change came first; Unauthenticated if the root key has not signed it. Mounts check the
+// rest (Verify), as they may be newer than the masters.
 func (k *Keyring) Succeeds(old *Keyring) error {
 	const op = "replace keyring"
 	vid, serial, generation, previous := k.vid, uint64(0), uint64(0), [32]byte{}
@@ -228,7 +230,7 @@ func (k *Keyring) Succeeds(old *Keyring) error {
 	return nil
 }
 
-// signed checks that the keyring is of a volume, whose root key has signed it.
+// signed checks that the keyring belongs to volume vid, and that its root key has signed it.
 func (k *Keyring) signed(vid lcfs.VolumeID) error {
 	const op = "verify keyring"
 	body, signature := k.raw[:len(k.raw)-signatureSize], k.raw[len(k.raw)-signatureSize:]
@@ -241,10 +243,10 @@ func (k *Keyring) signed(vid lcfs.VolumeID) error {
 	return nil
 }
 
-// AddSlot makes the next keyring, in which the holder of recipient ("age1…") can open the
-// volume too. root must hold the volume's root key and a slot of its own. The masters see the
-// label. Kind NotPermitted without the root key, Exist if the recipient has a slot, Invalid if
-// an argument makes no sense.
+// AddSlot returns the next keyring, in which the holder of recipient ("age1…") can open the volume,
+// too. root must hold the volume's root key and a slot of its own. The masters can read the label.
+// Kinds: NotPermitted without the root key, Exist if the recipient has a slot, Invalid for a
+// malformed argument.
 func (k *Keyring) AddSlot(root *Identity, label, recipient, memberKey string) (*Keyring, error) {
 	return k.AddSlotWith(root, RightRead|RightWrite, label, recipient, memberKey)
 }
@@ -283,7 +285,7 @@ func (k *Keyring) with(root *Identity, s Slot) (*Keyring, error) {
 	return k.next("add slot", root, func(next *Keyring, set keySet) error { return next.add(s, set) })
 }
 
-// next makes the keyring that follows on k, with what change does to it. set has all keys.
+// next returns the keyring that follows on k, modified by change. set has all keys.
 func (k *Keyring) next(op string, root *Identity, change func(next *Keyring, set keySet) error) (*Keyring, error) {
 	if !k.rootOf(root) {
 		return nil, k.noRoot(op)

@@ -9,11 +9,11 @@ import (
 
 const labelSession = "lcfs/v1/session" // Ed25519: a session of a member
 
-// Claim is what a member signs to show that a session is its own. All of it is in the signature, so
-// that it is of no use to anybody else.
+// Claim is the statement that a member signs to prove that a session is its own. The signature
+// covers all fields, so no other machine or session can reuse it.
 type Claim struct {
 	CID     lcfs.ClusterID
-	Session lcfs.SessionID // as the mount has drawn it
+	Session lcfs.SessionID // as the mount has chosen it
 	Machine string         // name in the certificate with which the session is opened
 }
 
@@ -22,7 +22,7 @@ func (c Claim) bytes() []byte {
 	return append(append(b, c.Session[:]...), c.Machine...)
 }
 
-// Sign returns the public half of the member key and its signature.
+// Sign signs a claim, and returns the public half of the member key with the signature.
 func (id *Identity) Sign(c Claim) (member, signature []byte) {
 	return id.member.Public().(ed25519.PublicKey), ed25519.Sign(id.member, c.bytes())
 }
@@ -42,9 +42,9 @@ func (k *Keyring) Member(key [32]byte) (Slot, bool) {
 	return Slot{}, false
 }
 
-// Closed reports whether only members may have sessions. Until the key of a volume has been changed
-// for the first time, or there is a member who may only read, others may, as mounts of the first
-// releases do not say who they are.
+// Closed reports whether only members may have sessions. A keyring is closed once the volume's key
+// has been changed, or while a member may only read. Until then the masters accept mounts without a
+// claim, because mounts of the first releases send none.
 func (k *Keyring) Closed() bool {
 	return len(k.domains[0].epochs) > 1 || slices.ContainsFunc(k.slots, Slot.OnlyReads)
 }

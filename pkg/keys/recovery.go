@@ -18,7 +18,7 @@ const (
 )
 
 // Recovery returns a printable copy of id under a passphrase: an armored age file, which `age -d`
-// opens too. It takes about a second on purpose. Kind Invalid if the passphrase is empty.
+// opens, too. It takes about a second on purpose. Kind Invalid if the passphrase is empty.
 func Recovery(id *Identity, passphrase string) (string, error) {
 	return recovery(id, passphrase, workFactor)
 }
@@ -90,8 +90,8 @@ func encrypt(r age.Recipient, plain []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// decrypt opens an age file, which is longer than what is in it. Kind Unauthenticated if it is
-// not for id, or not whole.
+// decrypt opens an age file; the plaintext is always shorter than the file. Kind Unauthenticated if
+// the file is not for id, or is damaged.
 func decrypt(id age.Identity, file []byte) ([]byte, error) {
 	r, err := age.Decrypt(bytes.NewReader(file), id)
 	if err != nil {

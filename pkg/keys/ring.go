@@ -19,7 +19,7 @@ type keySet map[keyName]*[32]byte
 
 const keySetVersion = 1
 
-// encode returns what a slot's age file holds.
+// encode returns the plaintext of a slot's age file.
 func (s keySet) encode() []byte {
 	b := binary.BigEndian.AppendUint16([]byte{keySetVersion}, uint16(len(s)))
 	names := make([]keyName, 0, len(s))
@@ -130,24 +130,24 @@ func (k *Keyring) reach(set keySet, d *domain, i int) *[32]byte {
 // Ring is an unlocked keyring. Safe for concurrent use.
 type Ring struct {
 	now *atomic.Pointer[unlocked]
-	// of a snapshot, which may have rows of epochs that have been retired; 0: the present
+	// the snapshot that this ring reads, which may have rows of retired epochs; 0: the present
 	past uint64
 }
 
-const anySnapshot = math.MaxUint64 // for who does not know which
+const anySnapshot = math.MaxUint64 // for callers that do not know the snapshot
 
-// unlocked is what one keyring unlocks. It is not changed.
+// unlocked holds the keys of one keyring. It never changes.
 type unlocked struct {
 	keys   map[keyName]*seal.Keys
 	rows   map[keyName][]*seal.Keys // see Rows
 	write  map[uint32]uint32
-	oldest map[uint32]uint32 // epoch of each domain whose rows are still accepted
-	first  map[uint32]uint64 // snapshot that has no rows of an epoch of domain 0, if that is known
+	oldest map[uint32]uint32 // by domain: the oldest epoch whose rows are still accepted
+	first  map[uint32]uint64 // by epoch of domain 0: the first snapshot without its rows, if known
 }
 
-// Unlock opens the keyring with an identity that has a slot in it; the keyring must
-// have passed Verify. Kind Unauthenticated without a slot, Corrupt if the keys in it
-// are not those that were signed.
+// Unlock opens the keyring with an identity that has a slot in it. The keyring must have passed
+// Verify. Kinds: Unauthenticated without a slot, Corrupt if the slot's keys do not match the signed
+// commitments.
 func (k *Keyring) Unlock(id *Identity) (*Ring, error) {
 	set, err := k.open(id)
 	if err != nil {
@@ -181,19 +181,19 @@ func (k *Keyring) Unlock(id *Identity) (*Ring, error) {
 	return r, nil
 }
 
-// Past returns a ring that always has the same keys as r, and also accepts rows of epochs that r
-// accepts no longer: those that only snapshots have are not sealed again when the key changes.
+// Past returns a ring for snapshots. It always has the same keys as r, and also accepts rows of
+// retired epochs: rows that only snapshots have are not sealed again when the key changes.
 func (r *Ring) Past() *Ring { return r.PastAt(anySnapshot) }
 
-// PastAt is Past for one snapshot. If an epoch was retired before it was taken, it has no rows of
-// that.
+// PastAt is Past for one snapshot. The ring refuses epochs that were retired before the snapshot
+// was taken.
 func (r *Ring) PastAt(snapshot uint64) *Ring { return &Ring{now: r.now, past: snapshot} }
 
-// Renew has r give the keys of a later keyring of the same volume from now on.
+// Renew switches r to the keys of a later keyring of the same volume.
 func (r *Ring) Renew(later *Ring) { r.now.Store(later.now.Load()) }
 
-// Keys returns the purpose keys of domain d, epoch e, for what is in chunks. Kind
-// Corrupt if this ring has none.
+// Keys returns the purpose keys of domain d, epoch e, for the blocks in chunks. Kind Corrupt if
+// this ring has none.
 func (r *Ring) Keys(d, e uint32) (*seal.Keys, error) {
 	if k := r.now.Load().keys[keyName{d, e}]; k != nil {
 		return k, nil
@@ -201,9 +201,9 @@ func (r *Ring) Keys(d, e uint32) (*seal.Keys, error) {
 	return nil, noKeys(d, e)
 }
 
-// Rows returns the keys under which the rows of an inode may be sealed whose record is of domain d,
-// epoch e: those of later epochs, the newest first, and at the end its own. Not to be changed. Kind
-// Corrupt if this ring has none, or no longer accepts records of that epoch.
+// Rows returns the keys that may seal the rows of an inode whose record has domain d, epoch e: the
+// keys of all epochs from the newest down to e. The caller must not change the slice. Kind Corrupt
+// if this ring has no such keys, or no longer accepts records of that epoch.
 func (r *Ring) Rows(d, e uint32) ([]*seal.Keys, error) {
 	u := r.now.Load()
 	if k := u.rows[keyName{d, e}]; k != nil && (e >= u.oldest[d] || r.past != 0 && u.had(d, e, r.past)) {

@@ -9,10 +9,10 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Rotate makes the next keyring, with a new epoch, whose key everything is sealed with from then
-// on, and without the slots whose ids are in gone. root must hold the volume's root key. Kinds:
-// NotPermitted without it; NotFound if there is no such slot; Invalid for that of the root key's
-// holder, who can let himself in again.
+// Rotate returns the next keyring, without the slots whose ids are in gone. It begins a new epoch,
+// whose key seals all data from then on. root must hold the volume's root key. Kinds: NotPermitted
+// without that key; NotFound if there is no such slot; Invalid for the slot of the root key's
+// holder, who could add the slot again.
 func (k *Keyring) Rotate(root *Identity, gone ...uint64) (*Keyring, error) {
 	const op = "change the key"
 	return k.next(op, root, func(next *Keyring, set keySet) error {
@@ -21,7 +21,7 @@ func (k *Keyring) Rotate(root *Identity, gone ...uint64) (*Keyring, error) {
 			switch {
 			case i < 0:
 				return lcfs.Errorf(op, lcfs.NotFound, "there is no slot %d", id)
-			case i == 0 || next.slots[i].Recipient == root.Recipient(): // backups are for the first
+			case i == 0 || next.slots[i].Recipient == root.Recipient(): // backups are encrypted for slot 0
 				return lcfs.Errorf(op, lcfs.Invalid,
 					"%q made the volume and holds its root key, with which it could let itself in again",
 					next.slots[i].Label)
@@ -66,18 +66,19 @@ func (k *Keyring) addEpoch(set keySet) error {
 	return nil
 }
 
-// Epochs returns two epochs of the volume: the one that new data is sealed under, and the oldest in
-// which records and names are still accepted. They differ from Rotate until RetireEpochs.
+// Epochs returns the epoch that seals new data, and the oldest epoch whose records and names are
+// still accepted. The two differ from Rotate until RetireEpochs.
 func (k *Keyring) Epochs() (write, oldest uint32) { return k.domains[0].write, k.domains[0].oldest }
 
-// RetireEpochs makes the next keyring, in which no record or name from before epoch e is accepted
-// any more, but in snapshots. Call it once there is none.
+// RetireEpochs returns the next keyring, which refuses records and names from before epoch e,
+// except in snapshots. Call it once no such row is left.
 func (k *Keyring) RetireEpochs(root *Identity, e uint32) (*Keyring, error) {
 	return k.RetireEpochsBefore(root, e, 0)
 }
 
-// RetireEpochsBefore is RetireEpochs that names the first snapshot which cannot have any of them
-// either: it is taken later. 0: it is not known.
+// RetireEpochsBefore is RetireEpochs that also records the first snapshot taken after the
+// retirement. From that snapshot on, the old epochs are refused, too. 0 means that the snapshot is
+// not known.
 func (k *Keyring) RetireEpochsBefore(root *Identity, e uint32, snapshot uint64) (*Keyring, error) {
 	return k.next("end old epochs", root, func(next *Keyring, _ keySet) error {
 		d := &next.domains[0]
@@ -90,7 +91,7 @@ func (k *Keyring) RetireEpochsBefore(root *Identity, e uint32, snapshot uint64) 
 		d.epochs = slices.Clone(d.epochs)
 		for i := range d.epochs {
 			if id := d.epochs[i].id; id >= d.oldest && id < e {
-				d.epochs[i].parentEpoch = uint32(snapshot) // earlier releases pass over it
+				d.epochs[i].parentEpoch = uint32(snapshot) // earlier releases ignore this field
 			}
 		}
 		d.oldest = e

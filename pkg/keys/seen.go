@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// LastSeen reads the copy that Keep made of a volume's last keyring. It is nil if there is none, or
-// one of another volume. An error says that the copy is damaged or cannot be read.
+// LastSeen reads the copy of a volume's last keyring that Keep has stored. It returns nil if there
+// is no copy, or a copy of another volume. An error means that the copy is damaged or unreadable.
 func LastSeen(path string, volume lcfs.VolumeID) (*Keyring, error) {
 	const op = "read last keyring"
 	b, err := os.ReadFile(path)
@@ -36,8 +36,8 @@ func LastSeen(path string, volume lcfs.VolumeID) (*Keyring, error) {
 	return k, nil
 }
 
-// Keep leaves a copy of a keyring that has been verified at path, unless there is one of a later
-// keyring: processes share it.
+// Keep stores a copy of a verified keyring at path. Processes share the file, so Keep leaves a
+// later keyring in place.
 func (k *Keyring) Keep(path string) error {
 	const op = "keep last keyring"
 	dir, err := os.Open(filepath.Dir(path))

@@ -35,7 +35,7 @@ func newConn(c net.Conn) *conn {
 	return &conn{Conn: c, socket: socketOf(c)}
 }
 
-// socketOf looks for the socket below TLS and whatever else wraps it.
+// socketOf returns the socket below TLS and any other wrappers, or nil.
 func socketOf(c net.Conn) syscall.RawConn {
 	for {
 		switch outer := c.(type) {
@@ -50,7 +50,7 @@ func socketOf(c net.Conn) syscall.RawConn {
 	}
 }
 
-// abort closes the connection without a word: that of TLS may wait for the peer.
+// abort closes the connection without a TLS close alert, which may block on the peer.
 func abort(c net.Conn) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
@@ -74,13 +74,13 @@ func (c *conn) write(m proto.Message) error {
 }
 
 // await waits a moment for a message, and reports whether one has begun to arrive. It waits in a
-// system call, so the kernel wakes this very thread. A goroutine that waits for Go's network poller
-// is woken by way of other threads, and each time the idle runtime starts its monitor anew.
+// system call, so the kernel wakes this thread directly. Go's network poller would wake the
+// goroutine through other threads, and an idle runtime would restart its monitor each time.
 func (c *conn) await() (ready bool) {
 	if c.socket == nil {
 		return false
 	}
-	_ = c.socket.Control(func(fd uintptr) { // the read finds out what is wrong
+	_ = c.socket.Control(func(fd uintptr) { // the read reports any error
 		n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(soon.Milliseconds()))
 		ready = n > 0
 	})

@@ -18,13 +18,13 @@ import (
 // Token names one stream of a session.
 type Token [16]byte
 
-// Greeting is what a lane begins with.
+// Greeting is the first message on a lane.
 type Greeting struct {
 	Session lcfs.SessionID
 	Token   Token
 }
 
-// ReadGreeting reads from a new connection, for 5 s at most.
+// ReadGreeting reads the greeting from a new connection, and waits 5 s at most.
 func ReadGreeting(c net.Conn) (g Greeting, err error) {
 	err = c.SetReadDeadline(time.Now().Add(openWithin))
 	for _, field := range [][]byte{g.Session[:], g.Token[:]} {
@@ -50,11 +50,12 @@ type MasterEnd struct {
 	order  order[wire.Up]
 	lane   atomic.Pointer[conn]
 	asked  atomic.Uint64 // id of the lane's command that has no answer yet; 0: none
-	sent   counts        // of the goroutine that sends
+	sent   counts        // owned by the sending goroutine
 }
 
-// NewMasterEnd returns the end of a stream from which only the hello has been read. ctx ends with
-// the stream, which cancel ends. take is as for inside.Each; the commands of a lane are handed.
+// NewMasterEnd returns the end of a stream from which only the hello has been read. cancel ends the
+// stream, and ctx ends with the stream. take is as for inside.Each; handed is true for the commands
+// of a lane.
 func NewMasterEnd(ctx context.Context, cancel func(), stream inside.Stream,
 	take func(up *wire.Up, handed bool) (rest func(), err error)) *MasterEnd {
 	e := &MasterEnd{ctx: ctx, stream: stream}
@@ -63,16 +64,17 @@ func NewMasterEnd(ctx context.Context, cancel func(), stream inside.Stream,
 	return e
 }
 
-// Each has messages taken until the stream fails, and ends it. take is not called from then on.
+// Each delivers messages to take until the stream fails, and then ends the stream. take is not
+// called after Each has returned.
 func (e *MasterEnd) Each() {
 	e.order.end(inside.Each(e.stream, func(up *wire.Up, handed bool) (func(), error) {
 		return e.order.deliver(up, byStream, up.After, handed)
 	}))
 }
 
-// Send sends a message: the answer to a lane's command on the lane, all others on the stream. A
-// mount in this process takes the result of a command in the caller's goroutine. It gets rows as a
-// copy, as these share bytes with the masters' state.
+// Send sends the answer to a lane's command on the lane, and all other messages on the stream. A
+// mount in this process handles the result of a command in the caller's goroutine. Rows reach it as
+// a copy, because they share bytes with the masters' state.
 func (e *MasterEnd) Send(d *wire.Down) error {
 	if d.Id != 0 && e.asked.CompareAndSwap(d.Id, 0) {
 		d.After = e.sent.next(byLane)
@@ -82,17 +84,17 @@ func (e *MasterEnd) Send(d *wire.Down) error {
 	if r := d.GetResult(); r == nil || r.Rows != nil {
 		return e.stream.SendMsg(d)
 	}
-	_, err := inside.Hand(e.stream, d) // a mount leaves no rest
+	_, err := inside.Hand(e.stream, d) // a mount never returns a rest
 	return err
 }
 
 // awaiting counts the goroutines of this process that wait for a lane's next command in a system
-// call. Each keeps a processor from other goroutines, so only half of these may be used for it.
+// call. Each one blocks a processor, so at most half of the processors may wait this way.
 var awaiting atomic.Int32
 
 // Serve makes c the stream's lane, and returns when the stream has ended. The caller has checked
-// that c comes from the stream's member, and closes it. Kind Unauthenticated: the token is that of
-// another stream, or this one has had a lane.
+// that c comes from the stream's member, and closes c. Kind Unauthenticated: the token belongs to
+// another stream, or this stream has had a lane.
 func (e *MasterEnd) Serve(c net.Conn, token Token) error {
 	lane := newConn(c)
 	if subtle.ConstantTimeCompare(token[:], e.Token[:]) != 1 || !e.lane.CompareAndSwap(nil, lane) {

@@ -19,7 +19,7 @@ const (
 	openEvery = 1024
 )
 
-// MountConfig is a mount's stream, after the welcome.
+// MountConfig describes a mount's stream after the welcome.
 type MountConfig struct {
 	Stream  inside.Stream
 	Cancel  func() // ends the stream
@@ -38,7 +38,7 @@ type MountEnd struct {
 	free  atomic.Pointer[conn] // the lane, while no command is under way on it
 	tried atomic.Bool          // a lane is open, or is being opened
 
-	sent   counts // of the goroutine that sends
+	sent   counts // owned by the sending goroutine
 	waited int    // likewise: commands that were given to Hand
 
 	opening sync.WaitGroup
@@ -55,8 +55,8 @@ func NewMountEnd(cfg MountConfig) *MountEnd {
 	return e
 }
 
-// Each has messages taken until the stream or the lane fails, and returns why. Take is not called
-// from then on.
+// Each delivers messages to Take until the stream or the lane fails, and returns the reason. Take
+// is not called after Each has returned.
 func (e *MountEnd) Each() error {
 	err := inside.Each(e.cfg.Stream, func(d *wire.Down, handed bool) (func(), error) {
 		return e.order.deliver(d, byStream, d.After, handed)
@@ -64,7 +64,7 @@ func (e *MountEnd) Each() error {
 	return e.order.stop(wire.FromStatus(err))
 }
 
-// Close ends the stream, and waits for the goroutine that connects. No goroutine sends any more.
+// Close ends the stream, and waits for the connecting goroutine. All sends must have returned.
 func (e *MountEnd) Close() {
 	e.cfg.Cancel()
 	e.opening.Wait()
@@ -76,9 +76,9 @@ func (e *MountEnd) Send(up *wire.Up) error {
 	return e.cfg.Stream.SendMsg(up)
 }
 
-// Hand sends a command for whose answer the caller waits next. It is inside.Hand, also over a
-// network: the caller has to run rest unless that is nil, and first lets other goroutines send.
-// rest has the answer taken if that comes soon.
+// Hand sends a command whose answer the caller waits for next. It works as inside.Hand does, but
+// also over a network: the caller first lets other goroutines send, and must then run rest unless
+// it is nil. If the answer comes soon, rest delivers it.
 func (e *MountEnd) Hand(up *wire.Up) (rest func(), err error) {
 	c := e.free.Swap(nil)
 	if c == nil {

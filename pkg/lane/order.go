@@ -27,7 +27,7 @@ func (c *counts) next(r route) (after uint64) {
 	return c[r.other()]
 }
 
-// order has the messages of both connections taken in the order in which they were sent.
+// order delivers the messages of both connections in the order in which they were sent.
 type order[M any] struct {
 	take   func(m *M, handed bool) (rest func(), err error)
 	cancel func() // ends the stream
@@ -35,7 +35,7 @@ type order[M any] struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	taken   counts // guarded by mu
-	err     error  // why no message is taken any more; guarded by mu
+	err     error  // why delivery has stopped; guarded by mu
 }
 
 // init readies o for a stream that ends with ctx.
@@ -44,7 +44,7 @@ func (o *order[M]) init(ctx context.Context, cancel func(), take func(*M, bool) 
 	context.AfterFunc(ctx, func() { _ = o.stop(lcfs.E("read message", lcfs.Interrupted, ctx.Err())) })
 }
 
-// deliver has a message taken once those that were sent before it have been.
+// deliver passes a message to take once all earlier messages have been delivered.
 func (o *order[M]) deliver(m *M, by route, after uint64, handed bool) (rest func(), err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -59,13 +59,13 @@ func (o *order[M]) deliver(m *M, by route, after uint64, handed bool) (rest func
 	return rest, o.err
 }
 
-// end ends the stream. No message is being taken then.
+// end ends the stream. When it returns, take is not running.
 func (o *order[M]) end(why error) {
 	o.cancel() // first: take may wait for the stream
 	_ = o.stop(why)
 }
 
-// stop has no more messages taken, and returns the first reason for that.
+// stop ends delivery, and returns the first reason that it was given.
 func (o *order[M]) stop(why error) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -1,6 +1,6 @@
-// Package lcfs holds the nouns of the filesystem: identifiers, byte ranges, geometry,
-// limits and the one error type.
+// Package lcfs holds the basic types of the filesystem: identifiers, byte ranges, geometry, limits
+// and the one error type.
 //
-// It imports the standard library only and every other package may import it. It never does I/O.
-// All types are plain values and safe to copy; none holds a lock.
+// It imports only the standard library, and every other package may import it. It does no I/O. All
+// types are plain values without locks, and safe to copy.
 package lcfs

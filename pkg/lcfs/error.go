@@ -9,11 +9,11 @@ import (
 	"syscall"
 )
 
-// Kind says what went wrong, for code: errors.Is(err, lcfs.NotFound). Its numbers are on the
-// wire: append, never reorder.
+// Kind classifies an error for code: errors.Is(err, lcfs.NotFound). The numbers are on the wire:
+// append, never reorder.
 type Kind uint16
 
-// The kinds. Each becomes one errno, in fs/internal/fusefs/errno.go alone.
+// The kinds. Only fs/internal/fusefs/errno.go maps them to errno values.
 const (
 	Other        Kind = iota // unclassified: EIO
 	NotFound                 // ENOENT
@@ -40,7 +40,7 @@ const (
 	Conflict
 	ChunkClosed // the chunk is closed; the reply names its length
 	Fenced      // the session has ended
-	Unavailable // nobody serves this now; trying later may help
+	Unavailable // no server can answer now; a retry may help
 	// the outcome is not known: repeat the same request with the same number
 	Unknown
 	Unauthenticated // credentials missing, wrong, expired or of another role
@@ -48,9 +48,9 @@ const (
 	Busy            // in use
 	Limit           // a limit of geometry.go would be exceeded: use a smaller request
 	RangeInvalid    // ERANGE
-	Locked          // EAGAIN: somebody else holds a lock there
-	Deadlock        // EDEADLK: to wait for a lock would have no end
-	NoLocks         // ENOLCK: too many
+	Locked          // EAGAIN: another owner holds a conflicting lock
+	Deadlock        // EDEADLK: waiting for the lock would never end
+	NoLocks         // ENOLCK: too many locks
 	kindCount
 )
 
@@ -73,7 +73,7 @@ func (k Kind) Error() string {
 
 // Error is the only error type that crosses a package's border. Each package wraps once.
 type Error struct {
-	Op     string // what was tried, one or two words: "append", "lookup"
+	Op     string // the operation, in one or two words: "append", "lookup"
 	Kind   Kind
 	Ino    Ino      // 0 if none is concerned
 	Chunk  ChunkID  // 0 if none is concerned
@@ -139,7 +139,7 @@ func KindOf(err error) Kind {
 	case errors.As(err, &k):
 		return k
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT), errors.Is(err, syscall.EFBIG):
-		return NoSpace // the quota or the limit is the server's, not that of the program that writes
+		return NoSpace // the server's quota or limit, not the writing program's
 	case errors.Is(err, fs.ErrNotExist):
 		return NotFound
 	case errors.Is(err, fs.ErrExist):

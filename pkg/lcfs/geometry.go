@@ -1,12 +1,12 @@
 package lcfs
 
-// Range is a run of bytes. It means the same from the kernel's request down to the disk.
+// Range is a run of bytes. All layers use it, from the kernel's request down to the disk.
 type Range struct{ Off, Len int64 }
 
 // End returns the offset behind the last byte.
 func (r Range) End() int64 { return r.Off + r.Len }
 
-// Intersect returns what r and s share; Len is 0 if they share nothing.
+// Intersect returns the bytes that r and s share; Len is 0 if they share none.
 func (r Range) Intersect(s Range) Range {
 	off, end := max(r.Off, s.Off), min(r.End(), s.End())
 	if end <= off {
@@ -15,8 +15,7 @@ func (r Range) Intersect(s Range) Range {
 	return Range{Off: off, Len: end - off}
 }
 
-// Geometry in bytes. What is written to disk or wire depends on these; docs/FORMATS.md has them
-// all.
+// Geometry in bytes. The formats on disk and wire depend on these values; see docs/FORMATS.md.
 const (
 	WindowSize      = 64 << 20 // of a file's offsets; no extent crosses its border
 	MaxChunkSize    = 65 << 20 // ciphertext, header included
@@ -33,7 +32,7 @@ const (
 	MaxName    = 255      // bytes of a name
 	MaxSymlink = 4095     // bytes of a symbolic link's target
 	MaxXattr   = 64 << 10 // bytes of an extended attribute's value
-	// bytes of all that an inode has, names included, and 512 more for each
+	// bytes of all extended attributes of an inode, with their names and 512 more for each
 	MaxXattrs      = 1 << 20
 	MaxCommand     = 256 << 10 // bytes of one encoded command
 	MaxCommandRows = 4096      // rows that one command may touch

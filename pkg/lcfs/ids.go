@@ -9,22 +9,22 @@ import (
 	"strconv"
 )
 
-// Ino is an inode number: below 2^48, never reused, drawn by a mount from a range that the master
-// gave its session. It is the node id that the kernel sees.
+// Ino is an inode number: below 2^48 and never reused. A mount takes it from a range that the
+// masters gave to its session. The kernel sees it as the node id.
 type Ino uint64
 
 // RootIno is the root directory of a volume. 0 names no inode.
 const RootIno Ino = 1
 
-// WholeVolume stands for all directories where leases on directories are named.
+// WholeVolume stands for all directories in a list of leases on directories.
 const WholeVolume Ino = 0
 
 // MaxIno is the first number that is no inode: bits 48 to 62 select a view, bit 63 marks virtual
 // nodes.
 const MaxIno Ino = 1 << 48
 
-// GroupBits is where the numbers of inodes, and the counters in those of chunks, say which group of
-// masters has them: in bits 40 to 47. There is one group, 0.
+// GroupBits is the position of the masters' group in inode numbers and in the counters of chunk
+// ids: bits 40 to 47. There is one group, 0.
 const GroupBits = 40
 
 // ChunkID names a chunk within a cluster, for ever: incarnation (16 bits) ‖ counter
@@ -34,7 +34,7 @@ type ChunkID uint64
 // String returns the form used in file names and logs: 16 hex digits.
 func (c ChunkID) String() string { return fmt.Sprintf("%016x", uint64(c)) }
 
-// ParseChunkID reads the form that String writes.
+// ParseChunkID parses the output of ChunkID.String.
 func ParseChunkID(s string) (ChunkID, error) {
 	if len(s) != 16 {
 		return 0, fmt.Errorf("chunk id %q: want 16 hex digits", s)
@@ -43,23 +43,23 @@ func ParseChunkID(s string) (ChunkID, error) {
 	return ChunkID(v), err
 }
 
-// Epoch tells one placement of a replica from a later one on the same server: incarnation ‖ raft
-// index of the entry that placed it. Orders and reports that carry another epoch are void.
+// Epoch distinguishes a placement of a replica from a later one on the same server: incarnation ‖
+// raft index of the entry that placed it. Orders and reports with another epoch are void.
 type Epoch uint64
 
-// FID is what cryptography calls an inode: 16 random bytes drawn by the mount that creates it.
+// FID identifies an inode in the cryptography: 16 random bytes from the mount that creates it.
 type FID [16]byte
 
-// SessionID is drawn at random by a mount; it names one session of that mount.
+// SessionID names one session of a mount. The mount chooses it at random.
 type SessionID [16]byte
 
-// ClusterID is written once, by the first master.
+// ClusterID names a cluster. The first master chooses it, and it never changes.
 type ClusterID [16]byte
 
-// Salt is drawn when a chunk is opened. A chunk is named by its id and its salt.
+// Salt is chosen at random when a chunk is opened. Id and salt together name a chunk.
 type Salt [16]byte
 
-// Tag returns what data frames carry of the salt.
+// Tag returns the first four bytes of the salt, which data frames carry.
 func (s Salt) Tag() uint32 { return binary.BigEndian.Uint32(s[:]) }
 
 // Hash is a Merkle root or a leaf's hash. A root always travels with the length that it covers.
@@ -77,16 +77,16 @@ func (v VolumeID) String() string  { return hex.EncodeToString(v[:]) }
 // IsZero reports whether f names no inode.
 func (f FID) IsZero() bool { return f == FID{} }
 
-// NewFID draws an id. crypto/rand.Read never fails (Go 1.24 on): it ends the process instead.
+// NewFID returns a random FID. It cannot fail: crypto/rand.Read ends the process instead.
 func NewFID() (f FID) { rand.Read(f[:]); return }
 
-// NewSessionID draws an id.
+// NewSessionID returns a random session id.
 func NewSessionID() (s SessionID) { rand.Read(s[:]); return }
 
-// NewClusterID draws an id.
+// NewClusterID returns a random cluster id.
 func NewClusterID() (c ClusterID) { rand.Read(c[:]); return }
 
-// NewSalt draws a salt.
+// NewSalt returns a random salt.
 func NewSalt() (s Salt) { rand.Read(s[:]); return }
 
 // ParseClusterID reads 32 hex digits.
@@ -113,7 +113,7 @@ var serverName = regexp.MustCompile(`^[a-z0-9-]{1,63}$`)
 // Valid reports whether s is a name that a server may have: 1 to 63 of a-z, 0-9 and '-'.
 func (s ServerID) Valid() bool { return serverName.MatchString(string(s)) }
 
-// Role is what a certificate, a token or a ticket allows its holder to be.
+// Role is the kind of process that a certificate, a token or a ticket is for.
 type Role uint8
 
 // The roles. Their numbers are on the wire.

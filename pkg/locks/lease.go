@@ -6,7 +6,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// File names the locks of one kind on one inode: what a lease is on.
+// File names the locks of one kind on one inode. A lease covers one File.
 type File struct {
 	Ino   lcfs.Ino
 	Flock bool
@@ -21,7 +21,7 @@ type lease struct {
 	recalled bool
 }
 
-// leaseOwner has the lock that stands for a lease: one to write, on all of the file.
+// leaseOwner owns the lock that stands for a lease: a write lock on the whole file.
 const leaseOwner = math.MaxUint64
 
 // Lease gives a session the lease on a file, unless another session has locks there or a request
@@ -55,8 +55,8 @@ func (t *Table) clear(id File) {
 	clear(f.held)
 }
 
-// Recall returns the session that has to be asked for its lease on a file, as requests wait for
-// that. It does so once for each lease.
+// Recall returns the session whose lease on a file must be recalled because requests wait. It
+// returns each lease only once.
 func (t *Table) Recall(id File) (sid lcfs.SessionID, ask bool) {
 	f := t.files[id]
 	if f == nil || f.lease == nil || f.lease.recalled || len(f.waits) == 0 {
@@ -66,15 +66,15 @@ func (t *Table) Recall(id File) (sid lcfs.SessionID, ask bool) {
 	return f.lease.sid, true
 }
 
-// Recalled reports whether a file has a lease that Recall has named.
+// Recalled reports whether Recall has returned the present lease on a file.
 func (t *Table) Recalled(id File) bool {
 	f := t.files[id]
 	return f != nil && f.lease != nil && f.lease.recalled
 }
 
-// Return ends a session's lease on a file, where it has these locks now, and decides the requests
-// that have waited. Without such a lease it does nothing. Kind Invalid: a lock is on another file,
-// or the session would have too many.
+// Return ends a session's lease on a file, records held as the session's locks there, and decides
+// the waiting requests. Without such a lease it does nothing. Kind Invalid: a lock is on another
+// file, or the session would have too many locks.
 func (t *Table) Return(sid lcfs.SessionID, id File, held []Lock) ([]Answer, error) {
 	f := t.files[id]
 	if f == nil || f.lease == nil || f.lease.sid != sid {

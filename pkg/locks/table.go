@@ -10,13 +10,13 @@ import (
 	"lcfs/pkg/ranges"
 )
 
-// How much one session may have.
+// Limits for one session.
 const (
 	MaxHeld  = 1 << 16 // locks
 	MaxWaits = 1 << 13 // requests that wait
 )
 
-// End is the offset behind every lock: one to the end of the file reaches up to here.
+// End is the offset behind every lock. A lock "to the end of the file" ends here.
 const End = math.MaxInt64
 
 // Owner is a program, or an open file, of a session.
@@ -25,22 +25,22 @@ type Owner struct {
 	ID  uint64
 }
 
-// Lock is one lock, or what somebody asks for.
+// Lock is a lock that is held or requested.
 type Lock struct {
 	Ino   lcfs.Ino
-	Flock bool // of flock(2); else of fcntl(2). The two know nothing of one another
+	Flock bool // of flock(2), else of fcntl(2); the two kinds never conflict
 	Owner
 	PID uint32
 	lcfs.Range
-	Write bool // nobody else may have a lock there
+	Write bool // exclusive: no other owner may have a lock there
 }
 
 // Request asks for a lock.
 type Request struct {
 	Lock
-	Number uint64 // names it among those of its session
+	Number uint64 // unique among the requests of its session
 	Wait   bool
-	// Test asks for no lock, only for an answer of kind 0 once Table.Test knows the file's locks.
+	// Test requests no lock, only an answer of kind 0 as soon as Table.Test knows the file's locks.
 	Test bool
 }
 
@@ -48,7 +48,7 @@ type Request struct {
 type Answer struct {
 	SID    lcfs.SessionID
 	Number uint64
-	Kind   lcfs.Kind // 0: it has the lock. Locked, Deadlock, NoLocks, Interrupted
+	Kind   lcfs.Kind // 0 if granted; else Locked, Deadlock, NoLocks or Interrupted
 }
 
 // value is the lock that an owner has on a range.
@@ -72,8 +72,8 @@ type Table struct {
 	files  map[File]*file
 	held   map[lcfs.SessionID]int
 	waits  map[lcfs.SessionID]int
-	// Files in which each session has owners with locks, or requests that wait, and how many of
-	// both: there may be thousands of sessions, and what one does must not cost a look at all.
+	// For each session and file, the number of owners with locks plus waiting requests. With
+	// thousands of sessions, an operation of one session must not scan all files.
 	in map[lcfs.SessionID]map[File]int
 }
 
@@ -83,7 +83,7 @@ func New() *Table {
 		in: map[lcfs.SessionID]map[File]int{}}
 }
 
-// count notes that a session has more or less in a file.
+// count changes a session's number of owners and requests in a file.
 func (t *Table) count(sid lcfs.SessionID, id File, more int) {
 	files := t.in[sid]
 	if files == nil {
@@ -113,7 +113,7 @@ func (t *Table) tidy(id File) {
 	}
 }
 
-// Ask requests a lock. Its answer is among those returned, or will be later.
+// Ask requests a lock. The request's answer is in the result, or in that of a later call.
 func (t *Table) Ask(r Request) []Answer {
 	id, f := r.File(), t.of(r.File())
 	defer t.tidy(id)
@@ -126,7 +126,7 @@ func (t *Table) Ask(r Request) []Answer {
 		if f.held[r.Owner].All()[0].Value.write == r.Write {
 			return []Answer{{r.SID, r.Number, 0}}
 		}
-		// another kind of lock is not swapped in one step: two who want that would wait for ever
+		// flock converts a lock in two steps: otherwise two owners that upgrade would deadlock
 		others = t.Unlock(r.Lock)
 		f = t.of(id)
 	}
@@ -136,7 +136,7 @@ func (t *Table) Ask(r Request) []Answer {
 		return answer(lcfs.NoLocks)
 	case decides && len(f.conflicts(&r.Lock)) == 0:
 		t.Put(r.Lock)
-		// a weaker lock than before may let others in
+		// a downgrade may unblock waiting requests
 		return append(answer(0), t.grantWaiting(id)...)
 	case decides && !r.Wait:
 		return answer(lcfs.Locked)
@@ -149,7 +149,7 @@ func (t *Table) Ask(r Request) []Answer {
 	return others
 }
 
-// Put records a lock that its owner has already, whatever others have.
+// Put records a lock that its owner holds already, without checking for conflicts.
 func (t *Table) Put(l Lock) {
 	f := t.of(l.File())
 	m := f.held[l.Owner]
@@ -160,7 +160,7 @@ func (t *Table) Put(l Lock) {
 	}
 	before, v := m.Len(), value{l.Write, l.PID}
 	r := l.Range
-	for _, at := range []int64{r.Off - 1, r.End()} { // of neighbours and what reaches beyond
+	for _, at := range []int64{r.Off - 1, r.End()} { // merge with adjacent and overlapping locks
 		if side := m.Touching(lcfs.Range{Off: at, Len: 1}); len(side) > 0 && side[0].Value == v {
 			off := min(r.Off, side[0].Off)
 			r = lcfs.Range{Off: off, Len: max(r.End(), side[0].End()) - off}
@@ -191,7 +191,8 @@ func (t *Table) Unlock(l Lock) []Answer {
 	return t.grantWaiting(id)
 }
 
-// Cancel removes a request that waits. If it does not wait any more, its answer has been returned.
+// Cancel removes a waiting request. If the request no longer waits, an earlier call has returned
+// its answer.
 func (t *Table) Cancel(sid lcfs.SessionID, number uint64) []Answer {
 	for id := range t.in[sid] {
 		f := t.files[id]
@@ -214,8 +215,8 @@ func (t *Table) waited(sid lcfs.SessionID, id File) {
 	}
 }
 
-// Replace sets all locks of a session, ends its leases, and drops its waiting requests: those that
-// have no answer come again.
+// Replace sets all locks of a session, ends its leases, and drops its waiting requests. The mount
+// sends its unanswered requests again.
 func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 	before, leased := t.in[sid], map[File]bool{}
 	for id := range before {
@@ -242,7 +243,7 @@ func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
 	return answers
 }
 
-// Open begins to grant locks: all that are held are known now.
+// Open starts granting locks. Call it once all held locks are known.
 func (t *Table) Open() (answers []Answer) {
 	t.Closed = false
 	for id := range t.files {
@@ -264,7 +265,7 @@ func (t *Table) askAgain(id File) (answers []Answer) {
 	return answers
 }
 
-// grantWaiting grants those of a file's waiting requests that conflict with nothing any more.
+// grantWaiting grants the waiting requests on a file that no longer have a conflict.
 func (t *Table) grantWaiting(id File) (answers []Answer) {
 	f := t.files[id]
 	if t.Closed || f == nil || f.lease != nil {
@@ -280,12 +281,12 @@ func (t *Table) grantWaiting(id File) (answers []Answer) {
 		t.waited(r.SID, id)
 		t.Put(r.Lock)
 		answers = append(answers, Answer{r.SID, r.Number, 0})
-		i = 0 // a weaker lock than before may let others in
+		i = 0 // a downgrade may unblock earlier requests
 	}
 	return answers
 }
 
-// conflicts returns the locks of others that conflict with l.
+// conflicts returns the locks of other owners that conflict with l.
 func (f *file) conflicts(l *Lock) (list []Lock) {
 	for o, m := range f.held {
 		if o == l.Owner {
@@ -384,15 +385,15 @@ func (t *Table) Has(l Lock) bool {
 	return f != nil && f.held[l.Owner] != nil && len(f.held[l.Owner].Touching(l.Range)) > 0
 }
 
-// Any reports whether anybody has a lock of fcntl(2) or flock(2) on an inode.
+// Any reports whether an inode has a lock of fcntl(2) or flock(2), or a waiting request.
 func (t *Table) Any(ino lcfs.Ino) bool {
 	return t.files[File{ino, false}] != nil || t.files[File{ino, true}] != nil
 }
 
-// Waiting reports whether anybody waits.
+// Waiting reports whether any request waits.
 func (t *Table) Waiting() bool { return len(t.waits) > 0 }
 
-// Awaited lists the sessions that have what somebody waits for.
+// Awaited lists the sessions that hold a lock for which a request waits.
 func (t *Table) Awaited() (list []lcfs.SessionID) {
 	files := map[File]bool{}
 	for sid := range t.waits {

@@ -13,13 +13,13 @@ var kinds = map[serf.EventType]Kind{
 	serf.EventMemberUpdate: Updated,
 }
 
-// forward takes events from serf, which must never wait, and gives them to the reader
-// of Events, who may be slow.
+// forward passes events from serf, which must never wait, to the reader of Events, which may be
+// slow.
 func (p *Pool) forward(fromSerf <-chan serf.Event) {
 	defer close(p.events)
 	var q queue
 	for {
-		var out chan<- Event // nil, which nobody can send on, while q is empty
+		var out chan<- Event // nil while q is empty, which disables the send
 		var next Event
 		if len(q) > 0 {
 			out, next = p.events, q[0]

@@ -16,14 +16,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// How soon a silent process counts as failed: found by a probe after one or two intervals, then 1.5
-// s (up to nine members; it grows with the logarithm) in which it may object. About 2.5 s in all,
-// for 0.2% of a core per member.
+// These values decide how soon a silent process counts as failed. A probe finds it after one or two
+// intervals. It then has 1.5 s to object (up to nine members; the time grows logarithmically). That
+// makes about 2.5 s in all, for 0.2% of a core per member.
 const (
 	probeInterval  = 500 * time.Millisecond
 	probeTimeout   = 250 * time.Millisecond
 	suspicionMult  = 3
-	suspicionMax   = 2                // times the least suspicion, while nobody else confirms it
+	suspicionMax   = 2                // factor on the suspicion time while no other member confirms it
 	reconnectEvery = 10 * time.Second // to a member that failed
 	leaveDelay     = 500 * time.Millisecond
 )
@@ -38,31 +38,31 @@ const (
 // Config configures a Pool.
 type Config struct {
 	Name lcfs.ServerID
-	Role lcfs.Role // told to the others as a hint
+	Role lcfs.Role // sent to the other members as a hint
 	// Bind is host:port to listen on, UDP and TCP; port 0 takes a free one, see Pool.Addr.
 	Bind string
-	// Advertise is host:port for the others, if it differs from Bind.
+	// Advertise is the host:port that other members use, if it differs from Bind.
 	Advertise string
 	// Key is 16, 24 or 32 bytes, the same for all members.
 	Key []byte
 	CID lcfs.ClusterID
-	// Enrolled tells whether a name may take part; nil lets in whoever has the key. It is called
-	// from the network's goroutines and must not block.
+	// Enrolled reports whether a name may take part; nil admits every process that has the key. It
+	// is called from the network's goroutines and must not block.
 	Enrolled func(lcfs.ServerID) bool
-	// Log gets everything at level debug; nil for silence.
+	// Log gets all of serf's messages at level debug; nil discards them.
 	Log *slog.Logger
 }
 
-// Kind is what has happened to a member.
+// Kind is the kind of an Event.
 type Kind uint8
 
 // The kinds.
 const (
 	Joined  Kind = iota + 1 // for the first time or again
-	Left                    // it said goodbye
-	Failed                  // it does not answer
-	Updated                 // its address or role changed
-	Missed                  // events were dropped, the reader being slow: look at Members
+	Left                    // the member said goodbye
+	Failed                  // the member does not answer
+	Updated                 // the member's address or role changed
+	Missed                  // events were dropped because the reader was slow: call Members
 )
 
 func (k Kind) String() string {
@@ -88,10 +88,10 @@ type Event struct {
 	Addr string        // of its gossip, host:port
 }
 
-// Member is one other member as this one sees it.
+// Member is this process's view of another member.
 type Member struct {
 	ID    lcfs.ServerID
-	Role  lcfs.Role // as it says itself; 0 if it makes no sense
+	Role  lcfs.Role // as the member claims; 0 if it is invalid
 	Addr  string    // of its gossip, host:port
 	Alive bool
 }
@@ -107,7 +107,7 @@ type Pool struct {
 	done   sync.WaitGroup
 }
 
-// Open begins to listen and forms a pool of one. Kind Invalid: the config makes no sense.
+// Open starts listening and forms a pool of one. Kind Invalid: the config is invalid.
 func Open(c Config) (*Pool, error) {
 	const op = "open gossip"
 	if !c.Name.Valid() {
@@ -175,8 +175,8 @@ func memberlistConfig(c *Config) (*memberlist.Config, error) {
 	return ml, nil
 }
 
-// admission refuses members that are not enrolled: a pool that has one is not merged with, and one
-// that others report is ignored.
+// admission refuses members that are not enrolled. It refuses to merge with a pool that has such a
+// member, and ignores reports about one.
 type admission struct {
 	self     string
 	enrolled func(lcfs.ServerID) bool
@@ -192,13 +192,13 @@ func (a admission) NotifyMerge(members []*serf.Member) error {
 	return nil
 }
 
-// Addr returns where this member listens, host:port, as the others see it.
+// Addr returns the host:port at which other members reach this one.
 func (p *Pool) Addr() string { return address(p.serf.LocalMember()) }
 
-// Join meets the members at addrs (host:port of their gossip); one that answers is enough. It
-// blocks for up to some ten seconds per silent address. Kind Unavailable: none has answered, or
-// none was willing. Repeat it now and then while Members is empty: a pool finds back together by
-// itself only with members that it has seen.
+// Join contacts the members at addrs (host:port of their gossip); one answer is enough. It blocks
+// for up to some ten seconds per silent address. Kind Unavailable: no member answered and accepted.
+// Repeat Join now and then while Members is empty: a pool reconnects by itself only to members that
+// it has seen.
 func (p *Pool) Join(addrs []string) error {
 	if n, err := p.serf.Join(addrs, true); n == 0 && err != nil {
 		return lcfs.E("join gossip", lcfs.Unavailable, err)
@@ -206,20 +206,20 @@ func (p *Pool) Join(addrs []string) error {
 	return nil
 }
 
-// SetKey changes the key of this member's gossip. No other key is accepted from then on. Kind
-// Invalid: it is no key.
+// SetKey changes this member's gossip key, and refuses all other keys from then on. Kind Invalid:
+// key is malformed.
 //
-// Memberlist could go on accepting the old one for a while. But serf sends all keys of a member to
-// whoever has any of them, and takes new ones from him, so that one who is to be shut out could
-// stay. Members that have not got the key yet lose sight of the others, and find them again within
-// seconds after they have.
+// Memberlist could accept the old key for a while. But serf sends all keys of a member to any peer
+// that has one of them, and accepts new keys from that peer, so a removed server could stay.
+// Members without the new key lose sight of the rest, and find them again within seconds of getting
+// it.
 func (p *Pool) SetKey(key []byte) error {
 	err := p.keys.AddKey(key)
 	if err == nil {
 		err = p.keys.UseKey(key)
 	}
 	for _, old := range slices.Backward(slices.Clone(p.keys.GetKeys())) {
-		// the first is in use; from the end, as RemoveKey moves what lies behind
+		// the first key is in use; go backwards, as RemoveKey shifts the later keys
 		if err == nil && !bytes.Equal(old, key) {
 			err = p.keys.RemoveKey(old)
 		}
@@ -230,7 +230,7 @@ func (p *Pool) SetKey(key []byte) error {
 	return nil
 }
 
-// Members returns the other members as they are now. Events only says sooner that this has changed.
+// Members returns the present state of the other members. Events only announces changes sooner.
 func (p *Pool) Members() []Member {
 	all := p.serf.Members()
 	out := make([]Member, 0, len(all))
@@ -248,11 +248,11 @@ func (p *Pool) Members() []Member {
 	return out
 }
 
-// Events delivers what happens to the other members. It is closed by Close.
+// Events returns the channel of events about other members. Close closes it.
 func (p *Pool) Events() <-chan Event { return p.events }
 
-// Leave announces that this member leaves, so that the others do not take it for failed. It blocks
-// for a second or so, at most for ten. Close has to follow.
+// Leave announces that this member leaves, so that other members do not count it as failed. It
+// blocks for about a second, at most for ten. Close must follow.
 func (p *Pool) Leave() error {
 	if err := p.serf.Leave(); err != nil {
 		return lcfs.E("leave gossip", lcfs.Other, err)
@@ -260,7 +260,7 @@ func (p *Pool) Leave() error {
 	return nil
 }
 
-// Close stops listening. Without Leave the others see a failure.
+// Close stops listening. Without Leave, the other members see a failure.
 func (p *Pool) Close() error {
 	err := p.serf.Shutdown()
 	p.once.Do(func() { close(p.stop) })

@@ -15,7 +15,7 @@ type smallHasher struct {
 	// leaf has up to 64 chunks before its last.
 	subtrees [7][8]uint32
 	chunks   uint64
-	last     [guts.ChunkSize]byte // is compressed only when more follows: it may be the root
+	last     [guts.ChunkSize]byte // compressed only when more bytes follow: it may be the root
 	fill     int
 }
 

@@ -11,7 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Algo is the hash under a tree. Its numbers are on disk and on the wire.
+// Algo is the hash function of a tree. Its numbers are on disk and on the wire.
 type Algo uint8
 
 // The algorithms. SHA256 is for servers without fast BLAKE3.
@@ -20,8 +20,8 @@ const (
 	SHA256 Algo = 2
 )
 
-// Valid reports whether a is known. Whoever takes an Algo from a disk or a peer asks before using
-// it: all functions of this package panic on an unknown one.
+// Valid reports whether a is known. Check an Algo from a disk or a peer before using it: the
+// functions of this package panic on an unknown one.
 func (a Algo) Valid() bool { return a == BLAKE3 || a == SHA256 }
 
 func (a Algo) String() string {
@@ -111,7 +111,7 @@ func (s stack) root(a Algo, partial *lcfs.Hash) lcfs.Hash {
 	return acc
 }
 
-// leafHasher is what a Tree needs of a hash.Hash.
+// leafHasher is the part of hash.Hash that a Tree needs.
 type leafHasher interface {
 	io.Writer
 	Sum(b []byte) []byte
@@ -127,7 +127,7 @@ type Tree struct {
 	last   leafHasher   // has 0x00 ‖ the bytes of the partial last leaf; large or small
 	fill   int          // bytes of the partial last leaf, below LeafSize
 	large  hash.Hash    // for leaves that Write begins
-	small  *smallHasher // for those that WriteSmall begins; nil before the first
+	small  *smallHasher // for leaves that WriteSmall begins; nil before the first
 }
 
 // NewTree returns the tree of no bytes.
@@ -135,8 +135,8 @@ func NewTree(a Algo) *Tree { return &Tree{algo: a, large: a.new()} }
 
 var leafPrefix = []byte{0}
 
-// Resume returns the tree that has the given complete leaves, followed by tail. It copies
-// leaves and keeps neither.
+// Resume returns the tree that has the given complete leaves, followed by tail. It keeps neither
+// slice.
 func Resume(a Algo, leaves []lcfs.Hash, tail []byte) *Tree {
 	t := NewTree(a)
 	t.leaves = append(t.leaves, leaves...)
@@ -153,8 +153,8 @@ func (t *Tree) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// WriteSmall is Write for a few KiB on which a Root follows. It is faster for that, and several
-// times slower for much data.
+// WriteSmall is Write for a few KiB that a call of Root follows. It is faster than Write in that
+// case, and several times slower for large writes.
 func (t *Tree) WriteSmall(p []byte) {
 	if t.algo != BLAKE3 {
 		t.write(p, t.large)

@@ -7,26 +7,25 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Rows are the metadata of a volume, sorted by key (keys.go). Keys and rows that are passed belong
-// to the caller again after the call; those returned are never changed.
+// Rows is the store of a volume's metadata, sorted by key (keys.go). The store does not keep the
+// keys and rows that it gets. Returned keys and rows are never changed.
 type Rows interface {
 	Get(key []byte) []byte // nil if there is none
 	Put(key []byte, row interface{ Append(dst []byte) []byte })
 	Delete(key []byte)
-	// Last returns the row with the largest key in [from, below), or nil. With fresh it need only
-	// look at what the present Commit has put.
+	// Last returns the row with the largest key in [from, below), or nil. If fresh is set, it need
+	// only look at the rows that the present Commit has put.
 	Last(from, below []byte, fresh bool) (key, row []byte)
 	// Empty reports whether no key begins with prefix.
 	Empty(prefix []byte) bool
 }
 
-// Space is where the session of a Commit may put things: inode numbers, and the chunks that hold
-// bytes.
+// Space holds the resources that the session of a Commit may use: inode numbers and chunks.
 type Space interface {
-	// MayCreate reports whether the session was given this inode number; for the root, whether the
-	// volume has a keyring.
+	// MayCreate reports whether the session was given this inode number. For the root, it reports
+	// whether the volume has a keyring.
 	MayCreate(ino lcfs.Ino) bool
-	// Use adds an extent to the live bytes of its chunk, or with by = -1 takes it away. It returns
+	// Use adds an extent to the live bytes of its chunk, or subtracts it if by is -1. It returns
 	// the chunk's committed length, and false if the bytes are gone.
 	Use(e *Extent, by int64) (length uint32, ok bool)
 }
@@ -35,8 +34,8 @@ type Space interface {
 type Refusal struct {
 	Kind   lcfs.Kind
 	Text   string
-	Inodes []lcfs.Ino   // that have other versions, or are concerned
-	Chunk  lcfs.ChunkID // whose bytes are gone
+	Inodes []lcfs.Ino   // the inodes with other versions, or that the refusal concerns
+	Chunk  lcfs.ChunkID // the chunk whose bytes are gone
 }
 
 func invalid(format string, args ...any) *Refusal {
@@ -45,12 +44,12 @@ func invalid(format string, args ...any) *Refusal {
 
 // Change is an inode that a Commit names.
 type Change struct {
-	*Inode        // as it is now
-	Old     Inode // as it was, V = 0 if it is new
-	names   int   // it has, as the steps go on
+	*Inode        // the new record
+	Old     Inode // the old record; V = 0 if the inode is new
+	names   int   // the inode's number of names, updated by each step
 	subdirs int
 	moved   bool // a directory that got a name
-	walk    int  // see tree
+	walk    int  // see rooted
 }
 
 // applier applies one Commit. Its steps run in the order of their functions here.
@@ -60,16 +59,15 @@ type applier struct {
 	c       *Commit
 	changes []Change // as c.Inodes
 	at      map[lcfs.Ino]*Change
-	depth   map[lcfs.Ino]int // of directories that hangs has come by
+	depth   map[lcfs.Ino]int // of the directories that hangs has visited
 }
 
-// Apply lets all of a Commit but its Chunks take effect, and fills in what the masters
-// know of an inode: its link count and quota. After a refusal the caller has to undo what
-// was put, deleted and used.
+// Apply applies a Commit except for its Chunks, and fills in the fields of an inode that the
+// masters own: link count and quota. After a refusal, the caller must undo all calls of Put, Delete
+// and Use.
 //
-// All masters must come to the same rows and the same refusal, word for word, whatever
-// their release: TestVerdicts in master/internal/state holds that. It panics if a row
-// that is there makes no sense.
+// Masters of all releases must produce the same rows and the same refusal, word for word.
+// TestVerdicts in master/internal/state checks that. Apply panics if a stored row is malformed.
 func (c *Commit) Apply(rows Rows, space Space) ([]Change, *Refusal) {
 	a := &applier{Rows: rows, space: space, c: c, changes: make([]Change, len(c.Inodes)),
 		at: make(map[lcfs.Ino]*Change, len(c.Inodes))}
@@ -81,7 +79,7 @@ func (c *Commit) Apply(rows Rows, space Space) ([]Change, *Refusal) {
 	return a.changes, nil
 }
 
-// parsed reads a row that the masters have checked before they put it.
+// parsed decodes a row that the masters checked before they stored it.
 func parsed[T any](key, row []byte, parse func([]byte) (T, error)) T {
 	v, err := parse(row)
 	if err != nil {
@@ -125,7 +123,7 @@ func (a *applier) versions() *Refusal {
 	return nil
 }
 
-// record checks what does not depend on names.
+// record runs the checks of an inode's record that do not depend on names.
 func (a *applier) record(n *Change) *Refusal {
 	switch {
 	case len(n.Auth) == 0:
@@ -182,7 +180,7 @@ func (a *applier) names() *Refusal {
 	return nil
 }
 
-// link counts a name that n gets in dir, or with by = -1 loses.
+// link counts a name that n gains in dir, or loses if by is -1.
 func (dir *Change) link(n *Change, by int) {
 	if n.names += by; n.IsDir() {
 		dir.subdirs += by
@@ -252,7 +250,7 @@ func (a *applier) extent(e *FileExtent) *Refusal {
 	if !ok {
 		return &Refusal{Kind: lcfs.ChunkClosed, Text: "its bytes are gone", Chunk: e.Chunk}
 	}
-	// The block size is the mount's affair; so this is the least that the extent needs.
+	// Only the mount knows the block size, so need is a lower bound.
 	need := uint64(e.Block) + uint64(e.Skip) + uint64(e.Len) + lcfs.BlockOverhead
 	if e.Codec != 0 {
 		need = uint64(e.Block) + uint64(e.Stored)
@@ -264,7 +262,7 @@ func (a *applier) extent(e *FileExtent) *Refusal {
 	return nil
 }
 
-// tree checks that the directories are still a tree, and that those that go are empty.
+// tree checks that the directories still form a tree, and that removed directories are empty.
 func (a *applier) tree() *Refusal {
 	for i := range a.changes {
 		n := &a.changes[i]
@@ -289,9 +287,10 @@ func (a *applier) tree() *Refusal {
 
 const maxDepth = 1 << 16 // directories above one that is moved
 
-// rooted follows the parents of a new or moved directory. Parents that no commit changes make no
-// circle, so one has a directory in it that was moved: those go all the way up; or new ones only:
-// those stop at an old one, and where an earlier walk has been. walk is not 0 and differs for each.
+// rooted reports whether a new or moved directory is outside any cycle. Unchanged parents form no
+// cycle, so a cycle contains a moved directory or consists of new ones. From a moved directory, the
+// walk goes up to the root. From a new one, it stops at an old directory or where an earlier walk
+// has been. walk is not 0, and differs for each call.
 func (a *applier) rooted(n *Change, walk int) bool {
 	if n.Old.V == 0 {
 		for p := n; p != nil && p.Old.V == 0 && p.Ino != lcfs.RootIno; p = a.at[p.Parent] {
@@ -305,8 +304,8 @@ func (a *applier) rooted(n *Change, walk int) bool {
 	return n.Parent == n.Old.Parent || a.hangs(n)
 }
 
-// hangs follows the parents of a moved directory up to the root, or to one that does hang on it:
-// thousands may be moved at once, all to the same deep place.
+// hangs follows the parents of a moved directory up to the root, or to a directory known to be
+// below the root: a commit may move thousands to the same deep place.
 func (a *applier) hangs(n *Change) bool {
 	var above []lcfs.Ino
 	at := n.Parent
@@ -333,7 +332,7 @@ func (a *applier) hangs(n *Change) bool {
 	return depth <= maxDepth+1
 }
 
-// inodes puts the records, with the link counts that the names make.
+// inodes stores the records, with link counts computed from the names.
 func (a *applier) inodes() *Refusal {
 	for i := range a.changes {
 		n := &a.changes[i]

@@ -23,7 +23,7 @@ const (
 	ReplicaWriting ReplicaState = iota + 1
 	ReplicaGood                 // synced and checked against the root of the closed chunk
 	ReplicaCopying              // placed, being filled
-	ReplicaStale                // differs from the root, or missed the finalizing
+	ReplicaStale                // differs from the root, or missed being finalized
 	ReplicaErasing              // its server has to erase it
 )
 
@@ -38,7 +38,7 @@ type HeldState uint8
 const (
 	HeldWriting HeldState = iota + 1 // takes appends
 	HeldGood                         // finalized: synced, and its root is the committed one
-	HeldFrozen                       // takes no appends any more, waits to be finalized; on disk it is HeldWriting
+	HeldFrozen                       // takes no more appends, waits to be finalized; on disk it is HeldWriting
 )
 
 func (s HeldState) String() string { return name(uint8(s), "writing", "good", "frozen") }

@@ -12,7 +12,7 @@ const version = 1
 
 var be = binary.BigEndian
 
-// reader takes a record apart.
+// reader decodes a record.
 type reader struct{ fields.Reader }
 
 func (r *reader) version(what string) error {

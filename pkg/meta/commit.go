@@ -5,28 +5,29 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Commit is one change of a volume by a mount. See the package comment for what it must name.
+// Commit is one change of a volume by a mount. The package comment lists the records that it must
+// include.
 type Commit struct {
 	Chunks []ChunkCommit // take effect even if an inode's version is refused
-	// whole records as they are to be; each replaces version V-1 (V = 1 creates)
+	// the whole new records; each replaces version V-1 (V = 1 creates)
 	Inodes []Inode
-	// must stand exactly so; applied before Dentries, so that one Commit can replace a name
+	// must match the stored rows; applied before Dentries, so that one Commit can replace a name
 	Removed  []Dentry
 	Dentries []Dentry     // must not exist
 	Cut      []ExtentKey  // extents removed; must exist; applied before Extents
 	Extents  []FileExtent // must not exist
-	Windows  []Window     // put, over what is there
-	Xattrs   []Xattr      // put, over what is there
+	Windows  []Window     // added or overwritten
+	Xattrs   []Xattr      // added or overwritten
 	Unset    []Xattr      // removed, Value is empty; must exist
 }
 
-// ChunkCommit moves the committed length of a chunk that the session owns, says what its
+// ChunkCommit raises the committed length of a chunk that the session owns, reports how far its
 // replicas have synced, or both.
 //
-// Synced > 0: every WRITING replica has given a receipt for [0, Synced) with root
-// SyncedRoot. Redo has the sealed bytes from RedoOff, and must reach from max(Synced, the
-// old length, the synced length S) or before to Length. Length = Old is allowed (late
-// receipts; rows that name bytes below it).
+// If Synced > 0, every writing replica has given a receipt for [0, Synced) with root SyncedRoot.
+// Redo has the sealed bytes from RedoOff on. It must cover the range from max(Synced, the old
+// length, the synced length S) to Length. Length may equal Old: for late receipts, or for rows that
+// name bytes below it.
 type ChunkCommit struct {
 	Chunk       lcfs.ChunkID
 	Old, Length uint32
@@ -97,7 +98,7 @@ func (c *Commit) Append(dst []byte) []byte {
 	return appendRows(dst, c.Unset, (*Xattr).Append)
 }
 
-// ParseCommit reads a Commit. Byte strings in it share b's memory.
+// ParseCommit decodes a Commit. Its byte strings share b's memory.
 func ParseCommit(b []byte) (*Commit, error) {
 	r := reader{fields.Read(b)}
 	if err := r.version("commit"); err != nil {

@@ -1,28 +1,29 @@
-// Package meta is the metadata of a volume in bytes: the rows that masters store and mounts
-// authenticate, and the Commit with which a mount changes them. Fixed layouts, big-endian, a
-// version byte in front of each record; docs/FORMATS.md has them byte by byte. Pure: no I/O, no
-// keys, standard library and packages lcfs and fields only.
+// Package meta encodes the metadata of a volume: the rows that masters store and mounts
+// authenticate, and the Commit with which a mount changes them. Layouts are fixed and big-endian,
+// and each record begins with a version byte; docs/FORMATS.md has them byte by byte. The package
+// does no I/O, has no keys, and imports only the standard library, lcfs and fields.
 //
-// Masters can read what is in an inode's record. Whatever else a file should keep is best an
-// extended attribute, whose name and value are sealed: that needs no new format.
+// Masters can read an inode's record. Store any further data about a file in an extended attribute:
+// its name and value are sealed, and it needs no new format.
 //
 // # How a volume changes
 //
-// A mount decides what an operation means (it alone can read names) and describes the outcome as
-// rows: whole new inode records, names put and removed, extents put and removed. That is a Commit.
-// It takes effect whole or not at all, and only if every inode record it brings replaces the
-// version it was made from: an inode's V rises by one with each Commit that changes it or anything
-// it contains. So a mount may work from cached rows: if the versions still stand, so do the rows.
-// Otherwise the answer has the current records and the mount starts the operation again.
+// Only a mount can read names, so the mount runs each operation. It describes the result as a
+// Commit: whole new inode records, and names and extents to add or remove. The masters apply a
+// Commit whole or not at all, and only if each inode record replaces the version that it was made
+// from. An inode's V rises by one with each Commit that changes the inode or one of its rows. So a
+// mount may work from cached rows: if the versions are current, the rows are, too. Otherwise the
+// answer has the current records, and the mount repeats the operation.
 //
-// What a Commit must name, so that this holds:
-//   - a name put or removed: its parent directory's record, and the record of the inode
-//     that gains or loses the name;
-//   - an extent, window or extended attribute put or removed: the inode's record.
+// For this to hold, a Commit must include:
 //
-// What the masters add, because no key is needed for it: link counts, emptiness of removed
-// directories, absence of loops, live bytes of chunks, orphans. Commit.Apply has the rules for rows
-// and Bytes.Grow those for chunks, for the masters and for those that stand in for them in tests.
+//   - for each name added or removed: the records of the parent directory and of the named inode;
+//   - for each extent, window or extended attribute added or removed: the inode's record.
+//
+// The masters do the work that needs no key. They keep link counts, the live bytes of chunks and
+// the orphans, and check that removed directories are empty and that directories form no cycle.
+// Commit.Apply has the rules for rows, and Bytes.Grow has the rules for chunks. The masters and
+// their fakes in tests use both.
 //
 // Decoders validate every length before they allocate, never panic, and refuse trailing bytes.
 package meta

@@ -9,15 +9,15 @@ import (
 
 const rangeBits = 14
 
-// RangeOf returns the range of ids, 2^14 of them, that a chunk's is in. Masters and chunkservers
-// compare what is there range by range.
+// RangeOf returns the number of the range of 2^14 ids that contains a chunk. Masters and
+// chunkservers compare their lists of replicas range by range.
 func RangeOf(id lcfs.ChunkID) uint64 { return uint64(id) >> rangeBits }
 
 // RangeStart returns the first chunk id of a range.
 func RangeStart(r uint64) lcfs.ChunkID { return lcfs.ChunkID(r << rangeBits) }
 
-// ReplicaSum returns what a replica that is finalized adds to the sum of its range. Sums wrap, and
-// replicas may come in any order.
+// ReplicaSum returns the value that a finalized replica adds to the checksum of its range. Sums
+// wrap around, so replicas may come in any order.
 func ReplicaSum(id lcfs.ChunkID, epoch lcfs.Epoch, length uint32, root lcfs.Hash) uint64 {
 	var b [8 + 8 + 4 + len(root)]byte
 	binary.BigEndian.PutUint64(b[:], uint64(id))

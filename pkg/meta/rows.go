@@ -21,15 +21,15 @@ const (
 type Inode struct {
 	Ino                        lcfs.Ino
 	FID                        lcfs.FID
-	D, E                       uint32 // key domain and epoch of what it contains
+	D, E                       uint32 // key domain and epoch of the inode's content
 	Mode, UID, GID, Rdev       uint32
 	Size                       int64 // bytes; of a symbolic link: of its target; of a directory: 0
 	Atime, Mtime, Ctime, Btime int64
 	Flags                      uint32
-	Quota                      lcfs.Ino // quota root, 0 = none; the master's
+	Quota                      lcfs.Ino // quota root, 0 = none; set by the masters
 	Parent                     lcfs.Ino // of a directory; of a file its first parent, as a hint
 	ParentFID                  lcfs.FID
-	Nlink                      uint32 // the master's
+	Nlink                      uint32 // set by the masters
 	// rises by one with each Commit that names the inode; the first is 1
 	V    uint64
 	SID  lcfs.SessionID
@@ -43,8 +43,8 @@ func (n *Inode) IsDir() bool { return n.Mode&TypeMask == TypeDir }
 // IsFile reports whether the inode is a regular file.
 func (n *Inode) IsFile() bool { return n.Mode&TypeMask == TypeFile }
 
-// Home returns the directory whose lease covers the inode: itself, or for others the one that it
-// was made in. It never changes, wherever the inode's names go.
+// Home returns the directory whose lease covers the inode: a directory itself, and for any other
+// inode the directory in which it was created. Renames and links never change the home.
 func (n *Inode) Home() lcfs.Ino {
 	if n.IsDir() {
 		return n.Ino
@@ -52,7 +52,7 @@ func (n *Inode) Home() lcfs.Ino {
 	return n.Parent
 }
 
-// Fields appends what the authenticator covers: everything that the master may not change.
+// Fields appends the fields that the authenticator covers: all fields that a master may not change.
 func (n *Inode) Fields(dst []byte) []byte {
 	dst = be.AppendUint64(dst, uint64(n.Ino))
 	dst = append(dst, n.FID[:]...)
@@ -121,7 +121,7 @@ type Dentry struct {
 	Tag    []byte // over Fields, under the parent's FID (package seal)
 }
 
-// Fields appends what the tag and the directory's digest cover.
+// Fields appends the fields that the tag and the directory's digest cover.
 func (d *Dentry) Fields(dst []byte) []byte {
 	dst = fields.AppendBytes(dst, d.Name)
 	dst = be.AppendUint64(dst, uint64(d.Ino))
@@ -166,17 +166,17 @@ type Extent struct {
 	Block  uint32   // offset in the chunk of the run's first block
 	Skip   uint32   // plaintext bytes of the run in front of the extent
 	Sealed uint32   // plaintext bytes of the run, from its first block to its end
-	Origin lcfs.FID // inode for which the blocks were sealed, zero = the one that has the extent
-	Codec  uint8    // 0 = stored as it is
+	Origin lcfs.FID // inode for which the blocks were sealed; zero = the extent's own inode
+	Codec  uint8    // 0 = not compressed
 	Stored uint32   // bytes of the one block of a compressed extent, else 0
-	Epoch  uint32   // of the chunk's key; 0 = not said: compressed, or written by an older mount
+	Epoch  uint32   // of the chunk's key; 0 = unknown: compressed, or written by an older mount
 	Flags  uint8
 }
 
 // extentSize is the length of an extent's fields in bytes.
 const extentSize = 8 + 4 + 8 + 4 + 4 + 4 + 16 + 1 + 4 + 1
 
-// Range returns what the extent covers of its file.
+// Range returns the range of the file that the extent covers.
 func (e *Extent) Range() lcfs.Range { return lcfs.Range{Off: e.Off, Len: int64(e.Len)} }
 
 // Slice returns the part of e that covers r, which must lie within e.
@@ -187,9 +187,9 @@ func (e *Extent) Slice(r lcfs.Range) Extent {
 	return s
 }
 
-// Fields appends what the window's digest covers; this is the whole record but for the version
-// byte. Epoch stands in the place of Stored, which only compressed extents need: masters and mounts
-// that know no epoch keep it and ignore it.
+// Fields appends the fields that the window's digest covers: the whole record except for the
+// version byte. Epoch is encoded in the place of Stored, which only compressed extents need. Older
+// masters and mounts keep the epoch and ignore it.
 func (e *Extent) Fields(dst []byte) []byte {
 	stored := e.Stored
 	if e.Codec == 0 {
@@ -239,11 +239,12 @@ func (e *Extent) read(r *reader) {
 type Window struct {
 	Ino   lcfs.Ino
 	Index uint32
-	V     uint64 // another one with each change; older mounts take the inode's
+	V     uint64 // differs after each change; older mounts use the inode's V
 	Auth  []byte
 }
 
-// Fields appends what the authenticator covers, with the inode's FID in front (the caller's).
+// Fields appends the fields that the authenticator covers. The caller puts the inode's FID in
+// front.
 func (w *Window) Fields(dst []byte) []byte {
 	return be.AppendUint64(be.AppendUint32(dst, w.Index), w.V)
 }
@@ -273,7 +274,7 @@ type Xattr struct {
 	Name, Value []byte // sealed
 }
 
-// Fields appends what the inode's second digest covers.
+// Fields appends the fields that the inode's digest of extended attributes covers.
 func (x *Xattr) Fields(dst []byte) []byte {
 	dst = fields.AppendBytes(dst, x.Name)
 	return append(be.AppendUint32(dst, uint32(len(x.Value))), x.Value...)

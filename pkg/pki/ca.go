@@ -20,11 +20,11 @@ import (
 
 const (
 	caVersion = 1
-	backdated = 24 * time.Hour // the authority's own certificate, as clocks differ
+	backdated = 24 * time.Hour // of the authority's own certificate, as clocks differ
 )
 
-// noExpiry is what RFC 5280, 4.1.2.5 has for "no well-defined expiration date". A
-// cluster must not die of old age.
+// noExpiry is the date that RFC 5280, 4.1.2.5 gives for "no well-defined expiration date". A
+// cluster's authority must never expire.
 var noExpiry = time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC)
 
 // CA is a cluster's certificate authority with its private key (Ed25519). It is immutable
@@ -33,7 +33,7 @@ type CA struct {
 	cert *x509.Certificate
 	key  ed25519.PrivateKey
 	cid  lcfs.ClusterID
-	life time.Duration // of what it issues
+	life time.Duration // of the certificates that it issues
 }
 
 // NewCA makes the authority of a new cluster.
@@ -93,7 +93,8 @@ func caClusterID(cert *x509.Certificate) (cid lcfs.ClusterID, err error) {
 	return cid, nil
 }
 
-// WithLife returns the same authority with another life of its certificates; 0 = DefaultLife.
+// WithLife returns a copy of the authority that issues certificates with the given lifetime; 0
+// means DefaultLife.
 func (ca *CA) WithLife(life time.Duration) *CA {
 	other := *ca
 	other.life = cmp.Or(life, DefaultLife)
@@ -103,8 +104,8 @@ func (ca *CA) WithLife(life time.Duration) *CA {
 // CID returns the id of the authority's cluster.
 func (ca *CA) CID() lcfs.ClusterID { return ca.cid }
 
-// Cert returns the public certificate; its Raw is what an enrolled machine gets beside
-// its own. Not to be changed.
+// Cert returns the public certificate. An enrolled machine gets its Raw bytes with its own
+// certificate. The caller must not change the result.
 func (ca *CA) Cert() *x509.Certificate { return ca.cert }
 
 // PEM returns the public certificate as text.
@@ -112,19 +113,20 @@ func (ca *CA) PEM() []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: pemCert, Bytes: ca.cert.Raw})
 }
 
-// Fingerprint returns what a Token pins.
+// Fingerprint returns the hash of the authority's certificate, which a Token pins.
 func (ca *CA) Fingerprint() [32]byte { return Fingerprint(ca.cert) }
 
 // Fingerprint returns the SHA-256 of a certificate.
 func Fingerprint(cert *x509.Certificate) [32]byte { return sha256.Sum256(cert.Raw) }
 
-// Marshal returns certificate and private key. Secret: the masters keep it sealed only.
+// Marshal encodes the certificate and the private key. The result is secret: the masters store it
+// only sealed.
 func (ca *CA) Marshal() []byte {
 	b := fields.AppendBytes([]byte{caVersion}, ca.cert.Raw)
 	return append(b, ca.key.Seed()...)
 }
 
-// ParseCA reads what Marshal wrote. b is not kept.
+// ParseCA decodes the output of Marshal. It does not keep b.
 func ParseCA(b []byte) (*CA, error) {
 	r := fields.Read(b)
 	if v := r.U8(); !r.Failed() && v != caVersion {
@@ -138,9 +140,9 @@ func ParseCA(b []byte) (*CA, error) {
 	return newCA(bytes.Clone(der), ed25519.NewKeyFromSeed(seed))
 }
 
-// Issue signs a certificate for the key of csr (DER, from NewKeyAndCSR). Nothing but the key is
-// taken from csr. id is a server's name, or for a client the member name that the master drew; both
-// have the form of lcfs.ServerID. It never blocks. Kind Invalid: csr or id makes no sense.
+// Issue signs a certificate for the key in csr (DER, from NewKeyAndCSR), and ignores the rest of
+// csr. id is a server's name, or the name that the master chose for a client; both have the form of
+// lcfs.ServerID. Issue never blocks. Kind Invalid: csr, role or id is malformed.
 func (ca *CA) Issue(csr []byte, role lcfs.Role, id string, now time.Time) (certDER []byte, err error) {
 	const op = "issue certificate"
 	if !validRole(role) || !lcfs.ServerID(id).Valid() {
@@ -188,8 +190,8 @@ func (ca *CA) NewIdentity(role lcfs.Role, id string, now time.Time) (*Identity, 
 	return ca.certify(key, role, id, now)
 }
 
-// Renewed makes i another certificate. The key stays the same if i is of this authority, and is a
-// new one if not: the old one may be in the wrong hands, too.
+// Renewed returns i with a new certificate. The key stays the same if this authority issued i.
+// Otherwise the key is new, because the old key may be compromised, too.
 func (ca *CA) Renewed(i *Identity, now time.Time) (*Identity, error) {
 	if key, ok := i.Cert.PrivateKey.(crypto.Signer); ok && ca.Issued(i.Cert.Leaf) {
 		return ca.certify(key, i.Role, i.ID, now)
@@ -209,7 +211,7 @@ func (ca *CA) certify(key crypto.Signer, role lcfs.Role, id string, now time.Tim
 	return NewIdentity(key, der, ca.cert.Raw)
 }
 
-// newSerial draws a positive number of at most 16 bytes.
+// newSerial returns a random positive number of at most 16 bytes.
 func newSerial() *big.Int {
 	var b [16]byte
 	rand.Read(b[:])

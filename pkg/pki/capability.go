@@ -32,7 +32,7 @@ type ChunkHeader = [lcfs.ChunkHeaderSize]byte
 // Capability lets its holder work on one replica of one chunk.
 type Capability struct {
 	Server  lcfs.ServerID
-	Session lcfs.SessionID // whose ticket must have opened the connection
+	Session lcfs.SessionID // the connection must have been opened with this session's ticket
 	Header  ChunkHeader    // names the chunk; a server that opens the chunk writes exactly this
 	Epoch   lcfs.Epoch     // of the replica
 	Ops     Ops
@@ -42,12 +42,12 @@ type Capability struct {
 	Hour int64
 }
 
-// ReceiptKey is what a chunkserver signs the receipts for one capability with. The mount gets it
-// beside the capability; the leader derives it again.
+// ReceiptKey is the key with which a chunkserver signs the receipts for one capability. The mount
+// gets it with the capability; the leader derives it again.
 type ReceiptKey [32]byte
 
-// Capability signs c. The mount gets both results on its control stream; wire alone
-// travels on data connections.
+// Capability signs c. The mount gets both results on its control stream, and sends only wire on
+// data connections.
 func (k ServerKey) Capability(c Capability) (wire []byte, receiptKey ReceiptKey) {
 	wire = make([]byte, 0, 112+len(c.Server)+macSize)
 	wire = append(wire, capabilityVersion)
@@ -68,8 +68,8 @@ func (k *ServerKey) capabilityMAC(signed []byte) [32]byte {
 	return hmac256(&k.Key, append(append(buf[:0], labelCapability...), signed...))
 }
 
-// receiptKey leaves out the operations and the greatest length: so the leader can derive it from
-// the chunk's row and the receipt alone.
+// receiptKey leaves out Ops and MaxLen, so the leader can derive the key from the chunk's row and
+// the receipt alone.
 func (k *ServerKey) receiptKey(s *lcfs.SessionID, h *ChunkHeader, e lcfs.Epoch, expiry int64) ReceiptKey {
 	var buf [maxMessage]byte
 	msg := append(append(append(buf[:0], labelReceiptKey...), s[:]...), h[:]...)
@@ -78,8 +78,8 @@ func (k *ServerKey) receiptKey(s *lcfs.SessionID, h *ChunkHeader, e lcfs.Epoch, 
 	return ReceiptKey(hmac256(&k.Key, msg))
 }
 
-// OpenCapability checks a capability that a peer has shown; Permits then judges what it is used
-// for. now is master time. wire is not kept. Kinds Unauthenticated, VersionMismatch.
+// OpenCapability verifies a capability that a peer has shown; Permits then checks each use of it.
+// now is master time. OpenCapability does not keep wire. Kinds Unauthenticated, VersionMismatch.
 func (s *ServerKeys) OpenCapability(wire []byte, now time.Time) (c Capability, receiptKey ReceiptKey, err error) {
 	const op = "open capability"
 	r := fields.Read(wire)

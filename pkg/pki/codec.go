@@ -6,7 +6,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The labels that keep purposes apart. No two under one key begin alike.
+// These labels keep the purposes of a key apart. Under one key, no label is a prefix of another.
 const (
 	labelServerKey  = "lcfs/v1/server-key"
 	labelTicket     = "lcfs/v1/ticket"

@@ -13,7 +13,7 @@ import (
 const FrameMACSize = 16
 
 // ChannelKeys derives the keys of a data connection's two directions from the ticket's secret and
-// what both ends drew at random for this connection.
+// the random nonces of both ends.
 func ChannelKeys(secret [32]byte, clientNonce, serverNonce [16]byte) (toServer, toClient [32]byte) {
 	derive := func(label string) [32]byte {
 		var buf [maxMessage]byte
@@ -34,7 +34,7 @@ type FrameMAC struct {
 	scratch []byte // ciphertext of the header, tag
 }
 
-// NewFrameMAC takes a key from ChannelKeys.
+// NewFrameMAC returns a FrameMAC for a key from ChannelKeys.
 func NewFrameMAC(key [32]byte) (*FrameMAC, error) {
 	block, err := aes.NewCipher(key[:])
 	if err != nil {

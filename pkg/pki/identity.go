@@ -32,21 +32,20 @@ const (
 	maxIdentityFile = 64 << 10
 )
 
-// Identity is what a process shows to others: a certificate of one cluster with its key,
-// and that cluster's CA. Its fields never change; Current has those of the newest
-// certificate. Safe for concurrent use.
+// Identity is a process's certificate with its private key, and the CA of its cluster. The fields
+// never change; Current returns the identity with the newest certificate. Safe for concurrent use.
 type Identity struct {
-	// with its private key; the chain holds the CA too, for those who know only its fingerprint
+	// with its private key; the chain includes the CA, for peers that know only its fingerprint
 	Cert tls.Certificate
 	CA   *x509.Certificate
 	CID  lcfs.ClusterID
 	Role lcfs.Role
 	ID   string // a server's lcfs.ServerID, or a client's member name
 
-	// a master's, while the cluster's authority is being replaced; else nil
+	// set in a master while the cluster's authority is being replaced; else nil
 	Former  *Former
 	adopted atomic.Pointer[Identity] // see Adopt
-	checked checked                  // by CA
+	checked checked                  // certificates that were verified against CA
 }
 
 // NewKeyAndCSR makes a private key, which never leaves the machine, and the request (DER)
@@ -71,10 +70,10 @@ func newCSR(key crypto.PrivateKey) ([]byte, error) {
 // CSR returns a request for another certificate for i's key.
 func (i *Identity) CSR() ([]byte, error) { return newCSR(i.Cert.PrivateKey) }
 
-// NewIdentity puts together what an enrolled machine has: its key, and from the master its
-// certificate and the CA's (DER). It checks that they belong together; whoever enrolled has checked
-// Fingerprint(CA) by using EnrolTLS, and compares it with the token's once more. Kind
-// Unauthenticated otherwise.
+// NewIdentity builds an enrolled machine's identity from its key, its certificate and the CA's
+// certificate (DER). Kind Unauthenticated if they do not belong together. NewIdentity trusts the
+// CA: an enrolling caller checks Fingerprint(CA) through EnrolTLS, and compares it with the token
+// once more.
 func NewIdentity(key crypto.Signer, certDER, caDER []byte) (*Identity, error) {
 	ca, cid, err := parseCACert(bytes.Clone(caDER))
 	if err != nil {
@@ -101,8 +100,7 @@ func NewIdentity(key crypto.Signer, certDER, caDER []byte) (*Identity, error) {
 	}, nil
 }
 
-// Save writes the identity to dir/identity.pem, mode 0600. It has taken effect, durably, or not at
-// all.
+// Save writes the identity to dir/identity.pem atomically and durably, with mode 0600.
 func (i *Identity) Save(dir string) error {
 	const op = "save identity"
 	key, err := x509.MarshalPKCS8PrivateKey(i.Cert.PrivateKey)
@@ -123,8 +121,8 @@ func (i *Identity) Save(dir string) error {
 	return nil
 }
 
-// Load reads what Save wrote. Kinds: NotFound if dir has no identity, AccessDenied if others can
-// read the file, VersionMismatch, Corrupt.
+// Load reads the identity that Save wrote to dir. Kinds: NotFound if dir has no identity,
+// AccessDenied if other users have access to the file, VersionMismatch, Corrupt.
 func Load(dir string) (*Identity, error) {
 	const op = "load identity"
 	path := filepath.Join(dir, IdentityFile)

@@ -12,22 +12,22 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// TicketKey is the masters' common secret of the data plane. It is state of the
-// masters and never leaves them.
+// TicketKey is the masters' shared secret for the data plane. It is part of their state, and never
+// leaves them.
 type TicketKey [32]byte
 
-// NewTicketKey draws a key.
+// NewTicketKey returns a random key.
 func NewTicketKey() (k TicketKey) { rand.Read(k[:]); return }
 
-// ServerKey is what a chunkserver shares with the masters for one hour. It comes to the chunkserver
-// on its control stream only. A value; safe for concurrent use.
+// ServerKey is the key that a chunkserver shares with the masters for one hour. It travels only on
+// the chunkserver's control stream. A value; safe for concurrent use.
 type ServerKey struct {
 	Hour int64 // hours since 1970; Hour gives it
 	Key  [32]byte
 }
 
-// MaxCredentialLife is how long after its signing a ticket or capability is accepted for certain;
-// later expiries are cut short by the rolling of the keys.
+// MaxCredentialLife is how long after its signing a ticket or capability is certain to be accepted.
+// The rollover of keys cuts a later expiry short.
 const MaxCredentialLife = 2 * time.Hour
 
 const (
@@ -39,7 +39,7 @@ const (
 // Hour returns the number of t's hour, by which keys are named.
 func Hour(t time.Time) int64 { return t.Unix() / 3600 }
 
-// Server derives the key of a chunkserver for an hour. 0.3 µs; the masters may keep it or not.
+// Server derives the key of a chunkserver for an hour. It takes 0.3 µs, so callers need no cache.
 func (k TicketKey) Server(id lcfs.ServerID, hour int64) ServerKey {
 	var buf [maxMessage]byte
 	msg := fields.AppendBytes(append(buf[:0], labelServerKey...), id)
@@ -47,9 +47,9 @@ func (k TicketKey) Server(id lcfs.ServerID, hour int64) ServerKey {
 	return ServerKey{Hour: hour, Key: hmac256((*[32]byte)(&k), msg)}
 }
 
-// Leader returns the proof that there was a leader of this incarnation and term. Chunkservers keep
-// it for masters that were restored from a backup, who know neither, and must not believe everybody
-// that they are outdated.
+// Leader returns a proof that there was a leader with this incarnation and term. Chunkservers keep
+// the proof for masters that are restored from a backup. Such masters know neither number, and must
+// not believe an unproven claim that they are outdated.
 func (k TicketKey) Leader(incarnation uint32, term uint64) (proof [16]byte) {
 	var buf [maxMessage]byte
 	msg := binary.BigEndian.AppendUint32(append(buf[:0], labelLeader...), incarnation)
@@ -57,8 +57,8 @@ func (k TicketKey) Leader(incarnation uint32, term uint64) (proof [16]byte) {
 	return [16]byte(sum[:])
 }
 
-// Position returns the proof that the masters have applied a command: the one at an index of their
-// log, made at a time. Mounts and chunkservers keep it for later leaders.
+// Position returns a proof that the masters have applied the command with this log index and time.
+// Mounts and chunkservers keep the proof for later leaders.
 func (k TicketKey) Position(incarnation uint32, index uint64, time int64) (proof [16]byte) {
 	var buf [maxMessage]byte
 	msg := binary.BigEndian.AppendUint32(append(buf[:0], labelPosition...), incarnation)
@@ -67,7 +67,7 @@ func (k TicketKey) Position(incarnation uint32, index uint64, time int64) (proof
 	return [16]byte(sum[:])
 }
 
-// Gossip returns the key of the gossip once these servers have left, in the order of their names.
+// Gossip returns the gossip key for the time after these servers have left. left is sorted by name.
 func (k TicketKey) Gossip(left []lcfs.ServerID) [32]byte {
 	h := sha256.New()
 	for _, id := range left {
@@ -77,11 +77,11 @@ func (k TicketKey) Gossip(left []lcfs.ServerID) [32]byte {
 	return hmac256((*[32]byte)(&k), h.Sum(append(buf[:0], labelGossip...)))
 }
 
-// Page returns the key of the links that open the masters' page.
+// Page returns the key of the links that open the masters' dashboard.
 func (k TicketKey) Page() [32]byte { return hmac256((*[32]byte)(&k), []byte(labelPage)) }
 
-// ServerKeys derives all keys that a chunkserver has to have now: the last two hours', this one's
-// and the next. The leader sends them when a control stream begins and at each new hour.
+// ServerKeys derives all keys that a chunkserver needs now: for the last two hours, this hour and
+// the next. The leader sends them when a control stream begins, and at each new hour.
 func (k TicketKey) ServerKeys(id lcfs.ServerID, now time.Time) []ServerKey {
 	keys := make([]ServerKey, 0, keyHours)
 	for h := Hour(now) - keyHoursBack; h <= Hour(now)+keyHoursAhead; h++ {
@@ -90,18 +90,18 @@ func (k TicketKey) ServerKeys(id lcfs.ServerID, now time.Time) []ServerKey {
 	return keys
 }
 
-// ServerKeys is the keyring of one chunkserver: it opens what the masters signed for that
-// server. Safe for concurrent use.
+// ServerKeys holds the hourly keys of one chunkserver, and verifies the tickets and capabilities
+// for that server. Safe for concurrent use.
 type ServerKeys struct {
 	server lcfs.ServerID
 
 	mu   sync.RWMutex
 	keys [keyHours]ServerKey // by hour modulo keyHours; guarded by mu
-	// sessions, and the hour in which End was told of each; guarded by mu
+	// ended sessions, each with the hour of the call of End; guarded by mu
 	ended map[lcfs.SessionID]int64
 }
 
-// NewServerKeys makes an empty keyring, which refuses everything until Set.
+// NewServerKeys returns a ServerKeys without keys, which refuses all credentials until Set.
 func NewServerKeys(server lcfs.ServerID) *ServerKeys {
 	return &ServerKeys{server: server, ended: map[lcfs.SessionID]int64{}}
 }
@@ -117,8 +117,8 @@ func (s *ServerKeys) Set(keys ...ServerKey) {
 	}
 }
 
-// End refuses the tickets of sessions from now on, which is master time. It forgets them when no
-// key is accepted any more with which a master can have signed for them.
+// End refuses the tickets of these sessions from now on; now is master time. It forgets a session
+// once all keys that may have signed its tickets have expired.
 func (s *ServerKeys) End(now time.Time, sessions ...lcfs.SessionID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -128,8 +128,8 @@ func (s *ServerKeys) End(now time.Time, sessions ...lcfs.SessionID) {
 	}
 }
 
-// Ended reports whether t is the ticket of a session that was passed to End. Chunkservers have no
-// sessions: whatever a client may call its own does not concern them.
+// Ended reports whether t is the ticket of a session that was passed to End. It is always false for
+// a chunkserver's ticket, so a client cannot end one by its choice of session id.
 func (s *ServerKeys) Ended(t *Ticket) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

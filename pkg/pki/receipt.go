@@ -11,8 +11,8 @@ import (
 const receiptVersion = 1
 
 // Receipt is a chunkserver's signed statement that a replica's first bytes are synced and have a
-// certain root. It names neither length nor root: whoever checks it says what it should be a
-// receipt for.
+// certain root. The receipt contains neither length nor root: the verifier supplies the values that
+// it expects.
 type Receipt struct {
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
@@ -23,7 +23,7 @@ type Receipt struct {
 }
 
 // Receipt signs that length bytes of the chunk's file are synced on this server and have this root.
-// k and c are what OpenCapability gave.
+// k and c come from OpenCapability.
 func (k ReceiptKey) Receipt(c *Capability, nonce uint64, chunk lcfs.ChunkID, length int64, root lcfs.Hash) Receipt {
 	r := Receipt{Server: c.Server, Epoch: c.Epoch, Nonce: nonce, Hour: c.Hour, Expiry: c.Expiry}
 	r.MAC = k.receiptMAC(&r, chunk, length, &root)
@@ -40,8 +40,8 @@ func (k *ReceiptKey) receiptMAC(r *Receipt, chunk lcfs.ChunkID, length int64, ro
 	return [macSize]byte(sum[:macSize])
 }
 
-// Check verifies, for the mount, that r is the receipt, of the server and replica that k is for,
-// for these bytes. The caller compares r.Nonce with its request's. Kind Unauthenticated.
+// Check verifies, for a mount, that r is the receipt for these bytes from the server and replica
+// that k belongs to. The caller compares r.Nonce with its request's. Kind Unauthenticated.
 func (k ReceiptKey) Check(r *Receipt, chunk lcfs.ChunkID, length int64, root lcfs.Hash) error {
 	want := k.receiptMAC(r, chunk, length, &root)
 	if subtle.ConstantTimeCompare(r.MAC[:], want[:]) != 1 {
@@ -50,9 +50,9 @@ func (k ReceiptKey) Check(r *Receipt, chunk lcfs.ChunkID, length int64, root lcf
 	return nil
 }
 
-// CheckReceipt is Check for the leader: it derives the key from the chunk's row, before a command
-// that relies on r is proposed. It does not look at the expiry: what was synced stays synced. That
-// r.Server has a replica of r.Epoch is for the caller to see.
+// CheckReceipt is Check for the leader, which calls it before proposing a command that relies on r.
+// It derives the key from the chunk's row. It ignores the expiry, as synced bytes stay synced. The
+// caller checks that r.Server has a replica of r.Epoch.
 func (k TicketKey) CheckReceipt(r *Receipt, session lcfs.SessionID, header *ChunkHeader, chunk lcfs.ChunkID,
 	length int64, root lcfs.Hash) error {
 	server := k.Server(r.Server, r.Hour)
@@ -68,11 +68,11 @@ func (r *Receipt) appendSigned(b []byte) []byte {
 	return fields.AppendBytes(b, r.Server)
 }
 
-// Append adds r's bytes to b. Receipts can stand one behind the other.
+// Append appends the encoded receipt to b. Receipts can be concatenated.
 func (r *Receipt) Append(b []byte) []byte { return append(r.appendSigned(b), r.MAC[:]...) }
 
-// ParseReceipt reads one receipt from the front of b and returns what follows it. b is not kept.
-// Kinds Corrupt, VersionMismatch.
+// ParseReceipt decodes one receipt from the front of b, and returns the remaining bytes. The
+// receipt shares no memory with b. Kinds Corrupt, VersionMismatch.
 func ParseReceipt(b []byte) (r Receipt, rest []byte, err error) {
 	const op = "read receipt"
 	in := fields.Read(b)

@@ -10,32 +10,32 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// DefaultLife is how long a certificate lasts. It is renewed once a tenth of that is over, so a
-// machine can be off for years, and one whose lcfs is too old to renew works on. Who has to go is
-// shut out by name, not by waiting.
+// DefaultLife is the lifetime of a certificate. A certificate is renewed after a tenth of it, so a
+// machine can be off for years, and an lcfs that is too old to renew keeps working. The masters
+// shut a member out by name, not by expiry.
 const DefaultLife = 10 * 365 * 24 * time.Hour
 
-// left returns how much of a certificate's life remains, from 1 to 0, and less once it has ended. A
-// certificate is valid as long before it was issued as after, so that a clock which is wrong by
-// years keeps nobody out.
+// left returns the remaining fraction of a certificate's life: from 1 to 0, and negative once it
+// has expired. A certificate is valid as long before its issue as after, so that a machine whose
+// clock is wrong by years can still connect.
 func left(cert *x509.Certificate, now time.Time) float64 {
 	return float64(cert.NotAfter.Sub(now)) / float64(cert.NotAfter.Sub(cert.NotBefore)/2)
 }
 
-// Due reports whether a certificate is to be replaced by a new one. Those of older releases, which
-// are valid from the day before they were issued, always are.
+// Due reports whether a certificate should be renewed. Certificates of older releases, which are
+// valid from the day before their issue, are always due.
 func Due(cert *x509.Certificate, now time.Time) bool {
 	return left(cert, now) < 0.9 || now.Before(cert.NotBefore) ||
 		cert.NotAfter.Sub(cert.NotBefore) == DefaultLife+backdated
 }
 
-// Late reports whether a certificate is so near its end that renewing must have failed for long.
+// Late reports whether a certificate is so close to expiry that renewal must have failed for long.
 func Late(cert *x509.Certificate, now time.Time) bool { return left(cert, now) < 0.25 }
 
-// ErrEnded is in the error of Usable.
+// ErrEnded matches the error of Usable with errors.Is.
 var ErrEnded = errors.New("the certificate has ended")
 
-// Usable refuses an identity whose certificate has ended. Kind Unauthenticated.
+// Usable returns an error if the identity's certificate has expired. Kind Unauthenticated.
 func (i *Identity) Usable(now time.Time) error {
 	if end := i.Current().Cert.Leaf.NotAfter; now.After(end) {
 		return lcfs.E("use identity", lcfs.Unauthenticated, endedError{i.ID, end, now})
@@ -66,9 +66,9 @@ func (i *Identity) Current() *Identity {
 	return i
 }
 
-// Adopt has i show the certificate of next from the next connection on, also with
-// configurations that were made before. Kind Unauthenticated: next is somebody else, or not
-// valid by this machine's clock.
+// Adopt makes i show the certificate of next on new connections, also through existing TLS
+// configurations. Kind Unauthenticated: next has another cluster, role or name, or is not valid by
+// this machine's clock.
 func (i *Identity) Adopt(next *Identity, now time.Time) error {
 	const op = "renew certificate"
 	if next.CID != i.CID || next.Role != i.Role || next.ID != i.ID {
@@ -83,8 +83,8 @@ func (i *Identity) Adopt(next *Identity, now time.Time) error {
 	return nil
 }
 
-// VerifyEnded checks a certificate that may have ended, and returns its owner. csr must be signed
-// with its key, which proves that it comes from that machine. Kind Unauthenticated.
+// VerifyEnded verifies a certificate that may have expired, and returns its owner. csr must be
+// signed with the certificate's key, which proves that the owner sent it. Kind Unauthenticated.
 func (ca *CA) VerifyEnded(certDER, csr []byte) (role lcfs.Role, id string, err error) {
 	const op = "check ended certificate"
 	cert, err := x509.ParseCertificate(certDER)

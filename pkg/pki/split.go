@@ -14,30 +14,30 @@ import (
 )
 
 const (
-	// Whoever connects may keep the server waiting this long while they shake hands; without a
-	// certificate, in all that he wants: as long as who joins waits for a master.
+	// A peer may keep the server waiting this long during the handshake. For a peer without a
+	// certificate, the limit covers the whole connection. An enrolling machine waits as long for a
+	// master.
 	strangerLife   = 10 * time.Second
 	strangerPlaces = 4096
-	strangerBytes  = 32 << 10 // that he may send
-	// Handshakes that are worked on at once. After a leader change thousands want one: the others
-	// wait in order, so that those who have begun soon end, and the rest of the process gets its
-	// turn. Masters, without whom there is no leader, do not wait behind mounts.
+	strangerBytes  = 32 << 10 // bytes that an unauthenticated peer may send
+	// Handshakes that the server works on at once. After a leader change, thousands of peers
+	// connect. The rest wait in order, so that started handshakes end soon and the process has time
+	// for other work. Masters have their own queue, as no leader is elected without them.
 	handshakes     = 128
 	raftHandshakes = 16
-	// who is not heard for so long gives up his turn meanwhile
+	// a peer that is silent for this long gives up its turn until it sends again
 	turnPause = 100 * time.Millisecond
-	// after a failure that passes, such as too many open files
+	// after a temporary failure, such as too many open files
 	acceptPause = 50 * time.Millisecond
 )
 
-// Split serves gRPC and raft on one TLS listener: it shakes hands (cfg is from ServerTLS or
-// ServerTLSEnrol) and hands each connection, a *tls.Conn, to the listener of the protocol that
-// its client asked for. A gRPC server needs transport credentials that take the finished
-// handshake over: wire.ServerCreds. A client that has shown no certificate stays one of the
-// Strangers: its connection soon ends.
+// Split serves gRPC and raft on one TLS listener. It shakes hands with cfg, from ServerTLS or
+// ServerTLSEnrol, and passes each connection, a *tls.Conn, to the listener of the protocol that the
+// client asked for. A gRPC server needs wire.ServerCreds, which take over the finished handshake. A
+// client without a certificate stays under the limits of Strangers, so its connection soon ends.
 //
-// l belongs to the result: it is closed, and all goroutines have ended, when all listeners have
-// been closed. Until then connections for a closed one are refused.
+// Split owns l. Closing the last of the returned listeners closes l and waits for all goroutines.
+// Until then, connections for a closed listener are refused.
 func Split(l net.Listener, cfg *tls.Config) (grpc, raft net.Listener) {
 	s := newSplitter(l, cfg)
 	s.strange = s.grpc
@@ -66,7 +66,7 @@ func SplitLane(l net.Listener, cfg *tls.Config) (grpc, raft, enrol, lane net.Lis
 func newSplitter(l net.Listener, cfg *tls.Config) *splitter {
 	s := &splitter{l: l, cfg: cfg.Clone(), strangers: NewStrangers(strangerPlaces, strangerLife),
 		line: line{make(chan struct{}, handshakes)}, raftLine: line{make(chan struct{}, raftHandshakes)}}
-	s.cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) { // before anything is computed
+	s.cfg.GetConfigForClient = func(h *tls.ClientHelloInfo) (*tls.Config, error) { // runs before any cryptography
 		v := h.Conn.(*visitor)
 		v.line = &s.line
 		if slices.Contains(h.SupportedProtos, ProtoRaft) {
@@ -140,11 +140,11 @@ func (s *splitter) serve(raw *visitor) {
 	state := conn.ConnectionState()
 	known := len(state.PeerCertificates) > 0
 	if known && !raw.place.Leave() {
-		return // it took too long
+		return // the handshake took too long
 	}
 	raw.known.Store(known)
 	if !known {
-		raw.place.Waits() // also while he is served
+		raw.place.Waits() // the clock also runs while the peer is served
 	}
 	var to *part
 	switch {
@@ -156,7 +156,7 @@ func (s *splitter) serve(raw *visitor) {
 		to = s.raft
 	case state.NegotiatedProtocol == ProtoLane && known && s.lane != nil:
 		to = s.lane
-	default: // none at all, which the handshake lets pass, or raft with somebody who is nobody
+	default: // no protocol, which the handshake allows, or raft or a lane without a certificate
 		raw.Close()
 		return
 	}
@@ -165,7 +165,7 @@ func (s *splitter) serve(raw *visitor) {
 		return
 	case <-to.closed:
 	case <-s.ctx.Done():
-	case <-time.After(strangerLife): // as while a large state is read; the client may have gone
+	case <-time.After(strangerLife): // no Accept, as while a large state loads; the client may be gone
 	}
 	raw.Close()
 }
@@ -175,16 +175,16 @@ type visitor struct {
 	net.Conn
 	place *Stranger
 	known atomic.Bool
-	spent int64                // bytes read; of the one who reads
-	line  *line                // in which he waits for his turn; nil before the handshake and after it
-	turn  atomic.Pointer[line] // where it is his
+	spent int64                // bytes read; owned by the reading goroutine
+	line  *line                // the queue for its turns; nil before the handshake and after it
+	turn  atomic.Pointer[line] // the queue in which it has a turn now, or nil
 }
 
-// line has an item for each handshake that is worked on. All others wait in order.
+// line has an item for each handshake in progress. Further handshakes wait in order.
 type line struct{ turns chan struct{} }
 
-// takeTurn has the server work for a visitor who shakes hands. Later he has no turns, and all time
-// is his.
+// takeTurn waits for the visitor's turn, and stops its clock while the server works on the
+// handshake. After the handshake there are no turns, and the clock always runs.
 func (v *visitor) takeTurn() {
 	if v.line == nil {
 		return
@@ -253,7 +253,7 @@ func (p *part) Accept() (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-// Close ends this part. The last one to close waits for what is still running.
+// Close ends this part. Closing the last part also waits for the splitter's goroutines.
 func (p *part) Close() (err error) {
 	p.once.Do(func() {
 		close(p.closed)

@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// undisturbed is how long a stranger may keep the server waiting although others wait for a place.
+// undisturbed is how long a stranger may keep the server waiting while other connections wait for a
+// place.
 const undisturbed = time.Second
 
-// Strangers limits the connections of a server whose peers have not been authenticated yet: their
-// number, and how long each may keep the server waiting. They cannot keep others out by taking all
-// places: who has been waited for the longest has to make room. Nobody has to because the server is
-// busy, if that says when it works (Stranger.Works).
+// Strangers limits a server's unauthenticated connections: their number, and how long each may keep
+// the server waiting. Strangers cannot block a server by taking all places: the connection that has
+// kept the server waiting longest is evicted. Time in which the server itself works
+// (Stranger.Works) does not count.
 type Strangers struct {
 	life   time.Duration
 	places chan struct{}
@@ -21,25 +22,24 @@ type Strangers struct {
 	all    []*Stranger // guarded by mu
 }
 
-// NewStrangers allows places connections at once, each of which may be waited for as long as life.
+// NewStrangers allows places connections at once. Each may keep the server waiting for life.
 func NewStrangers(places int, life time.Duration) *Strangers {
 	return &Strangers{life: life, places: make(chan struct{}, places)}
 }
 
-// Stranger is one of these connections.
+// Stranger is an unauthenticated connection.
 type Stranger struct {
 	conn net.Conn
 	of   *Strangers
 	end  *time.Timer
-	// the server has waited for him that long before, and waits since; zero: it works for him. Both
-	// guarded by the mu of all
+	// waited is the server's earlier waiting time for this peer. since is the start of the present
+	// wait, and zero while the server works. Both are guarded by of.mu.
 	waited time.Duration
 	since  time.Time
 }
 
-// Enter registers a fresh connection, for whose peer the server waits from now on. It waits for a
-// place, which takes a second at most if the others do nothing, and closes the connection when its
-// time is up.
+// Enter registers a new connection, and starts its clock. Enter waits for a free place, which takes
+// at most a second if the other strangers are idle. The connection is closed when its time is up.
 func (s *Strangers) Enter(conn net.Conn) *Stranger {
 	for {
 		select {
@@ -64,8 +64,8 @@ func (s *Strangers) add(conn net.Conn) *Stranger {
 	return g
 }
 
-// makeRoom ends whoever has been waited for the longest, if that is too long, and returns when to
-// look again.
+// makeRoom evicts the stranger that has kept the server waiting longest, if that exceeds
+// undisturbed. It returns the time until the next check.
 func (s *Strangers) makeRoom() time.Duration {
 	var slowest *Stranger
 	var most time.Duration
@@ -76,14 +76,14 @@ func (s *Strangers) makeRoom() time.Duration {
 		}
 	}
 	s.mu.Unlock()
-	if most < undisturbed { // the server may work for him, so that he stays just below
+	if most < undisturbed { // the server may be working, so the time stays just below the limit
 		return max(undisturbed-most, undisturbed/100)
 	}
 	slowest.expire(undisturbed)
 	return 0
 }
 
-// kept returns how long the server has waited for him. The mu of all is held.
+// kept returns how long the server has waited for this peer. of.mu is held.
 func (g *Stranger) kept() time.Duration {
 	if g.since.IsZero() {
 		return g.waited
@@ -101,10 +101,10 @@ func (g *Stranger) expire(limit time.Duration) {
 	}
 }
 
-// Works says that the server has something to do for him, which does not count as his time.
+// Works stops the peer's clock: the server is working for it.
 func (g *Stranger) Works() { g.wait(time.Time{}) }
 
-// Waits says that the server can do no more before it hears from him.
+// Waits starts the peer's clock: the server can do no more until the peer sends.
 func (g *Stranger) Waits() { g.wait(time.Now()) }
 
 func (g *Stranger) wait(since time.Time) {
@@ -118,8 +118,8 @@ func (g *Stranger) wait(since time.Time) {
 	}
 }
 
-// Leave frees the place: the peer has been authenticated, or has gone. It may be called again. It
-// returns false if the connection had to end before, or the place is free already.
+// Leave frees the place of a peer that is authenticated or gone. It may be called again. It returns
+// false if the connection was evicted or timed out, or if the place is free already.
 func (g *Stranger) Leave() bool {
 	s := g.of
 	s.mu.Lock()

@@ -89,7 +89,7 @@ func TestSplitStrangers(t *testing.T) {
 	}
 }
 
-// Whoever takes all places keeps nobody out.
+// A peer that takes all places cannot keep other peers out.
 func TestStrangersMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(2, 5*time.Second)

@@ -12,15 +12,15 @@ import (
 
 const labelHolder = "lcfs/v1/certificate-holder"
 
-// Former is what a master accepts besides its own certificate while the cluster's authority is
+// Former holds the old authority, which a master still accepts while the cluster's authority is
 // being replaced.
 type Former struct {
 	CA *x509.Certificate // the old authority
-	// Fingerprint and Holder of those of its certificates that still count; whoever has its key can
-	// make others
+	// Fingerprint and Holder of the old certificates that are still accepted. A thief of the old
+	// authority's key could issue further ones.
 	Known map[[32]byte]bool
-	// that it has made for this master, for those who know no other authority yet; nil
-	// if this master came later
+	// this master's certificate from the old authority, for peers that know no other yet; nil if
+	// the master joined later
 	Own *tls.Certificate
 }
 
@@ -28,7 +28,7 @@ type Former struct {
 func (ca *CA) Successor() (*CA, error) {
 	from := time.Now().Add(-backdated)
 	if first := ca.cert.NotBefore.Add(time.Second); from.Before(first) {
-		from = first // it shows which one followed on which
+		from = first // NotBefore shows which authority is newer
 	}
 	next, err := newAuthority(ca.cid, from)
 	if err != nil {
@@ -40,11 +40,12 @@ func (ca *CA) Successor() (*CA, error) {
 // Issued reports whether the authority has signed a certificate.
 func (ca *CA) Issued(cert *x509.Certificate) bool { return cert.CheckSignatureFrom(ca.cert) == nil }
 
-// Holder returns a hash of whose a certificate is and of the key, which stay the same when a master
-// renews its own.
+// Holder returns a hash of a certificate's name and public key. Both stay the same when a master
+// renews its own certificate.
 func Holder(cert *x509.Certificate) [32]byte {
-	b := append([]byte(labelHolder), cert.RawSubjectPublicKeyInfo...) // which says how long it is
-	for _, uri := range cert.URIs {                                   // one, or peerName refuses it
+	b := append([]byte(labelHolder), cert.RawSubjectPublicKeyInfo...) // DER, which encodes its own length
+	// exactly one, or peerName refuses the certificate
+	for _, uri := range cert.URIs {
 		b = append(b, uri.String()...)
 	}
 	return sha256.Sum256(b)
@@ -54,7 +55,7 @@ func (f *Former) knows(cert *x509.Certificate) bool {
 	return f.Known[Fingerprint(cert)] || f.Known[Holder(cert)]
 }
 
-// Trusts returns an error for a certificate that does not count. Kind Unauthenticated.
+// Trusts returns an error unless i accepts the certificate for this use. Kind Unauthenticated.
 func (i *Identity) Trusts(cert *x509.Certificate, as x509.ExtKeyUsage) error {
 	if b := i.Former; b != nil && b.knows(cert) && verify(cert, b.CA, as) == nil {
 		return nil
@@ -66,7 +67,7 @@ func (i *Identity) Trusts(cert *x509.Certificate, as x509.ExtKeyUsage) error {
 // they know. Older releases send the address or nothing.
 func authorityName(fingerprint [32]byte) string { return "ca-" + hex.EncodeToString(fingerprint[:8]) }
 
-// shownTo returns the certificate for somebody who knows the authority with this name.
+// shownTo returns the certificate to show to a peer that knows the authority with this name.
 func (i *Identity) shownTo(name string) *tls.Certificate {
 	if b := i.Former; b != nil && b.Own != nil && name != authorityName(Fingerprint(i.CA)) {
 		return b.Own
@@ -74,8 +75,8 @@ func (i *Identity) shownTo(name string) *tls.Certificate {
 	return &i.Cert
 }
 
-// explain returns a better error for a server that claims to be of the same cluster but has another
-// authority. It is not trusted either way.
+// explain returns a clearer error for a server that claims the same cluster but has another
+// authority. The server is refused either way.
 func (i *Identity) explain(chain []*x509.Certificate, err error) error {
 	const op = "check server"
 	if len(chain) < 2 {

@@ -13,17 +13,16 @@ const ticketVersion = 1
 // Ticket lets its holder open data connections to one chunkserver.
 type Ticket struct {
 	Server lcfs.ServerID
-	// of a client; of a chunkserver what tells its tickets from those of others, or zero
+	// a client's session; for a chunkserver, a value that sets its tickets apart, or zero
 	Session lcfs.SessionID
 	Role    lcfs.Role // client, or chunkserver for the next one in a chain and for copies
-	// master time, milliseconds since 1970; a connection that is open stays open, unless the
-	// session ends
+	// master time, milliseconds since 1970; an open connection outlives it, unless the session ends
 	Expiry int64
 }
 
 // Ticket returns the ticket's bytes, which travel in the clear, and the secret for ChannelKeys,
-// which the master sends to the holder on its control stream. The bytes carry no check of their
-// own: whoever changes them does not know the secret that the server derives from them.
+// which the master sends to the holder on its control stream. The bytes have no MAC of their own: a
+// peer that changes them does not know the secret that the server derives from them.
 func (k ServerKey) Ticket(t Ticket) (wire []byte, secret [32]byte) {
 	common := NewCommon(k.Hour, t)
 	wire = common.For(t.Server)
@@ -35,13 +34,13 @@ func (k *ServerKey) ticketSecret(wire []byte) [32]byte {
 	return hmac256(&k.Key, append(append(buf[:0], labelTicket...), wire...))
 }
 
-// Common is what the tickets of one holder have in common: all but the name of the server, which
-// comes last. So the masters send it once, and for each server only a secret: the holder makes the
-// tickets. Who knows the secret for one server can say nothing about that for another, as each
-// follows from a key that only the masters and that server have.
+// Common is the part that all tickets of one holder share: everything but the server's name, which
+// comes last. The masters send it once, with one secret for each server, and the holder builds the
+// tickets. The secret for one server reveals nothing about that for another, as each derives from a
+// key that only the masters and that server have.
 type Common [30]byte
 
-// NewCommon returns what tickets that are signed with the keys of an hour have in common with t.
+// NewCommon returns the common part of t, for tickets signed with the keys of an hour.
 func NewCommon(hour int64, t Ticket) Common {
 	b := binary.BigEndian.AppendUint32([]byte{ticketVersion}, uint32(hour))
 	b = append(append(b, byte(t.Role)), t.Session[:]...)
@@ -63,8 +62,8 @@ func (k *ServerKey) Secret(c *Common, server lcfs.ServerID) [32]byte {
 	return k.ticketSecret(c.append(buf[:0], server))
 }
 
-// Ticket returns what c says, and the hour with whose keys its tickets are signed. It is for the
-// masters, who have made c, but may have got it back from somebody else.
+// Ticket decodes c, and returns the hour whose keys sign its tickets. It is for the masters, which
+// made c but may have got it back from an untrusted peer.
 func (c *Common) Ticket() (t Ticket, hour int64) {
 	r := fields.Read(c[1:])
 	hour, t.Role = int64(r.U32()), lcfs.Role(r.U8())
@@ -73,8 +72,8 @@ func (c *Common) Ticket() (t Ticket, hour int64) {
 	return t, hour
 }
 
-// OpenTicket reads a ticket that a peer has shown and derives its secret. The peer has proved
-// nothing until its first frame under ChannelKeys checks. now is master time. Kinds
+// OpenTicket decodes a ticket that a peer has shown, and derives its secret. The peer is
+// authenticated only when its first frame verifies under ChannelKeys. now is master time. Kinds
 // Unauthenticated, VersionMismatch.
 func (s *ServerKeys) OpenTicket(wire []byte, now time.Time) (t Ticket, secret [32]byte, err error) {
 	const op = "open ticket"

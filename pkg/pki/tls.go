@@ -12,7 +12,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// What a client asks for in the handshake (ALPN); Split tells connections apart by it.
+// The protocols that a client asks for in the handshake (ALPN). Split routes connections by them.
 const (
 	ProtoGRPC = "h2"
 	ProtoRaft = "lcfs-raft"
@@ -28,7 +28,8 @@ func (i *Identity) ServerTLS(roles ...lcfs.Role) *tls.Config {
 }
 
 // ServerTLSEnrol is ServerTLS that also admits clients without a certificate, for enrolment. Each
-// service then asks Peer, which fails for them, and lets nothing but the enrolment through.
+// service must then call Peer, which fails for such clients, and allow them nothing but the
+// enrolment.
 func (i *Identity) ServerTLSEnrol(roles ...lcfs.Role) *tls.Config {
 	return i.serverTLS(tls.RequestClientCert, roles)
 }
@@ -44,9 +45,9 @@ func (i *Identity) serverTLS(auth tls.ClientAuthType, roles []lcfs.Role) *tls.Co
 		NextProtos:             []string{ProtoGRPC, ProtoRaft, ProtoLane},
 		ClientAuth:             auth,
 		VerifyConnection: func(s tls.ConnectionState) error {
-			// the standard check knows one set of authorities for ever
+			// the standard check cannot follow a change of authority
 			if len(s.PeerCertificates) == 0 {
-				return nil // only by ServerTLSEnrol
+				return nil // only with ServerTLSEnrol
 			}
 			if err := i.Current().Trusts(s.PeerCertificates[0], x509.ExtKeyUsageClientAuth); err != nil {
 				return err
@@ -60,9 +61,9 @@ func (i *Identity) serverTLS(auth tls.ClientAuthType, roles []lcfs.Role) *tls.Co
 	}
 }
 
-// ClientTLS returns the configuration of one connection to a server of this cluster with that role
-// and, if id is not "", that id. Host names are not looked at. protos is what to speak, ProtoGRPC
-// if none is given.
+// ClientTLS returns the configuration of one connection to a server of this cluster. The server
+// must have that role and, unless id is "", that id. Host names are ignored. protos lists the
+// protocols to offer; the default is ProtoGRPC.
 func (i *Identity) ClientTLS(role lcfs.Role, id string, protos ...string) *tls.Config {
 	var knows atomic.Value // the name of the authority that the server knows, a string
 	cfg := clientTLS(func(chain []*x509.Certificate) error {
@@ -80,14 +81,14 @@ func (i *Identity) ClientTLS(role lcfs.Role, id string, protos ...string) *tls.C
 	cfg.ServerName = authorityName(Fingerprint(i.Current().CA))
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate,
 		error) {
-		name, _ := knows.Load().(string) // the server has shown its own first
+		name, _ := knows.Load().(string) // the server has shown its certificate first
 		return i.Current().shownTo(name), nil
 	}
 	return cfg
 }
 
-// EnrolTLS returns the configuration of a machine that has nothing but a token: it trusts a master
-// of the cluster whose CA has that fingerprint, and nobody else, and shows no certificate.
+// EnrolTLS returns the configuration for a machine that has only a token. It shows no certificate,
+// and trusts only the masters of the cluster whose CA has that fingerprint.
 func EnrolTLS(caFingerprint [32]byte) *tls.Config {
 	cfg := clientTLS(func(chain []*x509.Certificate) error {
 		for _, ca := range chain[1:] {
@@ -110,7 +111,7 @@ func EnrolTLS(caFingerprint [32]byte) *tls.Config {
 	return cfg
 }
 
-// clientTLS leaves the whole judgement to check, which gets at least one certificate. The standard
+// clientTLS leaves all verification to check, which gets at least one certificate. The standard
 // check is off because it insists on a host name; the handshake still proves that the server holds
 // the first certificate's key.
 func clientTLS(check func(chain []*x509.Certificate) error, protos []string) *tls.Config {
@@ -141,14 +142,14 @@ func verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
 
 const maxChecked = 16 << 10
 
-// checked are the certificates that were found good: whoever connects shows his again with each
-// stream. The zero value has none.
+// checked caches verified certificates, as a peer shows its certificate again with each stream. The
+// zero value is empty.
 type checked struct {
 	mu   sync.Mutex
 	good map[[33]byte]bool // by fingerprint and use; guarded by mu
 }
 
-// verify is like the function. ca is always the same.
+// verify is the function verify with a cache. ca must be the same in each call.
 func (c *checked) verify(cert, ca *x509.Certificate, as x509.ExtKeyUsage) error {
 	fingerprint := Fingerprint(cert)
 	key := [33]byte(append(fingerprint[:], byte(as)))
@@ -178,9 +179,9 @@ func checkName(cert *x509.Certificate, cid lcfs.ClusterID, role lcfs.Role, id st
 	return err
 }
 
-// Peer returns who is at the other end. s must come from a finished handshake under one of this
-// package's configs, which has verified what Peer reads. Kind Unauthenticated: the client has shown
-// no certificate (ServerTLSEnrol).
+// Peer returns the role and id of the other end. s must come from a finished handshake with one of
+// this package's configurations, which has verified the certificate. Kind Unauthenticated: the
+// client has shown no certificate (ServerTLSEnrol).
 func Peer(s tls.ConnectionState) (role lcfs.Role, id string, err error) {
 	if len(s.PeerCertificates) == 0 {
 		return 0, "", lcfs.Errorf("identify peer", lcfs.Unauthenticated, "it has shown no certificate")

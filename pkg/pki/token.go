@@ -22,7 +22,7 @@ const (
 	maxTokenAddrs = 8
 )
 
-// Without letters that look like digits, and all of one case, so that it survives being read aloud.
+// tokenText has one case and no digits that look like letters, so a token can be read aloud.
 var tokenText = base32.StdEncoding.WithPadding(base32.NoPadding)
 
 // Token lets one machine join a cluster, once. Its text is a secret until it is used: do not log a
@@ -37,10 +37,11 @@ type Token struct {
 	Expiry        time.Time // whole seconds
 }
 
-// NewTokenSecret draws a secret.
+// NewTokenSecret returns a random secret.
 func NewTokenSecret() (s [16]byte) { rand.Read(s[:]); return }
 
-// TokenHash returns what the masters keep of a token's secret, and look it up by.
+// TokenHash returns the hash of a token's secret. The masters store and look up tokens by this
+// hash.
 func TokenHash(secret [16]byte) [32]byte {
 	return sha256.Sum256(append([]byte(labelJoinHash), secret[:]...))
 }
@@ -62,7 +63,7 @@ func (t Token) String() string {
 		b = fields.AppendBytes(b, t.VID[:])
 	}
 	for _, addr := range t.Masters[:min(len(t.Masters), maxTokenAddrs)] {
-		if len(addr) <= maxTokenAddr { // nothing longer can be reached
+		if len(addr) <= maxTokenAddr { // a longer address cannot be reached
 			b = fields.AppendBytes(b, addr)
 		}
 	}
@@ -75,9 +76,9 @@ func tokenChecksum(b []byte) [tokenSum]byte {
 	return [tokenSum]byte(sum[:tokenSum])
 }
 
-// ParseToken reads a token's text; case, white space and line breaks do not matter. Kind Invalid:
-// it was mistyped or cut off, which is not the same as a token that the masters do not know.
-// VersionMismatch: a newer lcfs made it.
+// ParseToken parses a token's text; case, white space and line breaks do not matter. Kinds: Invalid
+// if the text was mistyped or cut off, as opposed to a token that the masters do not know;
+// VersionMismatch if a newer lcfs made it.
 func ParseToken(s string) (Token, error) {
 	const op = "read token"
 	if len(s) > maxTokenText {
@@ -99,7 +100,7 @@ func ParseToken(s string) (Token, error) {
 	}
 	text = strings.ToUpper(text)
 	b, err := tokenText.DecodeString(text)
-	// what is left over of its last letters does not count for DecodeString
+	// DecodeString ignores the spare bits of the last letters, so encode again and compare
 	if err != nil || len(b) < tokenSum || tokenText.EncodeToString(b) != text {
 		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "mistyped or cut off")
 	}

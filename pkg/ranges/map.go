@@ -7,7 +7,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Slicer is a value that knows what becomes of it when its run is cut.
+// Slicer is a value that can be cut together with its run.
 type Slicer[V any] interface {
 	// Slice returns the value for the part [off, off+length) of the run, off counted
 	// from the run's beginning.
@@ -81,8 +81,8 @@ func (m *Map[V]) Gaps(r lcfs.Range) []lcfs.Range {
 	return gaps
 }
 
-// Put sets the value of r, over what is there. Parts of other runs that it takes away are returned,
-// as Cut does. r.Len of 0 changes nothing.
+// Put sets the value of r, and returns the parts of other runs that it overwrites, as Cut does. An
+// empty r changes nothing.
 func (m *Map[V]) Put(r lcfs.Range, v V) []Item[V] {
 	if r.Len <= 0 {
 		return nil
@@ -93,8 +93,8 @@ func (m *Map[V]) Put(r lcfs.Range, v V) []Item[V] {
 	return gone
 }
 
-// Cut takes r out of the map and returns what was there, cut to r, ascending. What remains of runs
-// that reach beyond r is sliced too.
+// Cut removes r from the map, and returns the removed runs, trimmed to r, in ascending order. Runs
+// that reach beyond r stay in the map, sliced.
 func (m *Map[V]) Cut(r lcfs.Range) []Item[V] {
 	i, j := m.find(r)
 	if i == j || r.Len <= 0 {
@@ -117,7 +117,7 @@ func (m *Map[V]) Cut(r lcfs.Range) []Item[V] {
 	return gone
 }
 
-// CutAll is Cut for many ranges, ascending and disjoint. What lies behind them moves only once.
+// CutAll is Cut for many ranges, ascending and disjoint. It shifts the later runs only once.
 func (m *Map[V]) CutAll(list []lcfs.Range) (gone []Item[V]) {
 	if len(list) == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (m *Map[V]) CutAll(list []lcfs.Range) (gone []Item[V]) {
 	return gone
 }
 
-// Add puts runs, ascending, where there are none.
+// Add inserts ascending runs, which must not overlap the map's runs.
 func (m *Map[V]) Add(runs []Item[V]) {
 	if len(runs) == 0 {
 		return

@@ -7,7 +7,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Sums is what an inode's authenticator holds besides the MAC.
+// Sums holds the digests in an inode's authenticator.
 type Sums struct {
 	// of a directory's dentries, or of a file's window 0 and its list of other windows
 	Rows   Digest
@@ -15,8 +15,8 @@ type Sums struct {
 }
 
 const (
-	// authMAC is the first byte of an authenticator: a MAC of key holders. Signatures will be
-	// another type.
+	// authMAC is the first byte of an authenticator that is a MAC under the volume's keys.
+	// Signatures will be another type.
 	authMAC = 1
 	// AuthSize and WindowAuthSize are the lengths of authenticators of type 1. Leave room for 4
 	// KiB: signatures are longer.
@@ -36,8 +36,8 @@ func (k *Keys) Authenticate(fields []byte, p Sums) []byte {
 	return out
 }
 
-// Verify checks an inode's authenticator and gives the digests in it. Kind Corrupt, also if auth is
-// empty.
+// Verify checks an inode's authenticator and returns the digests in it. Kind Corrupt, also if auth
+// is empty.
 func (k *Keys) Verify(fields, auth []byte) (Sums, error) {
 	var b [AuthSize]byte
 	if err := k.verify("verify inode", labelInode, fields, auth, b[:]); err != nil {
@@ -55,7 +55,7 @@ func (k *Keys) AuthenticateWindow(fields []byte, d Digest) []byte {
 	return out
 }
 
-// VerifyWindow checks a window's authenticator and gives the digest in it. Kind Corrupt.
+// VerifyWindow checks a window's authenticator and returns the digest in it. Kind Corrupt.
 func (k *Keys) VerifyWindow(fields, auth []byte) (Digest, error) {
 	var b [WindowAuthSize]byte
 	if err := k.verify("verify window", labelWindow, fields, auth, b[:]); err != nil {

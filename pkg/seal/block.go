@@ -47,9 +47,8 @@ func (h Header) Append(dst []byte) []byte {
 	return append(dst, h.VID[:]...)
 }
 
-// ParseHeader reads what Append wrote; b may be longer. Kind Corrupt or VersionMismatch.
-// A suite that this version does not know is no error here: servers store chunks that
-// they could not open anyway.
+// ParseHeader decodes a header from the front of b. Kind Corrupt or VersionMismatch. An unknown
+// suite is no error here: servers store chunks without opening them.
 func ParseHeader(b []byte) (Header, error) {
 	const op = "read chunk header"
 	if len(b) < lcfs.ChunkHeaderSize || string(b[:8]) != headerMagic {
@@ -72,8 +71,8 @@ func ParseHeader(b []byte) (Header, error) {
 	}, nil
 }
 
-// Chunk seals and opens the blocks of one chunk. Safe for concurrent use. Making one costs a few
-// µs: keep it.
+// Chunk seals and opens the blocks of one chunk. Safe for concurrent use. Making a Chunk costs a
+// few µs, so reuse it.
 type Chunk struct {
 	keys *Keys
 	id   lcfs.ChunkID
@@ -111,24 +110,24 @@ func (k *Keys) Chunk(h Header, blockSize int) (*Chunk, error) {
 }
 
 // Seal appends the block for plain to dst: lcfs.BlockOverhead bytes more than plain. off is the
-// block's offset in the chunk's file; no offset may be sealed twice. fid is the inode it is sealed
-// for, codec how plain was compressed (0: it was not). Nothing is allocated if dst has room.
+// block's offset in the chunk's file; no offset may be sealed twice. fid is the inode that the
+// block is sealed for, and codec is the compression of plain (0: none). Seal allocates nothing if
+// dst has room.
 //
-// plain may already stand where its ciphertext will, 8 bytes behind len(dst) in dst's array;
-// any other overlap panics.
+// To seal in place, put plain 8 bytes behind len(dst) in dst's array. Any other overlap panics.
 func (c *Chunk) Seal(dst []byte, off uint32, fid lcfs.FID, codec uint8, plain []byte) []byte {
 	s := c.keys.get()
 	defer c.keys.put(s)
-	// Drawn now and not from a buffer: of two copies of a running virtual machine, both
-	// would use up the same buffer.
+	// Read the random bytes now, not from a buffer: two clones of a running virtual machine would
+	// use the same buffer.
 	rand.Read(s.nonce[4:])
 	binary.BigEndian.PutUint32(s.nonce[:], off)
 	return c.aead.Seal(append(dst, s.nonce[4:]...), s.nonce[:], plain, s.blockAD(fid, codec, len(plain)))
 }
 
-// Open appends the plaintext of a block to dst. The arguments must be those of Seal;
-// anything else is Kind Corrupt. To open in place pass block[8:8] as dst; block is then
-// spoilt if it does not open.
+// Open appends the plaintext of a block to dst. The arguments must match those of Seal; otherwise
+// Open fails with Kind Corrupt. To open in place, pass block[8:8] as dst; a failure then destroys
+// block.
 func (c *Chunk) Open(dst, block []byte, off uint32, fid lcfs.FID, codec uint8) ([]byte, error) {
 	if len(block) < lcfs.BlockOverhead {
 		return nil, &lcfs.Error{Op: "open block", Kind: lcfs.Corrupt, Chunk: c.id, Err: errShort}

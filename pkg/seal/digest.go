@@ -7,10 +7,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Digest stands for a set of rows: the sum of their items modulo 2^256. Rows are put in with Add
-// and taken out with Sub, in any order. The zero Digest is that of no rows.
+// Digest stands for a set of rows: the sum of their items modulo 2^256. Add and Sub add and remove
+// rows, in any order. The zero Digest stands for no rows.
 //
-// A Digest must not be seen by anyone without the keys: who knows it can look for
+// A Digest must stay secret from anyone without the keys: an attacker who knows it can search for
 // other rows with the same sum.
 type Digest [32]byte
 
@@ -42,7 +42,7 @@ func (d *Digest) Sub(x Digest) {
 	}
 }
 
-// Item returns what a row adds to the digest of its container. row is the row's
+// Item returns the value that a row adds to the digest of its container. row is the row's
 // authenticated encoding, key included.
 func (k *Keys) Item(kind uint8, container lcfs.FID, row []byte) Digest {
 	s := k.get()

@@ -27,8 +27,8 @@ type Keys struct {
 	scratch sync.Pool // of *scratch
 }
 
-// scratch is what one call needs besides its arguments: prepared HMAC states, and memory that
-// interfaces would otherwise make the caller allocate.
+// scratch is the working memory of one call: prepared HMAC states, and buffers that would otherwise
+// escape to the heap through interfaces.
 type scratch struct {
 	set, auth, commit hash.Hash
 	buf               []byte // the message or associated data under construction
@@ -37,8 +37,8 @@ type scratch struct {
 	nonce             [12]byte
 }
 
-// NewKeys derives the purpose keys under k, which it does not keep. The error is of the standard
-// library's HKDF, which has no reason to fail.
+// NewKeys derives the purpose keys under k, and does not keep k. An error can come only from the
+// standard library's HKDF, which has no reason to fail.
 func NewKeys(vid lcfs.VolumeID, d, e uint32, k *[32]byte) (*Keys, error) {
 	bound := string(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(vid[:], d), e))
 	var failed error
@@ -75,7 +75,7 @@ func (k *Keys) Domain() (d, e uint32) { return k.d, k.e }
 func (k *Keys) get() *scratch  { return k.scratch.Get().(*scratch) }
 func (k *Keys) put(s *scratch) { k.scratch.Put(s) }
 
-// mac is h over label ‖ a ‖ b ‖ c. The result stands in s.sum and is valid until the next call.
+// mac computes h over label ‖ a ‖ b ‖ c. The result is in s.sum, and valid until the next call.
 func (s *scratch) mac(h hash.Hash, label string, a, b, c []byte) *[32]byte {
 	s.buf = append(append(append(append(s.buf[:0], label...), a...), b...), c...)
 	h.Reset()
@@ -94,8 +94,8 @@ func newAES(key []byte) cipher.Block {
 	return b
 }
 
-// Commitment returns what a keyring shows of K[d,e]: a holder of the key can tell that it is the
-// one meant, nobody else learns anything.
+// Commitment returns the value that a keyring publishes for K[d,e]. A holder of the key can check
+// the key against it; the value reveals nothing about the key.
 func Commitment(vid lcfs.VolumeID, d, e uint32, k *[32]byte) (out [32]byte) {
 	h := hmac.New(sha256.New, k[:])
 	h.Write([]byte(labelCommitment))
@@ -105,7 +105,7 @@ func Commitment(vid lcfs.VolumeID, d, e uint32, k *[32]byte) (out [32]byte) {
 	return out
 }
 
-// WrappedSize is the length of what Wrap returns.
+// WrappedSize is the length of a key that Wrap has sealed.
 const WrappedSize = 16 + 32
 
 // Wrap seals the key K[d,e] under these keys.
@@ -117,7 +117,7 @@ func (k *Keys) Wrap(d, e uint32, key *[32]byte) []byte {
 	return out
 }
 
-// Unwrap opens what Wrap has sealed. Kind Corrupt if it was not sealed as K[d,e] under these keys.
+// Unwrap opens a key from Wrap. Kind Corrupt if it was not sealed as K[d,e] under these keys.
 func (k *Keys) Unwrap(d, e uint32, wrapped []byte) (*[32]byte, error) {
 	s := k.get()
 	defer k.put(s)

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// NamePadding is what the length of a sealed name is rounded up to, before the 16 bytes of the
-	// SIV.
+	// NamePadding is the multiple to which a name is padded, before the 16 bytes of the SIV are
+	// added.
 	NamePadding = 32
 	// MaxSealedName is the length of the longest sealed name.
 	MaxSealedName = 16 + (lcfs.MaxName+NamePadding-1)/NamePadding*NamePadding
@@ -45,7 +45,7 @@ func (k *Keys) SealXattrName(owner lcfs.FID, name string) ([]byte, error) {
 	return k.sealName(k.attr, labelXattrName, owner, name)
 }
 
-// OpenXattrName opens what SealXattrName sealed. Kind Corrupt.
+// OpenXattrName opens a name from SealXattrName. Kind Corrupt.
 func (k *Keys) OpenXattrName(owner lcfs.FID, sealed []byte) (string, error) {
 	name, ok := k.openName(k.attr, labelXattrName, owner, sealed)
 	if !ok {
@@ -92,7 +92,7 @@ func (k *Keys) openName(v *siv, label string, fid lcfs.FID, sealed []byte) (stri
 	return name, n > 0 && n <= lcfs.MaxName && len(b) == paddedName(n) && strings.IndexByte(name, 0) < 0
 }
 
-// ValueOverhead is what a sealed value is longer than the value.
+// ValueOverhead is the number of bytes that sealing adds to a value.
 const ValueOverhead = 16 + 16
 
 // SealValue seals the value of an extended attribute of inode owner, or the target of a symlink;
@@ -107,7 +107,7 @@ func (k *Keys) SealValue(owner lcfs.FID, kind uint8, value []byte) []byte {
 	return out
 }
 
-// OpenValue opens what SealValue sealed. The caller owns the result. Kind Corrupt.
+// OpenValue opens a value from SealValue. The caller owns the result. Kind Corrupt.
 func (k *Keys) OpenValue(owner lcfs.FID, kind uint8, sealed []byte) ([]byte, error) {
 	if len(sealed) >= ValueOverhead {
 		s := k.get()

@@ -7,10 +7,10 @@ import (
 	"math/bits"
 )
 
-// siv is AES-SIV (RFC 5297) with 512-bit keys and one string of associated data. It is tink's
-// daead/subtle with the key schedules kept and nothing allocated: a name is sealed for every
-// look-up, and tink needs 1.2 µs and 7 allocations for one. The tests hold it against tink and
-// against Wycheproof's vectors.
+// siv is AES-SIV (RFC 5297) with 512-bit keys and one string of associated data. It works as tink's
+// daead/subtle does, but keeps the key schedules and allocates nothing: every look-up seals a name,
+// and tink needs 1.2 µs and 7 allocations for one. The tests compare it with tink and with
+// Wycheproof's vectors.
 type siv struct {
 	cmac, ctr cipher.Block
 	k1, k2    [16]byte // CMAC's subkeys
@@ -94,7 +94,7 @@ func (v *siv) crypt(s *scratch, b []byte) {
 	xorCTR(v.ctr, s, b[16:])
 }
 
-// xorCTR is AES-CTR from the counter in s.x. Short inputs, the rule here, do without the standard
+// xorCTR is AES-CTR from the counter in s.x. Short inputs, the usual case, avoid the standard
 // library's stream, which allocates.
 func xorCTR(c cipher.Block, s *scratch, p []byte) {
 	if len(p) > 512 {

@@ -1,7 +1,7 @@
-// Package tally counts what programs ask of a mount and how long they wait for it, by kinds of
-// operation that people know. A mount counts (Counter) and tells the masters what has come since
-// (Sum); their leader adds up what all mounts say.
+// Package tally counts the operations of programs on a mount and their latencies, by kind of
+// operation. A mount counts with a Counter, and reports the increase to the masters as a Sum. The
+// leader adds up the sums of all mounts.
 //
-// Kinds and buckets have their numbers on the wire: new ones come behind the last. No locks, no
-// goroutines; a Counter may be used by several.
+// The numbers of kinds and buckets are on the wire: append new ones at the end. The package has no
+// locks and no goroutines. A Counter is safe for concurrent use.
 package tally

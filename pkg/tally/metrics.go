@@ -4,11 +4,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Metrics show a Sum to Prometheus.
+// Metrics exports a Sum to Prometheus.
 type Metrics struct{ took, read, written, failed *prometheus.Desc }
 
-// NewMetrics returns metrics whose names begin with a prefix; where says in which mounts programs
-// have done what they show.
+// NewMetrics returns metrics whose names begin with prefix. The argument where ends each help text,
+// and names the mounts that the metrics cover.
 func NewMetrics(prefix, where string) *Metrics {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc(prefix+name, help+where, labels, nil)
@@ -22,14 +22,14 @@ func NewMetrics(prefix, where string) *Metrics {
 	}
 }
 
-// Describe is half of a prometheus.Collector.
+// Describe sends the descriptions of the metrics, for a prometheus.Collector.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{m.took, m.read, m.written, m.failed} {
 		ch <- d
 	}
 }
 
-// Collect sends what a sum has.
+// Collect sends the metrics of a sum.
 func (m *Metrics) Collect(s *Sum, ch chan<- prometheus.Metric) {
 	for k := None + 1; k < Kinds; k++ {
 		n, buckets := uint64(0), make(map[float64]uint64, Buckets)
@@ -45,7 +45,7 @@ func (m *Metrics) Collect(s *Sum, ch chan<- prometheus.Metric) {
 	}
 }
 
-// BuildInfo tells the version of lcfs, as every process shows it.
+// BuildInfo returns the metric lcfs_build_info, with which every process reports its version.
 func BuildInfo(version string) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "lcfs_build_info",
 		Help: "Always 1: the version of lcfs is a label.", ConstLabels: prometheus.Labels{"version": version}},

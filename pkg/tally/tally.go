@@ -6,13 +6,14 @@ import (
 	"time"
 )
 
-// Kind of operation.
+// Kind is a kind of operation.
 type Kind uint8
 
-// Kinds of operation, as the kernel asks for them: what it knows itself is not among them.
+// The kinds of operation that the kernel requests. Operations that the kernel answers from its
+// caches are not counted.
 const (
-	None   Kind = iota // is not counted: nobody waits for it, or for something else than the filesystem
-	Read               // of what is not in the page cache
+	None   Kind = iota // not counted: no program waits, or it waits for something other than the filesystem
+	Read               // of bytes that are not in the page cache
 	Write              // also copies within the volume
 	Sync               // fsync
 	Open               // a file
@@ -23,8 +24,8 @@ const (
 	Remove             // likewise
 	Rename             //
 	Change             // of attributes and sizes
-	Lock               // tried, taken or given back; not the wait for others
-	Kinds              // how many there are
+	Lock               // tried, taken or released; without the wait for other owners
+	Kinds              // the number of kinds
 )
 
 var names = [Kinds]string{"none", "read", "write", "sync", "open", "close", "stat", "list", "create", "remove",
@@ -33,16 +34,16 @@ var names = [Kinds]string{"none", "read", "write", "sync", "open", "close", "sta
 func (k Kind) String() string { return names[k] }
 
 const (
-	// Buckets are how many there are for times: the first has what took less than Limit(0), each
-	// the double of the one before, and the last all that took longer.
+	// Buckets is the number of latency buckets. The first counts operations below Limit(0), each
+	// further one has twice the limit, and the last counts all slower operations.
 	Buckets = 22
 	least   = 16 * time.Microsecond
 )
 
-// Limit is what an operation in a bucket took less than. The last bucket has none.
+// Limit returns the exclusive upper bound of a bucket's latencies. The last bucket has no bound.
 func Limit(bucket int) time.Duration { return least << bucket }
 
-// Counter counts. The zero value is ready; safe for concurrent use.
+// Counter counts operations and bytes. The zero value is ready; safe for concurrent use.
 type Counter struct {
 	took                  [Kinds][Buckets]atomic.Uint64
 	time                  [Kinds]atomic.Uint64
@@ -59,7 +60,7 @@ func (c *Counter) Add(k Kind, took time.Duration) {
 	c.time[k].Add(uint64(took))
 }
 
-// Read counts bytes that programs have got.
+// Read counts bytes that programs have read.
 func (c *Counter) Read(n int) { c.read.Add(uint64(n)) }
 
 // Wrote counts bytes that programs have written.
@@ -68,7 +69,7 @@ func (c *Counter) Wrote(n int) { c.written.Add(uint64(n)) }
 // Failed counts an operation whose program got an input/output error.
 func (c *Counter) Failed() { c.failed.Add(1) }
 
-// Sum returns what has been counted so far.
+// Sum returns the counts so far.
 func (c *Counter) Sum() *Sum {
 	s := &Sum{Read: c.read.Load(), Written: c.written.Load(), Failed: c.failed.Load()}
 	for k := range c.took {
@@ -80,15 +81,15 @@ func (c *Counter) Sum() *Sum {
 	return s
 }
 
-// Sum is what one or more mounts have counted.
+// Sum holds the counts of one or more mounts.
 type Sum struct {
 	Read, Written uint64                 // bytes
 	Failed        uint64                 // operations that ended with an input/output error
-	Time          [Kinds]time.Duration   // that all operations took together
-	Took          [Kinds][Buckets]uint64 // operations, by how long they took
+	Time          [Kinds]time.Duration   // total latency, by kind
+	Took          [Kinds][Buckets]uint64 // operations, by kind and latency bucket
 }
 
-// Add adds what o has.
+// Add adds the counts of o.
 func (s *Sum) Add(o *Sum) {
 	s.Read, s.Written, s.Failed = s.Read+o.Read, s.Written+o.Written, s.Failed+o.Failed
 	for k := range s.Took {
@@ -99,7 +100,7 @@ func (s *Sum) Add(o *Sum) {
 	}
 }
 
-// Since returns what has come since an earlier sum; nil stands for one of nothing.
+// Since returns the increase since an earlier sum; nil stands for an empty sum.
 func (s *Sum) Since(earlier *Sum) *Sum {
 	d := *s
 	if earlier == nil {
@@ -115,7 +116,7 @@ func (s *Sum) Since(earlier *Sum) *Sum {
 	return &d
 }
 
-// Count returns how many operations of some kinds there were, without any of all.
+// Count returns the number of operations of the given kinds, or of all kinds if none is given.
 func (s *Sum) Count(kinds ...Kind) (n uint64) {
 	for _, c := range s.merged(kinds) {
 		n += c
@@ -123,9 +124,8 @@ func (s *Sum) Count(kinds ...Kind) (n uint64) {
 	return n
 }
 
-// Quantile returns how long an operation of some kinds took at most, without any of all, if it was
-// among the fastest q of them: 0.5 gives the median. It is exact to a factor of two; 0 if there
-// were none.
+// Quantile returns the q-quantile of the latencies of the given kinds, or of all kinds if none is
+// given: 0.5 gives the median. The result is exact to a factor of two, and 0 without operations.
 func (s *Sum) Quantile(q float64, kinds ...Kind) time.Duration {
 	took := s.merged(kinds)
 	all := uint64(0)

@@ -43,8 +43,8 @@ func (c serverCreds) Clone() credentials.TransportCredentials { return c }
 
 func (serverCreds) OverrideServerName(string) error { return nil }
 
-// Peer returns who called the RPC that ctx belongs to. Kind Unauthenticated: somebody without a
-// certificate of the cluster, who may only enrol.
+// Peer returns the role and id of the caller of ctx's RPC. Kind Unauthenticated: the caller has no
+// certificate of the cluster, and may only enrol.
 func Peer(ctx context.Context) (role lcfs.Role, id string, err error) {
 	s, err := state(ctx)
 	if err != nil {

@@ -139,7 +139,8 @@ func TestFramesArriveAsSent(t *testing.T) {
 	}
 }
 
-// One flipped bit anywhere in a frame is found, but for the payload of OpData, which others check.
+// One flipped bit anywhere in a frame is found, except in the payload of OpData, which the mount
+// verifies.
 func TestTamperedFrames(t *testing.T) {
 	for _, op := range []DataOp{OpAppend, OpAppendRoot, OpData} {
 		for at := range FrameHeaderSize + pki.FrameMACSize + 20 {
@@ -178,7 +179,7 @@ func TestTamperedFrames(t *testing.T) {
 	}
 }
 
-// Servers get appends as they know them. Whoever forgets to prove one gets nothing more.
+// A reader that does not call Prove gets no further frames.
 func TestAppendAsServersKnowIt(t *testing.T) {
 	old := appendDataWelcome(nil, [16]byte{3}, 0)
 	clear(old[12:16])
@@ -204,7 +205,7 @@ func TestAppendAsServersKnowIt(t *testing.T) {
 	}
 }
 
-// Somebody who does not know the ticket's secret cannot make the server hold much memory.
+// A peer without the ticket's secret cannot make the server hold much memory.
 func TestLargeFirstFrame(t *testing.T) {
 	c, s := pair(t, func(b []byte) []byte { return b })
 	go func() { _ = c.WriteFrame(Frame{Op: OpAppend}, make([]byte, maxFirstPayload+1)) }()

@@ -26,38 +26,38 @@ const (
 
 	maxTicket       = 256
 	maxFirstPayload = 64 << 10 // until the peer has shown that it knows the ticket's secret
-	readBuffer      = 4 << 10  // small: payloads go past it
+	readBuffer      = 4 << 10  // small: payloads bypass it
 
 	takesRoots uint32 = 1 // feature of a server: it knows OpAppendRoot
 
 	secondChance = 250 * time.Millisecond
 )
 
-// HelloTimeout is how long a data connection may take until both ends have proven who they are.
+// HelloTimeout limits the time until both ends of a data connection are authenticated.
 const HelloTimeout = 5 * time.Second
 
 // DataConn carries data frames, authenticated in both directions. One goroutine may read while
 // others write.
 type DataConn struct {
-	Ticket pki.Ticket // server side: what the peer has shown
+	Ticket pki.Ticket // server side: the ticket that the peer has shown
 	// Patience is how long WriteFrame waits for a peer that does not read; 0 = until Close. Set
 	// it before the first frame.
 	Patience time.Duration
-	// Known, if not nil, is asked on the server's side when the first frame has proven who the peer
-	// is. An error ends the connection. Set it before the first frame.
+	// Known, if not nil, is called on the server's side when the first frame has authenticated the
+	// peer. An error ends the connection. Set it before the first frame.
 	Known func() error
 
 	accepted bool // this is the server's side
 	roots    bool // the server knows OpAppendRoot
 
 	conn net.Conn
-	came *descriptors // nil but for the client's side of a local socket
+	came *descriptors // nil except on the client's side of a local socket
 	in   *bufio.Reader
 	inN  uint64
-	mac  *pki.FrameMAC // of what comes in
+	mac  *pki.FrameMAC // of incoming frames
 	head [FrameHeaderSize]byte
 	tag  [pki.FrameMACSize]byte
-	next Frame // whose payload has not been read yet
+	next Frame // the frame whose payload has not been read yet
 
 	mu     sync.Mutex // held while a frame is written
 	outN   uint64     // guarded by mu, as all below
@@ -78,8 +78,8 @@ func newDataConn(conn net.Conn, in, out [32]byte) (*DataConn, error) {
 	return &DataConn{conn: conn, in: bufio.NewReaderSize(conn, readBuffer), mac: inMAC, outMAC: outMAC}, nil
 }
 
-// ConnectData makes a fresh connection a data connection, as its client. It blocks for at most 5 s
-// and closes conn if it fails. Kinds: Unavailable, or what the server refused with.
+// ConnectData runs the client's handshake on a new connection. It blocks for at most 5 s, and
+// closes conn if it fails. Kind: Unavailable, or the kind of the server's refusal.
 func ConnectData(conn net.Conn, cid lcfs.ClusterID, ticket []byte, secret [32]byte) (*DataConn, error) {
 	c, err := connectData(conn, cid, ticket, secret)
 	if err != nil {
@@ -125,12 +125,12 @@ func connectData(conn net.Conn, cid lcfs.ClusterID, ticket []byte, secret [32]by
 	return c, nil
 }
 
-// AcceptData is the server's side of ConnectData. now is master time. The peer has proved nothing
-// before its first frame has been read, for which it has what is left of the 5 s.
+// AcceptData is the server's side of ConnectData. now is master time. The peer is authenticated
+// only by its first frame, which must arrive within the same 5 s.
 func AcceptData(conn net.Conn, cid lcfs.ClusterID, keys *pki.ServerKeys, now time.Time) (*DataConn, error) {
 	c, err := acceptData(conn, cid, keys, now)
 	if err != nil {
-		// as a courtesy
+		// tell the peer the reason, if it still listens
 		_, _ = conn.Write(appendDataWelcome(nil, [16]byte{}, max(lcfs.KindOf(err), lcfs.Invalid)))
 		conn.Close()
 	}
@@ -169,10 +169,10 @@ func acceptData(conn net.Conn, cid lcfs.ClusterID, keys *pki.ServerKeys, now tim
 // Close ends the connection; reads and writes under way fail.
 func (c *DataConn) Close() error { return c.conn.Close() }
 
-// ReadFrame reads the next header. ReadPayload must follow, also for an empty payload, and only
-// then is the header authentic. silence is how long the peer may send nothing before Kind
-// Unavailable is returned; 0 waits for ever. It counts for the payload too. io.EOF: the peer has
-// closed the connection between two frames.
+// ReadFrame reads the next header. ReadPayload must follow, even for an empty payload; only then is
+// the header authentic. If the peer sends nothing for silence, ReadFrame fails with Kind
+// Unavailable; 0 waits for ever. The limit applies to the payload, too. io.EOF means that the peer
+// has closed the connection between two frames.
 func (c *DataConn) ReadFrame(silence time.Duration) (Frame, error) {
 	if n, err := c.readFull(c.head[:], silence); n == 0 && err == io.EOF {
 		return Frame{}, io.EOF
@@ -187,10 +187,10 @@ func (c *DataConn) ReadFrame(silence time.Duration) (Frame, error) {
 	return f, err
 }
 
-// ReadPayload reads the payload of the frame whose header was read last into p, which must have
-// its length, and checks the tag. That of an OpAppendRoot is left to Prove, which must follow:
-// until then neither header nor payload is authentic. Kinds: Unavailable; Corrupt if the tag is
-// wrong. After an error the connection is of no use.
+// ReadPayload reads the payload of the last header into p, which must have the payload's length,
+// and checks the tag. For an OpAppendRoot, Prove must follow and checks the tag; until then neither
+// header nor payload is authentic. Kinds: Unavailable; Corrupt if the tag is wrong. After an error
+// the connection is unusable.
 func (c *DataConn) ReadPayload(p []byte, silence time.Duration) error {
 	if len(p) != int(c.next.Length) {
 		panic("wire: payload buffer has another length than the frame")
@@ -210,8 +210,9 @@ func (c *DataConn) ReadPayload(p []byte, silence time.Duration) error {
 	return c.check(signed)
 }
 
-// Prove checks the tag of an OpAppendRoot whose payload was read last: root is over the chunk with
-// that at its end. All frames behind one that was not proven are refused. Kind Corrupt.
+// Prove checks the tag of the OpAppendRoot whose payload was read last. root is the root over the
+// chunk up to the end of that payload. All frames behind an unproven frame are refused. Kind
+// Corrupt.
 func (c *DataConn) Prove(root lcfs.Hash) error { return c.check(root[:]) }
 
 // check checks the tag that was read last.
@@ -225,20 +226,20 @@ func (c *DataConn) check(signed []byte) error {
 				return err
 			}
 		}
-		_ = c.conn.SetDeadline(time.Time{}) // of AcceptData; if that fails, so does the next read
+		_ = c.conn.SetDeadline(time.Time{}) // clear AcceptData's deadline; if that fails, so does the next read
 	}
 	c.inN++
 	return nil
 }
 
-// Drain throws away what comes until the peer closes the connection.
+// Drain discards incoming bytes until the peer closes the connection.
 func (c *DataConn) Drain() { _, _ = io.Copy(io.Discard, c.in) }
 
-// strange reports whether the peer has proven nothing yet.
+// strange reports whether the peer is still unauthenticated.
 func (c *DataConn) strange() bool { return c.accepted && c.inN == 0 }
 
-// readFull is io.ReadFull with a limit on silence, not on the whole; but what a stranger sends does
-// not prolong the time that AcceptData gives him.
+// readFull is io.ReadFull with a limit on silence, not on the total time. An unauthenticated peer
+// cannot extend AcceptData's deadline by sending.
 func (c *DataConn) readFull(p []byte, silence time.Duration) (n int, err error) {
 	if c.strange() {
 		return io.ReadFull(c.in, p)
@@ -262,14 +263,15 @@ func (c *DataConn) readFull(p []byte, silence time.Duration) (n int, err error) 
 	return n, nil
 }
 
-// WriteFrame sends a frame; f.Length is set here. When it returns, payload is the caller's again.
-// It blocks while the peer does not read. Kind Unavailable; the connection is of no use then.
+// WriteFrame sends a frame, and sets f.Length itself. The caller may reuse payload afterwards.
+// WriteFrame blocks while the peer does not read. Kind Unavailable; the connection is then
+// unusable.
 func (c *DataConn) WriteFrame(f Frame, payload []byte) error { return c.write(f, payload, payload) }
 
-// WriteAppend is WriteFrame for bytes that are appended to a chunk; root is over the chunk with
-// them at its end. Both ends hash them anyway, for syncs, and nobody can find other bytes with the
-// same root and length. So it takes their place under the tag, if the server knows that, and they
-// are not read once more.
+// WriteAppend is WriteFrame for bytes that are appended to a chunk. root is the root over the chunk
+// up to the end of p. If the server supports it, the tag covers root instead of p, which saves a
+// pass over the bytes. That is safe: both ends hash the bytes anyway for syncs, and an attacker
+// cannot find other bytes with the same root and length.
 func (c *DataConn) WriteAppend(f Frame, p []byte, root lcfs.Hash) error {
 	if f.Op = OpAppend; !c.roots {
 		return c.write(f, p, p)
@@ -366,7 +368,7 @@ func (c *DataConn) sendFile(file *os.File, off int64, n int) error {
 	return errors.Join(out.Write(step), failure)
 }
 
-// dataHello is what a client begins a data connection with.
+// dataHello is the client's first message on a data connection.
 type dataHello struct {
 	cid    lcfs.ClusterID
 	nonce  [16]byte

@@ -16,14 +16,14 @@ type descriptors struct {
 }
 
 func (d *descriptors) Read(p []byte) (int, error) {
-	var room [24]byte // for one, or two that are no answer
+	var room [24]byte // for one descriptor; two fit, but are no valid answer
 	n, k, _, _, err := d.ReadMsgUnix(p, room[:])
 	if err != nil {
 		return 0, err // n may be negative
 	}
-	messages, _ := unix.ParseSocketControlMessage(room[:k]) // else none came
+	messages, _ := unix.ParseSocketControlMessage(room[:k]) // after an error there are none
 	for _, m := range messages {
-		fds, _ := unix.ParseUnixRights(&m) // the same
+		fds, _ := unix.ParseUnixRights(&m) // likewise
 		for _, fd := range fds {
 			d.drop()
 			d.last = os.NewFile(uintptr(fd), "replica")
@@ -39,9 +39,9 @@ func (d *descriptors) drop() {
 	}
 }
 
-// Descriptor returns what came with the last answer to OpFile, nil if nothing did. It is the
-// caller's. Whoever has the name of the server's socket may have sent it: only a block that opens
-// shows whose file it is.
+// Descriptor returns the file that came with the last answer to OpFile, or nil. The caller owns the
+// file. Any process that took the name of the server's socket may have sent it: trust only blocks
+// that open.
 func (c *DataConn) Descriptor() *os.File {
 	if c.came == nil {
 		return nil
@@ -73,7 +73,7 @@ func (c *DataConn) WriteDescriptor(f Frame, file *os.File) error {
 	if err == nil {
 		err = controlErr
 	}
-	if err != nil || n < len(c.buf) { // the peer reads nothing
+	if err != nil || n < len(c.buf) { // the peer does not read
 		return lcfs.E(op, lcfs.Unavailable, err)
 	}
 	return nil

@@ -7,11 +7,11 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// DataOp is what a data frame is. The numbers are on the wire; docs/FORMATS.md, "Data
-// frames", has the exchange.
+// DataOp is the type of a data frame. The numbers are on the wire; docs/FORMATS.md, "Data frames",
+// describes the exchange.
 type DataOp uint8
 
-// The frames. Those from OpReply on are a server's.
+// The types of frames. Only servers send the types from OpReply on.
 const (
 	OpOpen   DataOp = 1 // begins a chain on this connection; payload: Hops
 	OpAppend DataOp = 2 // Offset; payload: bytes; not answered
@@ -20,8 +20,8 @@ const (
 	OpRead   DataOp = 5 // Offset, Count; payload: capability; answered with OpData
 	OpLeaves DataOp = 6 // Count: one of the Leaves constants; payload: capability
 	OpFile   DataOp = 7 // payload: capability; answered with a descriptor, on a local socket only
-	// OpAppendRoot is OpAppend with the root over the chunk up to the end of these bytes under the
-	// tag, in place of the bytes: see DataConn.WriteAppend.
+	// OpAppendRoot is OpAppend whose tag covers the chunk's root up to the end of the payload,
+	// instead of the payload: see DataConn.WriteAppend.
 	OpAppendRoot DataOp = 8
 
 	OpReply DataOp = 64 // answers the request with this ID; Kind other than 0: payload is a Failure
@@ -29,11 +29,11 @@ const (
 	OpAlive DataOp = 66 // unasked, while a chain is open
 )
 
-// Which leaves OpLeaves asks for.
+// The Count of an OpLeaves selects the leaf hashes.
 const (
-	LeavesNoted  uint32 = 0 // at the closing of the chunk
-	LeavesAnew   uint32 = 1 // of what the disk has now
-	LeavesProven uint32 = 2 // the same, unless that was done lately and they were right
+	LeavesNoted  uint32 = 0 // as stored when the chunk was closed
+	LeavesAnew   uint32 = 1 // computed from the disk now
+	LeavesProven uint32 = 2 // as LeavesAnew, unless a recent check found them right
 )
 
 func (o DataOp) valid() bool {
@@ -47,7 +47,7 @@ const FrameHeaderSize = 48
 // and the tag of pki.FrameMAC.
 type Frame struct {
 	Op     DataOp
-	Kind   lcfs.Kind // of a reply: what went wrong, 0 = nothing
+	Kind   lcfs.Kind // of a reply: the kind of the error, 0 = success
 	Length uint32    // of the payload, in bytes; at most lcfs.MaxDataFrame
 	ID     uint64    // of a request, and of the frame that answers it
 	Chunk  lcfs.ChunkID
@@ -101,7 +101,7 @@ type Hop struct {
 	Capability []byte
 }
 
-// Hops is the payload of OpOpen: the server that gets it first, then the rest of the chain.
+// Hops is the payload of OpOpen: the receiving server, then the rest of the chain.
 type Hops struct {
 	Tree uint8 // merkle.Algo of the chunk's tree
 	Hops []Hop
@@ -119,7 +119,7 @@ func (h *Hops) Append(b []byte) []byte {
 	return b
 }
 
-// ParseHops reads what Append wrote; the result shares b's memory. Kind Corrupt.
+// ParseHops decodes the output of Hops.Append; the result shares b's memory. Kind Corrupt.
 func ParseHops(b []byte) (Hops, error) {
 	bad := lcfs.Errorf("read chain", lcfs.Corrupt, "%d bytes are no chain", len(b))
 	if len(b) < 2 || b[1] == 0 || b[1] > lcfs.MaxReplicas {
@@ -142,8 +142,8 @@ func ParseHops(b []byte) (Hops, error) {
 
 const maxFailureText = 1024
 
-// AppendFailure encodes err as the payload of a failed reply. self is the server that sends it; an
-// error that names another one is passed on as that one's.
+// AppendFailure encodes err as the payload of a failed reply. The payload blames self, the sending
+// server, unless err names another server.
 func AppendFailure(b []byte, err error, self lcfs.ServerID) []byte {
 	server, text := self, err.Error()
 	if e := Blamed(err); e != nil {
@@ -165,7 +165,7 @@ func Blamed(err error) *lcfs.Error {
 	return nil
 }
 
-// ParseFailure returns the error in a failed reply. Bytes that make no sense give an error as well.
+// ParseFailure returns the error in a failed reply. A malformed payload gives Kind Corrupt.
 func ParseFailure(kind lcfs.Kind, b []byte) *lcfs.Error {
 	r := fields.Read(b)
 	server, text := lcfs.ServerID(r.Bytes()), r.Bytes()

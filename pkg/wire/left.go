@@ -13,14 +13,14 @@ const (
 	goneKey   = "lcfs-gone"
 )
 
-// SayLeader has a master that does not lead tell the peer of a stream, before anything else, where
-// the one is that does; "" if it does not know.
+// SayLeader sends the leader's address to the peer of a stream; "" if it is unknown. A master that
+// does not lead calls it before it sends anything else.
 func SayLeader(s grpc.ServerStream, addr string) {
 	_ = s.SetHeader(metadata.Pairs(leaderKey, addr)) // fails if the stream has ended
 }
 
-// SaidLeader returns what SayLeader told a stream from which Recv has returned. refused is false if
-// that has told nothing.
+// SaidLeader returns the address from SayLeader. Call it after Recv has returned. refused is false
+// if the master did not call SayLeader.
 func SaidLeader(s grpc.ClientStream) (addr string, refused bool) {
 	header, _ := s.Header()
 	if said := header.Get(leaderKey); len(said) > 0 {
@@ -29,13 +29,13 @@ func SaidLeader(s grpc.ClientStream) (addr string, refused bool) {
 	return "", false
 }
 
-// SayGone has streams that begin with ctx tell a master that the one at addr could not be reached.
-// If it takes that one for the leader, there will soon be another.
+// SayGone returns a context whose streams tell a master that the master at addr was unreachable. If
+// addr is the receiver's leader, the receiver can expect an election soon.
 func SayGone(ctx context.Context, addr string) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, goneKey, addr)
 }
 
-// SaidGone returns what SayGone told the master, "" if nothing.
+// SaidGone returns the address from SayGone, or "".
 func SaidGone(s grpc.ServerStream) string {
 	if said := metadata.ValueFromIncomingContext(s.Context(), goneKey); len(said) > 0 {
 		return said[0]
@@ -43,9 +43,9 @@ func SaidGone(s grpc.ServerStream) string {
 	return ""
 }
 
-// SayLeft has the leader tell the peer of a stream that it refuses that the cluster has taken the
-// peer out for good. Another master must not: it may have yet to hear of what came later.
+// SayLeft tells the peer of a refused stream that the cluster has removed the peer for good. Only
+// the leader may call it: another master's state may be out of date.
 func SayLeft(s grpc.ServerStream) { s.SetTrailer(metadata.Pairs(leftKey, "1")) }
 
-// SaidLeft reports whether a stream on which Recv has failed was refused in that way.
+// SaidLeft reports whether the leader called SayLeft. Call it after Recv has failed.
 func SaidLeft(s grpc.ClientStream) bool { return len(s.Trailer().Get(leftKey)) > 0 }

@@ -11,7 +11,7 @@ func NewLock(l locks.Lock) *Lock {
 		Write: l.Write}
 }
 
-// Of returns the lock as one that a session has. Kind Invalid.
+// Of converts the message to a lock of session sid. Kind Invalid.
 func (l *Lock) Of(sid lcfs.SessionID) (out locks.Lock, err error) {
 	if l.GetOffset() < 0 || l.GetLength() <= 0 || l.Length > locks.End-l.Offset {
 		return out, lcfs.Errorf("read lock", lcfs.Invalid, "%d bytes at %d", l.GetLength(), l.GetOffset())
@@ -29,7 +29,7 @@ func NewLockLease(f locks.File, held []locks.Lock) *LockLease {
 	return out
 }
 
-// File returns what the lease is on.
+// File returns the file that the lease covers.
 func (l *LockLease) File() locks.File {
 	return locks.File{Ino: lcfs.Ino(l.GetIno()), Flock: l.GetFlock()}
 }

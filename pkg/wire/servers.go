@@ -6,7 +6,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Told returns what somebody who got s last says that he has, in his next Hello or Attach.
+// Told returns the KnownServers that the receiver of s sends in its next Hello or Attach.
 func (s *Servers) Told() *KnownServers {
 	if known := s.GetKnown(); known != nil {
 		return known
@@ -14,8 +14,8 @@ func (s *Servers) Told() *KnownServers {
 	return &KnownServers{}
 }
 
-// Changes returns what s changes for who gets it. In the whole list of an older master each server
-// has its own ticket and secret. Kind Corrupt.
+// Changes returns the changes that s makes to the receiver's list. An older master sends the whole
+// list, in which each server has its own ticket and secret. Kind Corrupt.
 func (s *Servers) Changes() (*ServersChange, error) {
 	c := &ServersChange{}
 	if s.GetKnown() != nil {

@@ -10,11 +10,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// kindCode is where the kinds of package lcfs begin among gRPC's status codes, of which it uses 17.
+// kindCode is the gRPC status code of lcfs.Kind 0. gRPC itself uses 17 codes.
 const kindCode = 1000
 
-// ToStatus turns an error into what a gRPC handler can return: FromStatus gets its Kind and text
-// back.
+// ToStatus converts an error for a gRPC handler to return. FromStatus recovers its Kind and text.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
@@ -22,10 +21,9 @@ func ToStatus(err error) error {
 	return status.Error(codes.Code(kindCode+uint32(lcfs.KindOf(err))), err.Error())
 }
 
-const fromMaster = "master" // the Op of what FromStatus gives
+const fromMaster = "master" // the Op of the errors from FromStatus
 
-// FromMaster reports whether a master has answered with err, as opposed to an error that arose
-// here.
+// FromMaster reports whether err came from a call to a master, not from this process.
 func FromMaster(err error) bool {
 	for e := (*lcfs.Error)(nil); errors.As(err, &e); err = e.Err {
 		if e.Op == fromMaster {
@@ -55,7 +53,7 @@ func FromStatus(err error) error {
 	return lcfs.E(fromMaster, lcfs.Other, err)
 }
 
-// NoAnswer says for people why a call had no answer; "" if err is no error of gRPC's own.
+// NoAnswer explains to a person why a call had no answer. It returns "" if err is not a gRPC error.
 func NoAnswer(err error) string {
 	s, is := status.FromError(err)
 	if !is || err == nil {

@@ -27,8 +27,7 @@ func NewTally(s *tally.Sum) *Tally {
 	return t
 }
 
-// Sum returns what the mount has counted. Kinds and buckets that only later versions know are left
-// out.
+// Sum returns the mount's counts. It leaves out kinds and buckets that only later releases know.
 func (t *Tally) Sum() *tally.Sum {
 	s := &tally.Sum{Read: t.GetRead(), Written: t.GetWritten(), Failed: t.GetFailed()}
 	for _, o := range t.GetOperations() {

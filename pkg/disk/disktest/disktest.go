@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Image mounts a new filesystem of a kind that mkfs knows, until the test ends. The test is skipped
-// where that is impossible.
+// Image mounts a new filesystem of a kind that mkfs knows, until the test ends. It skips the test
+// if this machine cannot do that.
 func Image(t *testing.T, kind string, size int64) (dir string) {
 	t.Helper()
 	if _, err := exec.LookPath("mkfs." + kind); err != nil {
@@ -29,7 +29,8 @@ func Image(t *testing.T, kind string, size int64) (dir string) {
 		t.Skipf("this kernel cannot mount %s: %s", kind, out)
 	}
 	t.Cleanup(func() {
-		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil { // a test that failed uses it
+		// a failed test may still use the mount
+		if out, err := exec.Command("umount", dir).CombinedOutput(); err != nil {
 			t.Errorf("%s", out)
 			Run(t, "umount", "--lazy", dir)
 		}
@@ -37,7 +38,7 @@ func Image(t *testing.T, kind string, size int64) (dir string) {
 	return dir
 }
 
-// Fill takes all the room that a disk has. The function that it returns gives it back.
+// Fill uses up all free space of a disk. The returned function frees the space again.
 func Fill(t *testing.T, dir string) (free func()) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(dir, "others"))
@@ -51,7 +52,7 @@ func Fill(t *testing.T, dir string) (free func()) {
 		if !errors.Is(err, unix.ENOSPC) {
 			t.Fatal(err)
 		}
-		_ = f.Sync() // makes room for some more, or fails for want of it
+		_ = f.Sync() // frees a little more space, or fails for lack of space
 	}
 	return func() {
 		t.Helper()
@@ -61,7 +62,7 @@ func Fill(t *testing.T, dir string) (free func()) {
 	}
 }
 
-// Run runs a program, which has to succeed.
+// Run runs a program, and fails the test if the program fails.
 func Run(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {

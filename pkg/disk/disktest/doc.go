@@ -1,2 +1,2 @@
-// Package disktest has small disks for tests: images with a filesystem, and a way to fill them.
+// Package disktest mounts small filesystem images for tests, and fills them.
 package disktest
