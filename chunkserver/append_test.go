@@ -11,9 +11,9 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// TestChangedAppend changes one bit of what is appended, on its way to the first or second server:
-// that one writes nothing of it and passes nothing on, and what was written before can be
-// finalized, with or without the same bytes as redo.
+// TestChangedAppend flips one bit of an append on its way to the first or second server. That
+// server neither writes nor forwards the append, and the earlier bytes can still be finalized, with
+// or without the same bytes as redo.
 func TestChangedAppend(t *testing.T) {
 	for at := range 2 {
 		for _, redo := range []bool{false, true} {

@@ -23,7 +23,7 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// fakeMaster is a leader with one chunkserver: what it says goes through a test's hands.
+// fakeMaster is a leader with one chunkserver. The test controls each message that it sends.
 type fakeMaster struct {
 	wire.UnimplementedControlServer
 	streams chan *fakeStream
@@ -178,8 +178,8 @@ func TestControl(t *testing.T) {
 	stop()
 }
 
-// TestLeaderGoes ends a leader while a server tells what it has, which is more than fits on its
-// way.
+// TestLeaderGoes ends a leader while a server sends an inventory that is larger than the stream's
+// buffers.
 func TestLeaderGoes(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	check(t, err)

@@ -204,7 +204,7 @@ func TestReadGathersLeaves(t *testing.T) {
 	}
 }
 
-// Connections that have proven nothing take no place from those who have a ticket.
+// Unauthenticated connections take no slots from peers that have a ticket.
 func TestStrangersTakeNoPlace(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Connections = 2 })
 	for range maxStrangers + 10 {
@@ -219,7 +219,7 @@ func TestStrangersTakeNoPlace(t *testing.T) {
 	w.chain.Close()
 }
 
-// Whatever a capability does not say is refused.
+// The server refuses every operation that the capability does not allow.
 func TestCapabilities(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.open()

@@ -65,8 +65,8 @@ func TestReadWithoutServer(t *testing.T) {
 	}
 }
 
-// TestFileOfAnotherServer has a server hang, or somebody else listen in its place: the next one has
-// the file, too.
+// TestFileOfAnotherServer has a server hang, or another process listen in its place. The next
+// server has the file, too.
 func TestFileOfAnotherServer(t *testing.T) {
 	c := newCluster(t, 2)
 	socket := c.servers[0].local.Addr().String()

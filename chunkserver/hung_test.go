@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// TestHungServer has a server stop taking what it is sent, while it goes on saying that it is
-// alive, and then the chain fail: whoever writes to it hears of that at once.
+// TestHungServer has a server stop reading while it keeps sending heartbeats, and then fails the
+// chain. The writer gets the error at once.
 func TestHungServer(t *testing.T) {
 	c := newCluster(t, 2)
 	w := c.open()
@@ -38,8 +38,8 @@ func TestHungServer(t *testing.T) {
 	}
 }
 
-// TestHungDisk has the disk of the second server not return from one operation: whoever writes
-// hears of it in time, and the next chunk is refused at once, until the disk answers.
+// TestHungDisk makes one disk operation of the second server hang. The writer gets an error in
+// time, and the next chunk is refused at once, until the disk answers.
 func TestHungDisk(t *testing.T) {
 	for _, point := range []string{"store.create", "store.sync"} {
 		t.Run(point, func(t *testing.T) {

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// TestFarewell: a server has left once leaders have said so for a while, and none has taken it.
-func TestFarewell(t *testing.T) {
+// TestRemovalNotices: a server has left once leaders have said so for a while, and no leader has
+// accepted it meanwhile.
+func TestRemovalNotices(t *testing.T) {
 	t.Parallel()
 	var f removalNotices
 	now := time.Now()

@@ -50,8 +50,9 @@ func TestCopiedDisk(t *testing.T) {
 	check(t, <-ended)
 }
 
-// TestRivalry: the pause grows while there is another server, and nothing else is taken for one.
-func TestRivalry(t *testing.T) {
+// TestDuplicateDetector: the pause grows while a duplicate server runs, and no other cause is
+// mistaken for a duplicate.
+func TestDuplicateDetector(t *testing.T) {
 	t.Parallel()
 	var r duplicateDetector
 	taken := func(term uint64) *controlStream { return &controlStream{term: term, since: time.Now()} }

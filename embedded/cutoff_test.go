@@ -70,8 +70,8 @@ func begin(t *testing.T, cfg Config) {
 	}
 }
 
-// TestLostBeside has the first start die between the two servers, or somebody lose the data of the
-// chunkserver: the mount gets another one.
+// TestLostBeside has the first start die between the two servers, or loses the chunkserver's data.
+// The mount then gets a new chunkserver.
 func TestLostBeside(t *testing.T) {
 	cfg := Config{Dir: t.TempDir(), Replicas: 1}
 	begin(t, cfg)

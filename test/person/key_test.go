@@ -52,8 +52,8 @@ func writeOn(f *os.File) error {
 	}
 }
 
-// TestTakeAway takes a machine out of the volume while a program there writes. It gets an error,
-// and whoever is left goes on.
+// TestTakeAway removes a machine from the volume while a program there writes. The program gets an
+// error, and the remaining members keep working.
 func TestTakeAway(t *testing.T) {
 	h := newHome(t)
 	owner := h.mount(t, "owner")

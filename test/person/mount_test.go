@@ -77,8 +77,8 @@ func TestComeAndGo(t *testing.T) {
 	})
 }
 
-// TestDataElsewhere: whose data directory has gone, as with its disk, hears that the volume there
-// is a new one, and which key the old one has.
+// TestDataElsewhere: if the data directory has gone, as with a missing disk, the mount says that
+// the volume is new, and where the old volume's key is.
 func TestDataElsewhere(t *testing.T) {
 	h := newHome(t)
 	h.run(t, "umount", h.mount(t, "m"))

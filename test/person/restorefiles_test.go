@@ -83,8 +83,9 @@ func terminal(t *testing.T) (person, program *os.File) {
 	return person, program
 }
 
-// TestRestoreFilesElsewhere has root bring back a directory of a user's, who puts a link to that of
-// somebody else in its place while root is asked. Only what root was shown may come of it.
+// TestRestoreFilesElsewhere has root restore a user's directory. While root is asked to confirm,
+// the user replaces the directory with a link to a third user's. Only the changes shown to root may
+// happen.
 func TestRestoreFilesElsewhere(t *testing.T) {
 	h := newHome(t)
 	point := h.mount(t, "mnt")

@@ -118,9 +118,9 @@ func strangers(t *testing.T) {
 	}
 }
 
-// TestRunDirectoryOfOthers has another user make the directory first in which lcfs looks for a
-// user's processes where there is no XDG_RUNTIME_DIR. Whatever he puts there, the user's mounts go
-// on.
+// TestRunDirectoryOfOthers has another user create the directory in which lcfs looks for a user's
+// processes without XDG_RUNTIME_DIR. The user's mounts keep working, regardless of the directory's
+// content.
 func TestRunDirectoryOfOthers(t *testing.T) {
 	h := newUser(t)
 	first, second := h.point(t, "first"), h.point(t, "second")

@@ -32,7 +32,7 @@ func damageFile(t *testing.T, path string, at int64) {
 	check(t, err)
 }
 
-// TestCheck: whatever happens to the files of a finalized replica is found, while the store
+// TestCheck: every kind of damage to the files of a finalized replica is found, while the store
 // runs or at its next start.
 func TestCheck(t *testing.T) {
 	h := newStore(t)
@@ -87,8 +87,8 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// TestFailedDisk: what is on a disk that has failed does not count, but can be read, and a copy on
-// another disk takes its place.
+// TestFailedDisk: a replica on a failed disk does not count but can be read, and a copy on another
+// disk replaces it.
 func TestFailedDisk(t *testing.T) {
 	h := newStore(t, t.TempDir(), t.TempDir())
 	c, r := h.create(1)
@@ -126,8 +126,8 @@ func TestFailedDisk(t *testing.T) {
 	c.holds(t, h.Store, len(c.bytes))
 }
 
-// TestOutOfFiles: that this machine is short of something is no damage, and what was to be done
-// works later.
+// TestOutOfFiles: a lack of file descriptors does not count as damage, and the operation works
+// later.
 func TestOutOfFiles(t *testing.T) {
 	h := newStore(t)
 	c, r := h.create(1)
@@ -187,7 +187,7 @@ func TestPowerCut(t *testing.T) {
 	}
 }
 
-// TestReadBackGivesWay: what reads replicas back waits for programs' reads, but not for ever.
+// TestReadBackGivesWay: a scrub yields to the reads of programs, but not for ever.
 func TestReadBackGivesWay(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)

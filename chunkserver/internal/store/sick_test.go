@@ -183,8 +183,8 @@ func TestQuarantineRemoved(t *testing.T) {
 	}
 }
 
-// TestFailedWithoutReason: a disk that is noted as failed stays so, whatever can be read of the
-// note.
+// TestFailedWithoutReason: a disk that is marked as failed stays so, even if the mark cannot be
+// read.
 func TestFailedWithoutReason(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)

@@ -74,8 +74,8 @@ func TestStartReadsNoLeaves(t *testing.T) {
 	}
 }
 
-// TestForeignFiles: replicas that another user has made stay where they are until this one may read
-// them, and whoever hands disks over hears of them.
+// TestForeignFiles: another user's replicas stay in place until this user may read them, and RanAs
+// reports them to --hand-to.
 func TestForeignFiles(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root to have another user's files")

@@ -379,8 +379,8 @@ func TestVanishedDisk(t *testing.T) {
 	check(t, d.checkPresent())
 }
 
-// What a crash may leave of a chunk that was being created is put aside, unless it may have
-// bytes that somebody needs.
+// The remains of a chunk whose creation crashed go into quarantine, unless they may hold bytes that
+// a repair needs.
 func TestHalfMadeFiles(t *testing.T) {
 	t.Parallel()
 	h := newStore(t)
@@ -480,8 +480,8 @@ func TestOwner(t *testing.T) {
 	want(t, "empty directory", err, lcfs.NotFound)
 }
 
-// The process is killed at each point of creating, syncing and finalizing; what had a
-// receipt is there afterwards.
+// The process is killed at each point of creating, syncing and finalizing. All bytes that had a
+// receipt are there afterwards.
 func TestKilled(t *testing.T) {
 	t.Parallel()
 	if dir := os.Getenv("LCFS_TEST_KILLED"); dir != "" {

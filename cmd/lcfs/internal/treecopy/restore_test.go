@@ -40,8 +40,8 @@ func TestRestoreElsewhere(t *testing.T) {
 	}
 }
 
-// TestRestoreOnlyPlanned has others move directories and files between what root was shown and what
-// root does: that changes nothing else.
+// TestRestoreOnlyPlanned has another user move directories and files between root's dry run and the
+// real run. The real run changes nothing outside the plan.
 func TestRestoreOnlyPlanned(t *testing.T) {
 	dir := t.TempDir()
 	for _, d := range []string{"/past/sub", "/now/sub", "/now/others"} {

@@ -149,8 +149,8 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// TestRestore brings back a tree of which some is missing and some has other content, also where
-// there is something else now. What is there now stays.
+// TestRestore restores a tree in which some files are missing, and some have other content or
+// another type. The present files are kept.
 func TestRestore(t *testing.T) {
 	dir := t.TempDir()
 	plant(t, dir+"/past")
