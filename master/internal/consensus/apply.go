@@ -11,12 +11,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// applier is the raft.FSM of a Machine: it passes each command on once. Raft calls its methods from
-// one goroutine. While raft has only placeholders to apply, lone calls apply beside that.
+// applier adapts a Machine to raft.FSM, and passes each command on exactly once. Raft calls its
+// methods from one goroutine. While raft has only placeholders to apply, lone calls apply
+// concurrently.
 type applier struct {
 	machine Machine
-	applied atomic.Uint64 // the machine's
-	// one more than applied in a snapshot of our own that is being taken; 0 if none is
+	applied atomic.Uint64 // the machine's last applied index
+	// while this node takes a snapshot: the snapshot's applied index plus one; otherwise 0
 	captured atomic.Uint64
 	stop     <-chan struct{}
 	fault    *fault.Set
@@ -26,7 +27,7 @@ type applier struct {
 
 func (a *applier) Apply(e *raft.Log) any { return a.ApplyBatch([]*raft.Log{e})[0] }
 
-// ApplyBatch implements raft.BatchingFSM. Entries that the state already has are passed over.
+// ApplyBatch implements raft.BatchingFSM. It skips entries that the state already has.
 func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	done := a.applied.Load()
 	a.entries = a.entries[:0]
@@ -52,10 +53,10 @@ func (a *applier) ApplyBatch(logs []*raft.Log) []any {
 	return all
 }
 
-// apply passes committed entries on, at least one.
+// apply passes one or more committed entries to the machine.
 func (a *applier) apply(entries []Entry) []any {
 	if err := a.fault.At("consensus.apply"); err != nil {
-		panic(err) // what is committed cannot be refused
+		panic(err) // a committed entry cannot be refused
 	}
 	answers := a.machine.Apply(entries)
 	a.applied.Store(entries[len(entries)-1].Index)
@@ -64,7 +65,7 @@ func (a *applier) apply(entries []Entry) []any {
 
 // Snapshot implements raft.FSM.
 func (a *applier) Snapshot() (raft.FSMSnapshot, error) {
-	if a.applied.Load() > a.seen { // raft would give it a lower index than it has
+	if a.applied.Load() > a.seen { // raft would label the snapshot with too low an index
 		return nil, errors.New("the log is still being replayed")
 	}
 	s, err := a.machine.Snapshot()
@@ -85,7 +86,7 @@ func (a *applier) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// capture is the raft.FSMSnapshot of a Snapshot. Its writing ends early when the node is closed.
+// capture adapts a Snapshot to raft.FSMSnapshot. Writing it ends early when the node is closed.
 type capture struct {
 	Snapshot
 	a *applier

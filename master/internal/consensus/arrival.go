@@ -14,65 +14,65 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// arrival is how a master comes back to the others after its start. Its directory may be an old
-// copy, from a snapshot of its machine for instance, or the disk may have lost what was synced.
-// Then the node has forgotten votes and entries that the others count on, and nothing in the
-// directory tells. So after every start the node first asks the others how far they are, and raft
-// gets and sends no message until then. From their answers follows, for as long as the process
-// runs:
+// arrival is the phase in which a master rejoins the other masters after its start. Its directory
+// may be an old copy, for instance from a snapshot of its machine, or the disk may have lost synced
+// data. The node has then forgotten votes and entries that the other masters count on, and nothing
+// in the directory shows that. So after every start the node first asks its peers how far they are;
+// until then raft gets and sends no message. The answers set these rules for the life of the
+// process:
 //
-//   - The node obeys no leader of a term before the newest that they know, and votes only in later
-//     ones. A master that has not answered may lead in a term of which nobody else knows, by a vote
-//     that this node has forgotten; so the node leaves out many terms then. Candidates hear of that
-//     and go on behind them.
-//   - It votes for no master, and does not stand for election, that lacks the newest entry of which
-//     they know that it is committed (must). The file of votes has that entry first: at the next
-//     start the one who knows it may be away. A majority has each committed entry, so this never
-//     keeps healthy masters from electing a leader.
-//   - For a while the same holds for the newest entry that any of them has (should): if all have
-//     just started, it may be committed and none of them knows.
-//   - Entries of a master whose log has parted from this node's count for neither (parted.go): if
-//     the majority lacks them, nobody could lead any more. The node then compares states before it
-//     takes part, so that it does not lead if it is the one that has parted.
+//   - The node obeys no leader of a term before the newest term that its peers know, and votes only
+//     in later terms. A peer that has not answered may lead in a term that no other peer knows,
+//     thanks to a vote that this node has forgotten; in that case the node skips many terms.
+//     Candidates learn of the skipped terms and continue after them.
+//   - The node votes for no master that lacks the newest entry which the peers know to be committed
+//     (must), and does not stand for election without it. The vote file records that entry first,
+//     because the peer that knows it may be away at the next start. A majority has every committed
+//     entry, so this rule never keeps healthy masters from electing a leader.
+//   - For a while the same holds for the newest entry that any peer has (should): if all masters
+//     have just started, that entry may be committed without any of them knowing.
+//   - Entries of a peer whose log has diverged from this node's count for neither rule (parted.go):
+//     if the majority lacks them, no master could lead any more. The node then compares states
+//     before it takes part, so that it does not lead if its own log is the diverged one.
 //
-// The node waits for all others, or for a while once it has heard from a majority, itself included:
-// without a majority no leader is possible. Others ask this node, too, so it also hears from those
-// to whom it cannot connect. An old directory may know only masters that are gone. So after
-// followAfter the node follows whoever leads, from whom it learns who the masters are; but it does
-// not yet vote.
+// The node waits for all peers, or for a while after it has heard from a majority, itself included:
+// without a majority no leader is possible. The peers ask this node, too, so it also hears from
+// peers that it cannot connect to. An old directory may list only masters that are gone. So after
+// followAfter the node follows any leader, and learns the current masters from it; but it does not
+// vote yet.
 type arrival struct {
 	n       *Node
-	news    chan struct{} // has an item when something below has changed
+	news    chan struct{} // signals that a field below has changed
 	follows chan struct{} // closed once raft gets the messages of leaders
-	over    chan struct{} // closed once raft takes part; what is below does not change any more
+	over    chan struct{} // closed once raft takes part; the fields below are fixed from then on
 
 	mu     sync.Mutex
-	heard  map[string]said // by master
-	absent map[string]bool // where no master runs
-	term   uint64          // the greatest that they know
-	votes  uint64          // there is no vote for a master in a term up to this one
+	heard  map[string]said // by peer
+	absent map[string]bool // peers that refused the connection
+	term   uint64          // the greatest term that the peers know
+	votes  uint64          // the node gives no vote in a term up to this one
 	must   entryID
-	holder string // who told of must; "": the file of votes
+	holder string // the peer that reported must; "" if it came from the vote file
 	should entryID
-	until  time.Time // until when should counts
+	until  time.Time // should applies until this time
 }
 
-// said is what another master has told of itself.
+// said holds a peer's report about itself.
 type said struct {
 	committed, last entryID
-	// its log and this node's were compared; a question may come with an entry that this node lacks
+	// the two logs were compared; a peer's question may name an entry that this node lacks
 	compared bool
-	parted   bool // the two differ in a committed entry
+	parted   bool // the two logs differ in a committed entry
 }
 
 const (
-	// leftOut is more than the terms that pass while a master is away. A random number is added, as
-	// another start may leave out terms, too, and end at the same one.
+	// leftOut exceeds the number of terms that pass while a master is away. A random number is
+	// added, as another start may skip terms, too, and would arrive at the same term.
 	leftOut = 1 << 16
 
 	// In heartbeats:
-	absentAfter = 2  // where no master runs, one may be about to start
-	silentAfter = 10 // a master that does not answer may be reading its log
+	absentAfter = 2  // wait for a peer that refuses connections: it may be about to start
+	silentAfter = 10 // wait for a peer that does not answer: it may be reading its log
 	followAfter = 20
 	shouldFor   = 10
 )
@@ -82,7 +82,7 @@ func newArrival(n *Node) *arrival {
 		news: make(chan struct{}, 1), follows: make(chan struct{}), over: make(chan struct{})}
 }
 
-// hear takes what another master says about itself. After the arrival it changes nothing.
+// hear records a peer's report about itself. After the arrival it does nothing.
 func (a *arrival) hear(peer string, p promises) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -91,7 +91,7 @@ func (a *arrival) hear(peer string, p promises) {
 	}
 	s := a.heard[peer]
 	s.committed, s.last = newest(s.committed, p.committed), newest(s.last, p.last)
-	if p.state.index == 0 { // it has no state, or is of an older version
+	if p.state.index == 0 { // the peer has no state, or is of an older version
 		s.compared = true
 	} else if own := a.n.states.mark(p.state.index); own.index == p.state.index {
 		s.compared, s.parted = true, s.parted || own.parted(p.state)
@@ -101,7 +101,7 @@ func (a *arrival) hear(peer string, p promises) {
 	a.changed()
 }
 
-// count finds must and should in what the others have said. mu is held.
+// count derives must and should from the peers' reports. The caller holds mu.
 func (a *arrival) count() {
 	for peer, s := range a.heard {
 		if s.parted {
@@ -114,7 +114,7 @@ func (a *arrival) count() {
 	}
 }
 
-// parted reports whether the log of a master that was heard has parted from this node's.
+// parted reports whether the log of any peer heard so far has diverged from this node's.
 func (a *arrival) parted() (yes bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,8 +156,8 @@ func (a *arrival) isOver() bool {
 	}
 }
 
-// patience returns for how many heartbeats the node has to wait for the others, counted from when
-// it heard from a majority. majority is false while it has not.
+// patience returns the number of heartbeats to wait for the remaining peers, counted from when the
+// node heard from a majority. majority is false until then.
 func (a *arrival) patience(others []string) (beats time.Duration, majority bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -178,7 +178,7 @@ func (a *arrival) patience(others []string) (beats time.Duration, majority bool)
 	return beats, n > (1+len(others))/2
 }
 
-// others are the other voters, as of the newest entry that this node has.
+// others returns the other voters, as of the newest entry that this node has.
 func (n *Node) others() (peers []string) {
 	for _, m := range n.Members() {
 		if m.Voter && m.Peer != n.peer {
@@ -188,7 +188,7 @@ func (n *Node) others() (peers []string) {
 	return peers
 }
 
-// run asks the others, and lets raft take part once enough of them have answered.
+// run asks the peers, and lets raft take part once enough of them have answered.
 func (a *arrival) run() {
 	n := a.n
 	tick := time.NewTicker(n.cfg.Heartbeat)
@@ -228,13 +228,13 @@ func (a *arrival) run() {
 	}
 }
 
-// ask tries until the peer has answered, or the arrival is over.
+// ask queries a peer until it has answered or the arrival is over.
 func (a *arrival) ask(peer string) {
 	n := a.n
 	for !a.isOver() {
 		mine, err := promisesTo(n, peer)
 		if err != nil {
-			return // Fatal knows: it is the file of votes, or the log
+			return // the vote file or the log has failed, and has called Fatal
 		}
 		mine.arriving = 1
 		theirs, err := n.streams.exchange(n.ctx, peer, mine)
@@ -253,7 +253,7 @@ func (a *arrival) ask(peer string) {
 	}
 }
 
-// takePart ends the arrival. missing: not all others have answered.
+// takePart ends the arrival. missing says that some peers have not answered.
 func (a *arrival) takePart(missing bool) error {
 	n := a.n
 	a.mu.Lock()
@@ -280,14 +280,15 @@ func (a *arrival) takePart(missing bool) error {
 	return nil
 }
 
-// mayLead reports whether a master whose log ends with last may lead in term, as far as this node
-// knows from its arrival, which is over.
+// mayLead reports whether the arrival's rules let a master whose log ends with last lead in term.
+// The arrival must be over.
 func (a *arrival) mayLead(term uint64, last entryID) bool {
 	return term > a.votes && !last.less(a.must) && (!last.less(a.should) || time.Now().After(a.until))
 }
 
-// Lacks reports whether a node lacks committed changes since it came back, and who has told it of
-// them: "" if that was before its last start. It votes for nobody who lacks them, too.
+// Lacks reports whether the node still lacks committed entries that it learned of on arrival.
+// holder is the master that reported them, or "" if that was before the last start. The node votes
+// for no master that lacks them, too.
 func Lacks(n *Node) (holder lcfs.ServerID, yes bool) {
 	a := n.arrival
 	a.mu.Lock()
@@ -299,7 +300,7 @@ func Lacks(n *Node) (holder lcfs.ServerID, yes bool) {
 
 var errBehind = lcfs.Errorf("take the lead over", lcfs.Unavailable, "this master lacks changes that others have")
 
-// refuse answers a message that must not reach raft, and reports whether it was one.
+// refuse answers a message if it must not reach raft, and reports whether it did.
 func (a *arrival) refuse(rpc raft.RPC) bool {
 	var answer any
 	var err error
@@ -313,7 +314,7 @@ func (a *arrival) refuse(rpc raft.RPC) bool {
 		}
 	case *raft.InstallSnapshotRequest:
 		if m.Term < term {
-			_, _ = io.Copy(io.Discard, rpc.Reader) // the next message follows it
+			_, _ = io.Copy(io.Discard, rpc.Reader) // the next message follows the snapshot's data
 			answer = &raft.InstallSnapshotResponse{Term: term}
 		}
 	case *raft.RequestVoteRequest:
@@ -322,10 +323,10 @@ func (a *arrival) refuse(rpc raft.RPC) bool {
 		}
 	case *raft.RequestPreVoteRequest:
 		if !over || !a.mayLead(m.Term, entryID{m.LastLogTerm, m.LastLogIndex}) {
-			// raft takes over a term only if that is later than the one it asks for
+			// raft adopts a term only if it is later than the term that raft asked for
 			answer = &raft.RequestPreVoteResponse{Term: votes + 1}
 		}
-	case *raft.TimeoutNowRequest: // raft would stand for election without asking first
+	case *raft.TimeoutNowRequest: // raft would stand for election without a pre-vote
 		last, lost := a.n.log.end()
 		if !over || lost != nil || last.less(a.must) {
 			answer, err = &raft.TimeoutNowResponse{}, errBehind

@@ -2,11 +2,12 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// Newest returns the index of the last command that a node has applied, 0 if there is none.
+// Newest returns the index of the last command that the node has applied, or 0.
 func Newest(n *Node) uint64 { return n.applier.applied.Load() }
 
-// Command reads a command from a node's log: nil if none has that index. known is false if the log
-// does not reach back so far. The bytes are shared with the log: nobody may change them.
+// Command reads the command at index from the log, or returns nil if that index holds no command.
+// known is false if the log no longer reaches back that far. The bytes are shared with the log and
+// must not be changed.
 func Command(n *Node, index uint64) (command []byte, known bool) {
 	first, last := n.bounds()
 	if index > last {

@@ -10,11 +10,11 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Stream carries the connections of masters among themselves. Both ends must have verified the
-// other's certificate: the node trusts what it receives.
+// Stream carries the connections between masters. Both ends must have verified the other's
+// certificate: the node trusts all that it receives.
 type Stream interface {
-	net.Listener // its connections are for consensus alone
-	// Dial connects to the master of that name, wherever it is now.
+	net.Listener // accepts only connections for consensus
+	// Dial connects to the named master at its current address.
 	Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, error)
 }
 
@@ -22,33 +22,37 @@ type Stream interface {
 // default.
 type Config struct {
 	ID lcfs.ServerID // this master's name; required
-	// for log, votes and snapshots, of this node alone; made if missing; required
+	// Dir holds the log, votes and snapshots of this node alone. It is created if missing.
+	// Required.
 	Dir    string
 	Stream Stream // closed by the node, also if Open fails; required
-	Addr   string // where the others look for this node; only for messages
+	Addr   string // the address at which peers reach this node; used only in messages
 	Log    *slog.Logger
 	// points: consensus.propose, .apply, .vote, .snapshot, .log.write, .log.sync, .log.extend,
 	// .log.trim
 	Fault *fault.Set
-	// Fatal is told what makes it impossible to go on, such as a failed sync of the log. It should
-	// end the process: the node takes no more commands from then on. Called from any goroutine,
-	// also from one that Close waits for: it must not call Close itself. The default panics.
+	// Fatal receives errors after which the node cannot go on, such as a failed sync of the log. It
+	// should end the process: the node takes no more commands. Any goroutine may call it, also one
+	// that Close waits for, so Fatal must not call Close. The default panics.
 	Fatal func(error)
 
-	// of log since the last snapshot, behind which the next is taken, 256 MiB; at least half a
-	// snapshot
+	// SnapshotBytes is the growth of the log after which the next snapshot is taken, 256 MiB by
+	// default. The node also waits for at least half the size of the last snapshot.
 	SnapshotBytes int64
-	// bytes of a log file, a quarter of that if it is not too small; the first takes an eighth
+	// SegmentSize is the size of a log file, by default a quarter of SnapshotBytes unless that is
+	// too small. The first file has an eighth of this size.
 	SegmentSize int64
-	SyncTimeout time.Duration // without an answer from the disk the node is at its end, 10 s
-	// a leader whose log has not been written for that long lets another one lead, 5 s
+	SyncTimeout time.Duration // a sync that takes longer is fatal; default 10 s
+	// DiskPatience is how long a write to the log may hang before the leader gives up the lead, 5 s
+	// by default.
 	DiskPatience time.Duration
-	// without one from the leader the others elect a new one after this to three times this, 500 ms
+	// Heartbeat is 500 ms by default. The followers elect a new leader after one to three times
+	// this long without a heartbeat.
 	Heartbeat   time.Duration
-	CatchUpTime time.Duration // a new master has to keep up that long before it votes, 10 s
+	CatchUpTime time.Duration // a new master must keep up for this long before it votes; default 10 s
 }
 
-const minSegment = 8 * lcfs.MaxCommand // so that the first takes a command
+const minSegment = 8 * lcfs.MaxCommand // so that the first segment can hold a command
 
 func (c *Config) complete() error {
 	if !c.ID.Valid() || c.Dir == "" || c.Stream == nil {

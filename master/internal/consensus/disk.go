@@ -8,15 +8,16 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// cedeEvery keeps the lead from going round and round when all disks are slow.
+// cedeEvery keeps the lead from circling among the masters when all their disks are slow.
 const cedeEvery = time.Minute
 
 var errCeded = lcfs.Errorf("lead", lcfs.Unavailable, "this master has given up the lead of that term")
 
-// watchDisk gives up the lead while the disk of this node's log does not answer. Raft's heartbeats
-// come from memory: they would keep the node leading, and the whole cluster waiting. Raft itself
-// waits for the disk, so the node stops its heartbeats for the rest of the term: the others elect
-// another leader, and raft steps down here for want of answers once the disk is back.
+// watchDisk gives up the lead while the disk of this node's log does not answer. Raft sends
+// heartbeats from memory, so they would keep this node leading and the whole cluster waiting. Raft
+// itself is blocked on the disk, so the node suppresses its heartbeats for the rest of the term.
+// The other masters then elect a new leader, and raft steps down here for lack of answers once the
+// disk is back.
 func (n *Node) watchDisk() {
 	tick := time.NewTicker(n.cfg.DiskPatience / 10)
 	defer tick.Stop()

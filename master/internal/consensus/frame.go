@@ -14,8 +14,8 @@ import (
 //	  8  4  version, 1
 //	 12  4  zero
 //	 16  8  number of the segment, also its file's name
-//	 24  8  generation: random, drawn whenever a file becomes a segment, so that what
-//	        a re-used file held is never taken for entries
+//	 24  8  generation: random, drawn whenever a file becomes a segment, so that the old
+//	        content of a re-used file is never taken for entries
 //	 32  8  index of the first entry; entries of earlier segments from here on are void
 //	 40  4  CRC-32C of the bytes before
 //
@@ -34,7 +34,7 @@ const (
 	segmentVersion = 1
 	segmentHeader  = 512
 	frameHeader    = 40
-	// bytes of data; far above lcfs.MaxCommand, for configurations and later formats
+	// most bytes of data; far above lcfs.MaxCommand, for configurations and later formats
 	maxEntry = 16 << 20
 )
 
@@ -56,7 +56,7 @@ func (h header) encode() []byte {
 	return p
 }
 
-// decodeHeader reads a segment's header. version is 0 if p is none.
+// decodeHeader reads a segment's header. version is 0 if p is not a valid header.
 func decodeHeader(p []byte) (h header, version uint32) {
 	if len(p) < segmentHeader || string(p[:8]) != segmentMagic ||
 		binary.BigEndian.Uint32(p[40:]) != crc32.Checksum(p[:40], castagnoli) {

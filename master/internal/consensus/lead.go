@@ -11,9 +11,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Leader returns who leads, "" if nobody is known to, and whether it is this node: self is true
-// from when all entries of earlier terms are applied until the lead is lost, and term is then the
-// one in which this node leads; otherwise it is the newest that the node has heard of.
+// Leader returns the leader, or "" if none is known, and whether it is this node. self is true from
+// when all entries of earlier terms are applied until the lead is lost. With self, term is the term
+// in which this node leads; otherwise it is the newest term that the node has heard of.
 func (n *Node) Leader() (id lcfs.ServerID, self bool, term uint64) {
 	if term := n.leads(); term != 0 {
 		return n.cfg.ID, true, term
@@ -34,11 +34,12 @@ func (n *Node) leads() uint64 {
 	return 0
 }
 
-// Changes delivers an item after this node has gained or lost the lead; Leader says which. It is
-// for one reader. A lead that was lost and won again in between shows as another term.
+// Changes signals that this node has gained or lost the lead; Leader says which. The channel is for
+// one reader. A lead that was lost and regained in between shows as a new term.
 func (n *Node) Changes() <-chan struct{} { return n.changes }
 
-// watch follows what raft reports about the lead. It counts once a barrier of this term is applied.
+// watch follows raft's reports about the lead. The lead counts once a barrier of its term is
+// applied.
 func (n *Node) watch() {
 	for {
 		select {
@@ -73,8 +74,8 @@ func (n *Node) lead(gained bool) {
 	n.lone.poke()
 }
 
-// barrier has raft append an entry, and returns it when all before it are applied. The entry tells
-// the term even if the lead is lost again by then.
+// barrier has raft append an entry, and returns that entry once all earlier ones are applied. The
+// entry gives the term even if the lead is lost again by then.
 func (n *Node) barrier() (entryID, error) {
 	f := n.raft.Barrier(0)
 	if err := f.Error(); err != nil {
@@ -92,15 +93,15 @@ func (n *Node) changed() {
 	}
 }
 
-// check is one round trip to a majority, shared by all callers of Verify who came before it began.
+// check is one round trip to a majority, shared by all calls of Verify that came before it began.
 type check struct {
 	done chan struct{}
 	err  error // set before done is closed
 }
 
-// Verify returns nil if this node was the leader at some moment after the call: what the state says
-// from then on includes every command that was answered before the call. Concurrent callers share a
-// round trip. Kind Unavailable otherwise.
+// Verify returns nil if this node was the leader at some moment after the call began, and kind
+// Unavailable otherwise. After nil, the state includes every command that was answered before the
+// call. Concurrent callers share a round trip.
 func (n *Node) Verify(ctx context.Context) error {
 	if n.leads() == 0 {
 		return n.notLeading("verify leader", nil)
@@ -126,7 +127,7 @@ func (n *Node) Verify(ctx context.Context) error {
 	}
 }
 
-// verify runs checks until none is wanted.
+// verify runs checks until no caller waits for one.
 func (n *Node) verify() {
 	for {
 		n.verifying.Lock()
@@ -146,7 +147,7 @@ func (n *Node) verify() {
 	}
 }
 
-// compact takes a snapshot whenever enough log has gathered since the last.
+// compact takes a snapshot whenever the log has grown enough since the last one.
 func (n *Node) compact() {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -172,8 +173,8 @@ func (n *Node) compact() {
 	}
 }
 
-// Snapshot writes the state to a file now and drops the log that is not needed any more: two
-// snapshots are kept, and the log from the older one on.
+// Snapshot writes the state to a file now and trims the log. The node keeps two snapshots, and the
+// log from the older one on.
 func (n *Node) Snapshot() error {
 	err := n.lone.withRaft(func() error { return n.raft.Snapshot().Error() })
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {

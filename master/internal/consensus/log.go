@@ -27,18 +27,19 @@ const (
 type logConfig struct {
 	FS          disk.FS
 	Dir         string
-	FirstSize   int64         // of the first segment, which is made while somebody waits
-	SegmentSize int64         // of all others, bytes
+	FirstSize   int64         // of the first segment, which is made while a caller waits
+	SegmentSize int64         // of all later segments, in bytes
 	SyncTimeout time.Duration // a sync that takes longer is fatal
 	Fault       *fault.Set
-	// AwaitRoom is called while the disk has no room to write over what is there. It returns
-	// whether to try again: a lone leader has to, as raft would give up the lead. nil: no.
+	// AwaitRoom is called while the disk has no room even to overwrite allocated blocks. It returns
+	// whether to try again. A lone leader must try again, as raft would give up the lead. nil means
+	// never.
 	AwaitRoom func() bool
-	// called once for what ends the log's life; may return
+	// Fatal is called once with the error that breaks the log. It may return.
 	Fatal    func(error)
-	Snapshot func() (index, term uint64)   // the newest snapshot's; 0, 0 if there is none
+	Snapshot func() (index, term uint64)   // of the newest snapshot; 0, 0 if there is none
 	Keep     func() (olderSnapshot uint64) // entries up to this index are not needed any more
-	Replace  func(from uint64) error       // refuses if an entry from this index on has to stay; may be nil
+	Replace  func(from uint64) error       // fails if an entry from this index on must stay; may be nil
 }
 
 // logStore is raft's log in segment files. It implements raft.LogStore and raft.MonotonicLogStore.
@@ -47,26 +48,27 @@ type logStore struct {
 	spares *spares
 	room   copyRoom
 
-	// write is held over writes and syncs: one goroutine at a time appends, and one order of
-	// changes on disk is the point. Lock order: write, mu, spares.mu.
+	// write is held over writes and syncs, so that one goroutine at a time appends and the changes
+	// on disk have one order. Lock order: write, mu, spares.mu.
 	write sync.Mutex
 	buf   []byte // guarded by write
 
-	since atomic.Pointer[time.Time] // when the write that is under way began; nil if there is none
-	// lone writes the log: raft's commands are placeholders for entries that are there
+	since atomic.Pointer[time.Time] // when the current write began; nil if there is none
+	// bypassed says that lone writes the log. Raft's commands are then placeholders for entries
+	// that are already stored.
 	bypassed atomic.Bool
 
 	// mu guards the rest. Readers hold it over a read from a segment, so that the file is not
 	// closed under them; nothing is written or synced under it.
 	mu       sync.RWMutex
-	segments []*segment  // oldest first; entries are without gaps from the first to the last
+	segments []*segment  // oldest first; their entries have no gaps
 	recent   []raft.Log  // the newest entries
 	held     int         // bytes of data in recent
 	configs  []uint64    // indexes of membership entries, as found when the log was opened
 	dropped  []termRange // see terms.go
 	broken   error       // set once; every change fails from then on
-	// the last entry that raft believes to be here though an installed snapshot has replaced it;
-	// see missing
+	// believed is the last entry that raft believes to be in the log although an installed snapshot
+	// has replaced it; see missing.
 	believed uint64
 }
 
@@ -78,7 +80,7 @@ func openLog(cfg logConfig) (*logStore, error) {
 	}
 	names, err := cfg.FS.ReadDir(cfg.Dir)
 	if err == nil {
-		err = cfg.FS.SyncDir(cfg.Dir) // a process may have been killed before it did
+		err = cfg.FS.SyncDir(cfg.Dir) // an earlier process may have been killed before this sync
 	}
 	if err != nil {
 		return nil, lcfs.E("open log", lcfs.IO, err)
@@ -114,8 +116,8 @@ func openLog(cfg logConfig) (*logStore, error) {
 	return l, nil
 }
 
-// join adds the next segment while the log is opened. gone are the segments that later ones have
-// replaced: a crash came before they were removed.
+// join adds the next segment while the log is opened. gone collects the segments that later ones
+// have replaced, and that a crash kept from being removed.
 func (l *logStore) join(s *segment, configs []uint64, gone []*segment) ([]*segment, error) {
 	if n := len(l.segments); n > 0 {
 		before := l.segments[n-1]
@@ -152,7 +154,7 @@ func (l *logStore) LastIndex() (uint64, error) {
 	return last, nil
 }
 
-// bounds returns the first and the last index, zeros if the log is empty. mu is held.
+// bounds returns the first and the last index, or zeros if the log is empty. The caller holds mu.
 func (l *logStore) bounds() (first, last uint64) {
 	if len(l.segments) == 0 {
 		return 0, 0
@@ -164,7 +166,7 @@ func (l *logStore) bounds() (first, last uint64) {
 	return first, last
 }
 
-// end returns the last entry, or that of the snapshot which has replaced it.
+// end returns the last entry of the log, or of the snapshot that has replaced it.
 func (l *logStore) end() (entryID, error) {
 	index, term := l.cfg.Snapshot()
 	last, _ := l.LastIndex()
@@ -172,7 +174,7 @@ func (l *logStore) end() (entryID, error) {
 	return newest(entryID{term, index}, e), err
 }
 
-// entry returns the name of the entry at index, without its term if that is not known any more.
+// entry returns the id of the entry at index. Its term is 0 if that is no longer known.
 func (l *logStore) entry(index uint64) (entryID, error) {
 	var e raft.Log
 	if index == 0 {
@@ -186,7 +188,7 @@ func (l *logStore) entry(index uint64) (entryID, error) {
 	return entryID{e.Term, index}, nil
 }
 
-// GetLog reads the entry at index. Its data is shared with the log: nobody may change it.
+// GetLog reads the entry at index. The entry's data is shared with the log and must not be changed.
 func (l *logStore) GetLog(index uint64, e *raft.Log) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -202,7 +204,7 @@ func (l *logStore) GetLog(index uint64, e *raft.Log) error {
 		if index >= s.first && index <= s.last() {
 			err := s.read(index, e)
 			if err != nil {
-				go l.fail(err) // not here: it takes mu
+				go l.fail(err) // in a goroutine: fail takes mu
 			}
 			return err
 		}
@@ -210,11 +212,11 @@ func (l *logStore) GetLog(index uint64, e *raft.Log) error {
 	return raft.ErrLogNotFound
 }
 
-// missing answers for what an installed snapshot has replaced, so that raft can compare it with
-// what the leader sends. The snapshot's own entry has its term. Those behind it that the log had
-// before are still in raft's memory (hashicorp/raft issue 697); without an answer it would refuse
-// the leader's for ever. They get term 0, which no leader has, and raft replaces them. It never
-// applies them: see transport.AppendEntries. Called with mu held.
+// missing stands in for entries that an installed snapshot has replaced, so that raft can compare
+// them with the leader's. The snapshot's own entry gets the snapshot's term. Raft still remembers
+// the later entries that the log had before (hashicorp/raft issue 697), and without an answer for
+// them it would refuse the leader's entries for ever. They get term 0, which no leader has, so raft
+// replaces them. Raft never applies them: see transport.AppendEntries. The caller holds mu.
 func (l *logStore) missing(index, first, last uint64, e *raft.Log) error {
 	snapshot, term := uint64(0), uint64(0)
 	if first == 0 || index+1 == first {
@@ -234,10 +236,10 @@ func (l *logStore) missing(index, first, last uint64, e *raft.Log) error {
 // StoreLog is StoreLogs for one entry.
 func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
-// StoreLogs appends entries and returns when they are synced. What the log holds from the first
-// one's index on is replaced. The data stays in use and must not change. Without space the error's
-// kind is lcfs.NoSpace and the log can be used as before; it may have the first of the entries, but
-// not if they were to replace others.
+// StoreLogs appends entries and returns when they are synced. They replace the log's entries from
+// the first one's index on. The log keeps using their data, which must not change. On a full disk
+// the error's kind is lcfs.NoSpace and the log stays usable; it may then hold some of the first
+// entries, unless they were to replace older ones.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	if !l.bypassed.Load() {
 		return store(l, entries)
@@ -248,7 +250,7 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// store is StoreLogs, also for lone.
+// store does the work of StoreLogs. lone calls it directly.
 func store(l *logStore, entries []*raft.Log) error {
 	l.begin()
 	defer l.since.Store(nil)
@@ -270,7 +272,7 @@ func store(l *logStore, entries []*raft.Log) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.believed = 0 // raft goes by the last of these from now on
+	l.believed = 0 // from now on raft goes by the last of these entries
 	return nil
 }
 
@@ -279,7 +281,7 @@ func (l *logStore) begin() {
 	l.since.Store(&now)
 }
 
-// waiting returns how long the present write has been under way, 0 if there is none.
+// waiting returns how long the current write has been under way, or 0.
 func (l *logStore) waiting() time.Duration {
 	if since := l.since.Load(); since != nil {
 		return time.Since(*since)
@@ -287,8 +289,8 @@ func (l *logStore) waiting() time.Duration {
 	return 0
 }
 
-// check reports whether an entry with that index would replace one. It refuses gaps, to replace
-// what is committed, and every entry once the log is broken.
+// check reports whether an entry with that index would replace an existing one. It refuses a gap,
+// the replacing of a committed entry, and every entry once the log is broken.
 func (l *logStore) check(index uint64) (replaces bool, err error) {
 	l.mu.RLock()
 	_, last := l.bounds()
@@ -307,7 +309,7 @@ func (l *logStore) check(index uint64) (replaces bool, err error) {
 	return index <= last, err
 }
 
-// append writes entries behind the last one.
+// append writes entries after the last one.
 func (l *logStore) append(entries []*raft.Log) error {
 	for len(entries) > 0 {
 		need := int64(frameSize(len(entries[0].Data)))
@@ -335,9 +337,9 @@ func (l *logStore) append(entries []*raft.Log) error {
 	return nil
 }
 
-// replace writes entries to a segment of their own, which voids what is there from the first one's
-// index on. Until it has them all, the log stays as it was: if there is no space, raft goes on to
-// believe in the old ones, and may be right.
+// replace writes entries to a new segment, which voids the log's entries from the first one's index
+// on. The log stays unchanged until the segment has them all: if there is no space, raft keeps
+// believing in the old entries, and may be right.
 func (l *logStore) replace(entries []*raft.Log) error {
 	need := int64(0)
 	for _, e := range entries {
@@ -393,8 +395,8 @@ func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
 		n++
 	}
 	end := s.end + int64(len(l.buf))
-	// Zeros fill the last page: so the write can go past the page cache, and else the system need
-	// not read that page first. They replace no entry that is needed: those behind end are void.
+	// Zeros fill the last page, so the write can bypass the page cache, and otherwise the system
+	// need not read that page first. They overwrite no needed entry: all frames after end are void.
 	l.buf = append(l.buf, make([]byte, min(-end&(disk.PageSize-1), s.size-end))...)
 	if err := l.put(s); err != nil {
 		return 0, err
@@ -409,8 +411,8 @@ func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
 	return n, nil
 }
 
-// put writes buf to the end of head and syncs it. After an error nothing may be written behind what
-// may be there now.
+// put writes buf to the end of head and syncs it. After an error, nothing may be written after the
+// bytes that may have reached the file.
 func (l *logStore) put(head *segment) error {
 	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
 		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
@@ -436,7 +438,7 @@ func (l *logStore) put(head *segment) error {
 	if err = l.cfg.Fault.At("consensus.log.sync"); err == nil {
 		err = head.file.Sync()
 	}
-	if err != nil { // never NoSpace: after a failed sync nobody knows what is on the disk
+	if err != nil { // never NoSpace: after a failed sync the disk's content is unknown
 		return lcfs.Errorf("sync log", lcfs.IO, "%s: %v", head.path, err)
 	}
 	return nil
@@ -461,8 +463,8 @@ func (l *logStore) remember(entries []*raft.Log) {
 	l.recent = l.recent[drop:]
 }
 
-// extend makes the next segment, which begins with entry first. The very first one is small, so
-// that nobody waits long for it.
+// extend makes the next segment, which begins with entry first. The very first segment is small, so
+// that the caller does not wait long for it.
 func (l *logStore) extend(first uint64, need int64) (*segment, error) {
 	var random [8]byte
 	rand.Read(random[:])
@@ -479,7 +481,7 @@ func (l *logStore) extend(first uint64, need int64) (*segment, error) {
 	return &segment{header: h, path: path, file: got.file, size: got.size, end: segmentHeader}, nil
 }
 
-// attach makes s the last segment, in place of what the log has from its first entry on.
+// attach makes s the last segment. It replaces the log's entries from s.first on.
 func (l *logStore) attach(s *segment) error {
 	l.mu.Lock()
 	gone := l.cut(s.first)

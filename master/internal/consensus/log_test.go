@@ -209,7 +209,7 @@ func (c crashed) check(t *testing.T) error {
 	if found != len(c.entries) {
 		return fmt.Errorf("%d of %d acknowledged entries are there", found, len(c.entries))
 	}
-	// What a torn write has left must not join what is written now.
+	// The remains of a torn write must not join the new entries.
 	next := entry(last+1, term+1, 5)
 	mustStore(t, l, next)
 	if err := l.Close(); err != nil {
@@ -289,7 +289,7 @@ func flip(t *testing.T, f disk.File, off int64) {
 	}
 }
 
-// What is left of a batch that was never acknowledged must not follow a later entry of the same
+// The remains of a batch that was never acknowledged must not follow a later entry of the same
 // length.
 func TestTornBatchLeavesNothing(t *testing.T) {
 	d := new(disk.Mem)

@@ -8,10 +8,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// logger hands raft's lines to slog, one level lower than raft sees them: a peer that does not
-// answer is an error to raft and everyday life to a cluster.
+// logger passes raft's log lines to slog, one level lower: a peer that does not answer is an error
+// to raft, but routine in a cluster.
 type logger struct {
-	hclog.Logger // swallows what is not defined below
+	hclog.Logger // discards the calls that are not defined below
 	to           *slog.Logger
 }
 

@@ -12,34 +12,34 @@ import (
 
 const (
 	catchUpEvery = time.Second
-	catchUpStep  = 1024 // placeholders that raft has under way at once
+	catchUpStep  = 1024 // most placeholders that raft has under way at once
 )
 
-// lone is the way of commands while this node is the only member. No other master has to agree, so
-// the goroutine that waits for a command writes it to the log, syncs, applies and answers it. That
-// wakes none of raft's goroutines.
+// lone is the fast path for commands while this node is the only member. No other master has to
+// agree, so the goroutine that waits for a command writes it to the log, syncs, applies and answers
+// it. That wakes none of raft's goroutines.
 //
-// The log gets the very entries that raft would have written: the next indexes, in raft's term. So
-// a crash at any moment leaves nothing that a node without this type would not leave.
+// The log gets exactly the entries that raft would have written: the next indexes, in raft's term.
+// So a crash at any moment leaves the same files as it would without the fast path.
 //
-// Raft goes on leading, and lags. It catches up by placeholders: for each entry it is given an
-// empty command, which gets that entry's index. The log store and the applier pass over them. Raft
-// must not append, compare or send entries while it lags, so all calls that make it do so come
-// between pause and resume. Should raft lose the lead all the same, the log refuses its entries and
-// the process ends.
+// Raft keeps leading, but lags. It catches up through placeholders: for each entry it is given an
+// empty command, which gets that entry's index. The log store and the applier skip the
+// placeholders. Raft must not append, compare or send entries while it lags, so all calls that make
+// it do so come between pause and resume. If raft loses the lead all the same, the log refuses its
+// entries and the process ends.
 type lone struct {
 	n    *Node
-	wake chan struct{} // has an item when the node has gained or lost the lead
-	// The last term in which the log refused a write. That ends the term, as it would in raft: no
-	// command may overtake one that has failed.
+	wake chan struct{} // signals that the node has gained or lost the lead
+	// failed is the last term in which the log refused a write. That ends the term, as it would in
+	// raft: no command may overtake a failed one.
 	failed atomic.Uint64
 
-	switching sync.Mutex // held while commands change their way, and while raft catches up
+	switching sync.Mutex // held while the path is switched, and while raft catches up
 	pauses    int        // guarded by switching
 	known     uint64     // raft's last entry; guarded by switching
 
-	// held shared while a command gets its place, here or in raft; logStore.bypassed changes under
-	// way and switching
+	// way is held shared while a command is queued, here or in raft. logStore.bypassed changes only
+	// under both way and switching.
 	way sync.RWMutex
 
 	mu     sync.Mutex
@@ -47,13 +47,13 @@ type lone struct {
 
 	turn       chan struct{} // holds an item while a goroutine writes to the log
 	last, term uint64        // of the log's last entry; guarded by turn
-	applying   sync.Mutex    // taken before the turn is given up, so batches keep their order
+	applying   sync.Mutex    // taken before the turn is released, so batches keep their order
 }
 
-// loneCommand is a command on that way.
+// loneCommand is a command on the fast path.
 type loneCommand struct {
 	raft.Log
-	taken  bool          // from the queue; guarded by lone.mu
+	taken  bool          // has left the queue; guarded by lone.mu
 	done   chan struct{} // closed when answer or err is set
 	answer any
 	err    error
@@ -63,10 +63,10 @@ func newLone(n *Node) *lone {
 	return &lone{n: n, wake: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 }
 
-// on reports whether commands come this way.
+// on reports whether commands take the fast path.
 func (l *lone) on() bool { return l.n.log.bypassed.Load() }
 
-// submit gives a command its place behind all earlier ones, here or in raft.
+// submit queues a command after all earlier ones, here or in raft.
 func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
 	l.way.RLock()
 	defer l.way.RUnlock()
@@ -88,9 +88,9 @@ func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
 	}
 }
 
-// commit writes all queued commands with one sync and applies them, unless another goroutine has
-// taken wanted (nil: any). The caller has the turn, and commit gives it up: the next batch is
-// written while this one is applied.
+// commit writes all queued commands with one sync and applies them. It does nothing if another
+// goroutine has already taken wanted, which may be nil. The caller has the turn, and commit
+// releases it, so the next batch is written while this one is applied.
 func (l *lone) commit(wanted *loneCommand) {
 	batch := l.take(wanted)
 	stored, err := l.store(batch)
@@ -127,8 +127,8 @@ func (l *lone) take(wanted *loneCommand) (batch []*loneCommand) {
 	return batch
 }
 
-// store appends a batch to the log, and returns how many of its commands are synced. err is the
-// outcome of the others. The caller has the turn.
+// store appends a batch to the log, and returns how many of its commands are synced. err applies to
+// the remaining commands. The caller has the turn.
 func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 	if len(batch) == 0 {
 		return 0, nil
@@ -142,7 +142,7 @@ func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 		entries[i] = &c.Log
 	}
 	if err = store(l.n.log, entries); err != nil {
-		// even without room: a part of the write may be on the disk, and count after a crash
+		// Unknown even on a full disk: part of the write may be on disk and count after a crash
 		err = lcfs.E("propose", lcfs.Unknown, err)
 		l.failed.Store(l.term)
 		l.n.ceded.Store(l.term)
@@ -161,7 +161,7 @@ func (l *lone) poke() {
 	}
 }
 
-// run has commands come this way whenever they may, and has raft catch up, until the node closes.
+// run turns the fast path on whenever possible, and has raft catch up, until the node closes.
 func (l *lone) run() {
 	tick := time.NewTicker(catchUpEvery)
 	defer tick.Stop()
@@ -187,13 +187,13 @@ func (l *lone) run() {
 }
 
 // mayBegin reports whether the node leads and has no other member, and the log has room for a
-// barrier. switching is held.
+// barrier. The caller holds switching.
 func (l *lone) mayBegin() bool {
 	n := l.n
 	return l.pauses == 0 && n.leads() != 0 && len(n.Members()) == 1 && n.alone() && !n.log.low() && !n.log.cramped()
 }
 
-// begin has commands come this way, once raft has applied all that it has. switching is held.
+// begin turns the fast path on, once raft has applied all its entries. The caller holds switching.
 func (l *lone) begin() error {
 	l.way.Lock()
 	defer l.way.Unlock()
@@ -206,7 +206,7 @@ func (l *lone) begin() error {
 	return l.n.cfg.Fault.At("consensus.lone.begin")
 }
 
-// catchUp gives raft a placeholder for each entry that is applied. switching is held.
+// catchUp gives raft a placeholder for each applied entry. The caller holds switching.
 func (l *lone) catchUp() error {
 	n := l.n
 	return n.ask("catch up", func() error {
@@ -222,7 +222,7 @@ func (l *lone) catchUp() error {
 			}
 			if err != nil || f.Index() != last {
 				err := lcfs.Errorf("catch up", lcfs.IO, "raft does not follow the log to entry %d: %v", last, err)
-				n.log.fail(err) // the next process finds all in the log
+				n.log.fail(err) // the next process finds all entries in the log
 				return err
 			}
 			l.known = last
@@ -231,8 +231,8 @@ func (l *lone) catchUp() error {
 	})
 }
 
-// pause has commands go through raft, which knows the whole log when pause returns nil. Then resume
-// has to follow.
+// pause sends commands through raft again. If it returns nil, raft knows the whole log, and the
+// caller must call resume.
 func (l *lone) pause() error {
 	l.switching.Lock()
 	defer l.switching.Unlock()
@@ -253,7 +253,7 @@ func (l *lone) pause() error {
 	return nil
 }
 
-// resume ends a pause. Commands come this way again within a second, if they may.
+// resume ends a pause. The fast path is back within a second, if it is possible.
 func (l *lone) resume() {
 	l.switching.Lock()
 	defer l.switching.Unlock()

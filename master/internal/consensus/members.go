@@ -11,14 +11,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Member is a master as the log knows it.
+// Member describes a master that the log lists.
 type Member struct {
 	ID    lcfs.ServerID
 	Peer  string // its name with the nonce of its directory
-	Voter bool   // false: it only follows, until it has kept up for long enough
+	Voter bool   // false while the master only follows, until it has kept up for long enough
 }
 
-// Peer returns the name by which another master's leader can Add this one.
+// Peer returns the name under which a leader can Add this node.
 func (n *Node) Peer() string { return n.peer }
 
 // Members lists the masters, as of the newest entry that this node has.
@@ -31,12 +31,14 @@ func (n *Node) Members() []Member {
 	return out
 }
 
-// Add makes the node that calls itself peer (Node.Peer) a member, on the leader. It first only
-// follows, and votes once it has kept up for Config.CatchUpTime; Add returns then. A member of the
-// same name with another directory is removed: its memory is gone. Can be repeated. Kind
-// Unavailable if this node does not lead, or if the new one has not kept up within thrice
-// Config.CatchUpTime: it follows on, and Add has to be called again. Unknown if the lead ends
-// meanwhile. Once wanted is false, nothing more is done: kind Stale.
+// Add makes the node named peer (Node.Peer) a member; call it on the leader. The new member first
+// only follows. It becomes a voter once it has kept up for Config.CatchUpTime, and Add returns
+// then. Add removes a member with the same name and another directory, whose log is gone. Add can
+// be repeated.
+//
+// Kinds: Unavailable if this node does not lead, or if the new member has not kept up within three
+// times Config.CatchUpTime; it keeps following, and Add must be called again. Unknown if the lead
+// ends meanwhile. Stale once wanted returns false; Add then changes nothing more.
 func (n *Node) Add(ctx context.Context, peer string, wanted func() bool) error {
 	name, nonce, _ := strings.Cut(peer, ".")
 	if b, err := hex.DecodeString(nonce); err != nil || len(b) != 8 || !lcfs.ServerID(name).Valid() {
@@ -72,7 +74,7 @@ func (n *Node) Add(ctx context.Context, peer string, wanted func() bool) error {
 
 var errUnwanted = lcfs.Errorf("add master", lcfs.Stale, "it is not wanted any more")
 
-// step is a change that Add makes, unless the master was removed before its turn came.
+// step makes one membership change for Add, unless the master was removed in the meantime.
 func (n *Node) step(wanted func() bool, f func() raft.IndexFuture) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
@@ -82,9 +84,9 @@ func (n *Node) step(wanted func() bool, f func() raft.IndexFuture) error {
 	return n.change("add master", f)
 }
 
-// awaitCatchUp waits until peer has kept up for Config.CatchUpTime: at each look it has at least
-// what the leader had at the last. It gives up after a while: others may be waiting
-// behind one that has died.
+// awaitCatchUp waits until peer has kept up for Config.CatchUpTime: at each check, the peer has at
+// least the entries that the leader had at the previous check. It gives up after a while, as other
+// masters may be waiting to join behind one that has died.
 func (n *Node) awaitCatchUp(ctx context.Context, peer string, wanted func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.CatchUpTime)
 	defer cancel()
@@ -115,8 +117,8 @@ func (n *Node) awaitCatchUp(ctx context.Context, peer string, wanted func() bool
 	return nil
 }
 
-// Remove takes a master out, on the leader, which may be itself; it is out for good once Remove
-// returns. Removing who is no member is no error. The last voter stays: kind Invalid.
+// Remove removes a master from the members for good; call it on the leader, which may remove
+// itself. Removing a master that is no member is no error. Kind Invalid: the last voter must stay.
 func (n *Node) Remove(_ context.Context, id lcfs.ServerID) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()

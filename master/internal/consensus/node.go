@@ -28,9 +28,9 @@ type Node struct {
 	arrival   *arrival
 	states    *states
 	lone      *lone
-	started   chan struct{} // closed once all that is above is there
+	started   chan struct{} // closed once all fields above are set
 
-	gained chan bool // raft's word on this node's leadership
+	gained chan bool // raft's reports on this node's leadership
 	term   atomic.Uint64
 	missed atomic.Int32 // rounds since a majority could connect to this node; see watchReach
 	// the newest term in which this node has given up the lead because its disk did not answer
@@ -44,14 +44,14 @@ type Node struct {
 
 	changing  sync.Mutex // held while the members change
 	verifying sync.Mutex
-	running   bool   // a goroutine works on checks; guarded by verifying
-	next      *check // the check that has not begun; guarded by verifying
+	running   bool   // a goroutine runs checks; guarded by verifying
+	next      *check // the check that has not begun yet; guarded by verifying
 }
 
-// Open starts the node. What its directory holds is checked first: damage that is more than the
-// trace of a crash is refused, with kind Corrupt and the remedy. If the machine lags behind what
-// the log still has, it is restored from a snapshot. A node whose directory is new waits for
-// Bootstrap or to be added by the others.
+// Open starts the node. It first checks the directory, and refuses any damage beyond the traces of
+// a crash, with kind Corrupt and the remedy. If the machine's state is older than the start of the
+// log, Open restores it from a snapshot. A node with a new directory waits for Bootstrap, or for a
+// leader to add it.
 func Open(cfg Config, machine Machine) (_ *Node, err error) {
 	if err := cfg.complete(); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (n *Node) openLog() (*logStore, error) {
 	})
 }
 
-// awaitRoom waits for a moment, in which a full disk may get room. It returns false once the node
+// awaitRoom pauses for a moment, in which a full disk may get room. It returns false once the node
 // is being closed.
 func (n *Node) awaitRoom() bool {
 	select {
@@ -145,11 +145,11 @@ func (n *Node) recover() error {
 	if err := n.snapshots.restore(); err != nil {
 		return err
 	}
-	return n.log.matchSnapshot() // the snapshot may be the older one
+	return n.log.matchSnapshot() // the restored snapshot may be the older one
 }
 
-// startAt makes raft begin behind the given entry of the log. found is false if the members at that
-// time are not known any more.
+// startAt makes raft start after the given entry of the log. found is false if the members at that
+// entry are no longer known.
 func (n *Node) startAt(index uint64) (found bool, err error) {
 	var e raft.Log
 	if err := n.log.GetLog(index, &e); err != nil {
@@ -161,7 +161,7 @@ func (n *Node) startAt(index uint64) (found bool, err error) {
 		return false, lcfs.E("open log", lcfs.IO, err)
 	}
 	for _, s := range list {
-		// a later one's members are those of then, unless they have changed since
+		// a later snapshot's members also held at index, unless they changed after it
 		if s.ConfigurationIndex <= index && s.ConfigurationIndex > meta.ConfigurationIndex {
 			meta.Configuration, meta.ConfigurationIndex = s.Configuration, s.ConfigurationIndex
 		}
@@ -198,12 +198,12 @@ func (n *Node) start() error {
 	c.Logger = log
 	c.HeartbeatTimeout, c.LeaderLeaseTimeout = n.cfg.Heartbeat, n.cfg.Heartbeat
 	c.ElectionTimeout = n.cfg.Heartbeat * 3 / 2 // disks have to sync the votes
-	c.MaxAppendEntries = 128                    // raft makes room for as many with each commit
+	c.MaxAppendEntries = 128                    // raft allocates for this many entries with each commit
 	c.BatchApplyCh = true
 	c.NoSnapshotRestoreOnStart = true
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false
-	c.TrailingLogs = 1 // the log store keeps what the older snapshot needs
+	c.TrailingLogs = 1 // the log store itself keeps the entries after the older snapshot
 	c.SnapshotThreshold, c.SnapshotInterval = 1<<62, 24*time.Hour
 	c.NotifyCh = n.gained
 	var err error
@@ -234,7 +234,7 @@ func (n *Node) start() error {
 // Exist if the directory belongs to a cluster already.
 func (n *Node) Bootstrap() error {
 	if _, last := n.bounds(); last == 0 {
-		// perhaps an earlier attempt was cut off between the term and the first entry
+		// an earlier attempt may have been cut off between saving the term and the first entry
 		if err := n.vote.begin(); err != nil {
 			return err
 		}
@@ -251,8 +251,8 @@ func (n *Node) Bootstrap() error {
 	return n.campaign()
 }
 
-// alone reports whether this node is the only voter. Then nobody can take the lead away: even a
-// second voter that was just added needs this one's vote.
+// alone reports whether this node is the only voter. No other master can then take the lead away:
+// even a second voter that was just added needs this node's vote.
 func (n *Node) alone() bool {
 	voters, self := 0, false
 	for _, s := range n.raft.GetConfiguration().Configuration().Servers {
@@ -264,8 +264,8 @@ func (n *Node) alone() bool {
 	return voters == 1 && self
 }
 
-// campaign makes a lone voter lead at once. Left to itself it would first wait for the heartbeat of
-// a leader.
+// campaign makes a lone voter lead at once. Otherwise raft would first wait for a leader's
+// heartbeat.
 func (n *Node) campaign() error {
 	req := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 	var resp raft.TimeoutNowResponse
@@ -285,8 +285,8 @@ func (n *Node) StepDown() {
 	}
 }
 
-// Close stops the node: it hands the lead to another master if it can, answers what is under way
-// and frees the directory. The Machine is not called any more once it has returned.
+// Close stops the node. It hands the lead to another master if it can, answers the calls under way
+// and releases the directory. The node does not call the Machine after Close has returned.
 func (n *Node) Close() error {
 	n.StepDown()
 	if !n.gate.close() {
@@ -303,7 +303,7 @@ func stop(n *Node) error {
 	return err
 }
 
-// free closes what raft has used.
+// free closes the transport, the log and the vote file.
 func free(n *Node) error {
 	return errors.Join(n.transport.Close(), n.log.Close(), n.vote.file.Close())
 }

@@ -335,7 +335,8 @@ func TestLogStaysShort(t *testing.T) {
 	restarts(t, &l, dir, n, m)
 }
 
-// Whatever the state has kept, from all to nothing, snapshots and log make up for the rest.
+// The state may have saved any number of entries, from all to none: the snapshots and the log
+// supply the rest.
 func TestRestartWithAnyState(t *testing.T) {
 	var l lan
 	dir, m := t.TempDir(), new(tally)

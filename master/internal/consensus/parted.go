@@ -16,49 +16,49 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Masters part if a leader lacks entries that others have applied: it was elected by a master whose
-// directory was replaced by an old copy, and which has voted without a memory of them. Raft's
-// followers would drop these entries, and pass over the leader's, whose indexes they have applied
-// already. Masters also part if the memory or the disk of one changes its state.
+// Masters part, or diverge, if a leader lacks entries that other masters have applied. That happens
+// when the leader got the vote of a master whose directory was replaced by an old copy without
+// these entries. Raft's followers would drop the entries, and skip the leader's, whose indexes they
+// have already applied. Masters also part if a fault of memory or disk changes the state of one.
 //
-// No master gives up entries that it has applied. The masters find out whose count by comparing
-// states, every 5 s and whenever a leader's entries do not fit. Only a master that differs from
-// more than half of all voters, which agree, may take their state in the place of its own.
+// No master gives up entries that it has applied. The masters find out whose entries count by
+// comparing their states, every 5 s and whenever a leader's entries do not fit. A master may
+// replace its state only if more than half of all voters agree on a different state.
 
-// Standing is how a master's state compares with the states of the others.
+// Standing says how a master's state compares with the other masters' states.
 type Standing int32
 
 const (
-	Agrees Standing = iota // as far as is known
-	// from some, and no state is that of more than half of the voters: nobody leads
+	Agrees Standing = iota // no difference is known, or the majority has this state
+	// Differs means that the states differ and none has a majority of the voters. No master leads.
 	Differs
-	Parted // from more than half of the voters, which agree: see Leave
+	Parted // a majority of the voters agrees on a different state: see Node.Leave
 )
 
-// states compares this node's state with those of the others, and keeps it if they differ.
+// states compares this node's state with the peers' states, and protects it if they differ.
 type states struct {
 	n        *Node
 	standing atomic.Int32  // a Standing
 	refused  atomic.Uint64 // a committed entry that a leader wanted to replace
-	doubts   chan struct{} // has an item when states should be compared
+	doubts   chan struct{} // signals that the states should be compared
 }
 
-// StandingOf returns what the last comparison has shown.
+// StandingOf returns the result of the last comparison of states.
 func StandingOf(n *Node) Standing { return Standing(n.states.standing.Load()) }
 
-// refuse notes that a leader wants to replace what is committed.
+// refuse records that a leader wants to replace a committed entry.
 func (s *states) refuse(from uint64) {
 	if s.refused.Swap(from) != from {
 		s.n.cfg.Log.Error("the leader lacks changes that this master has: they stay, and it takes no others", "from", from)
 	}
 	s.doubt()
-	select { // raft's leader would repeat it at once, and its follower has nothing else to do
+	select { // the leader would retry at once, and this follower has nothing else to do
 	case <-s.n.ctx.Done():
 	case <-time.After(s.n.cfg.Heartbeat):
 	}
 }
 
-// doubt has watch compare states soon.
+// doubt makes watch compare the states soon.
 func (s *states) doubt() {
 	select {
 	case s.doubts <- struct{}{}:
@@ -66,8 +66,8 @@ func (s *states) doubt() {
 	}
 }
 
-// committed returns the newest entry that this node knows to be committed. Raft knows of those that
-// are about to be applied; after a restart only the state says it.
+// committed returns the newest entry that this node knows to be committed. Raft knows the entries
+// that are about to be applied; after a restart only the state knows any.
 func (s *states) committed() uint64 {
 	index := s.n.applier.applied.Load()
 	select {
@@ -78,8 +78,7 @@ func (s *states) committed() uint64 {
 	return index
 }
 
-// mayReplace refuses to give up entries from an index on if one of them is committed: kind
-// Conflict.
+// mayReplace returns kind Conflict if any entry from the given index on is committed.
 func (s *states) mayReplace(from uint64) error {
 	committed := s.committed()
 	if from > committed {
@@ -90,15 +89,17 @@ func (s *states) mayReplace(from uint64) error {
 		from, committed)
 }
 
-// mayInstall refuses a leader's snapshot if the state has its last entry already, or another one in
-// its place. Raft would go back to it and drop the log behind it. own: it seems to be this node's.
+// mayInstall refuses a leader's snapshot if the state already has the snapshot's last entry, or a
+// different entry at that index. Raft would go back to the snapshot and drop the later entries. own
+// says that the snapshot seems to be this node's own.
 func (s *states) mayInstall(index, term uint64, own bool) error {
 	committed := s.committed()
 	if index > committed {
 		if committed == 0 {
 			return nil
 		}
-		// the leader has no log any more that would show whether it has the entries of this state
+		// the leader's log no longer reaches back far enough to show that it had this state's
+		// entries
 		if now, _, err := s.compare(s.n.ctx); err == nil && now != Agrees {
 			return s.mayReplace(committed)
 		}
@@ -116,8 +117,8 @@ func (s *states) mayInstall(index, term uint64, own bool) error {
 	return lcfs.Errorf("install snapshot", lcfs.Stale, "the state has entry %d already", index)
 }
 
-// watch compares this node's state with the others', so that none leads for long that has
-// parted from them.
+// watch compares this node's state with the peers' states, so that no master leads for long after
+// it has parted from them.
 func (s *states) watch() {
 	tick := time.NewTicker(10 * s.n.cfg.Heartbeat)
 	defer tick.Stop()
@@ -128,7 +129,7 @@ func (s *states) watch() {
 		case <-tick.C:
 		case <-s.doubts:
 		}
-		if s.look(); StandingOf(s.n) == Differs { // nobody leads until that has changed
+		if s.look(); StandingOf(s.n) == Differs { // no master leads until that has changed
 			s.doubt()
 		}
 		select { // a leader whose entries do not fit repeats them without a pause
@@ -139,14 +140,14 @@ func (s *states) watch() {
 	}
 }
 
-// look compares states once, and acts on what it shows.
+// look compares the states once and acts on the result.
 func (s *states) look() {
 	if now, _, err := s.compare(s.n.ctx); err == nil && Standing(s.standing.Swap(int32(now))) != now {
 		s.stand(now)
 	}
 }
 
-// stand follows from a new standing.
+// stand acts on a new standing.
 func (s *states) stand(now Standing) {
 	switch now {
 	case Agrees:
@@ -158,47 +159,49 @@ func (s *states) stand(now Standing) {
 	case Parted:
 		s.n.cfg.Log.Error("this master's state differs from that of the others, which agree")
 	}
-	if now != Differs && s.n.raft.State() == raft.Leader { // it begins a new term if it goes on to lead
+	if now != Differs && s.n.raft.State() == raft.Leader { // if the node keeps the lead, it begins a new term
 		s.n.ceded.Store(s.n.raft.CurrentTerm())
 	}
 	s.n.changed()
 }
 
-// mark returns that of the entry at index, or of the newest that the state is as of.
+// mark returns the mark of the entry at index, or of the state's newest entry if that is earlier.
 func (s *states) mark(index uint64) mark {
 	at, committed := s.n.applier.applied.Load(), s.committed()
 	var e raft.Log
-	for at < committed && s.n.log.GetLog(at+1, &e) == nil && e.Type != raft.LogCommand { // these change nothing
+	// these entries leave the state unchanged
+	for at < committed && s.n.log.GetLog(at+1, &e) == nil && e.Type != raft.LogCommand {
 		at++
 	}
 	at = min(at, index)
 	_, sum := s.n.applier.machine.Sum(at)
 	last, err := s.n.log.entry(at)
-	if err != nil { // Fatal knows
+	if err != nil { // the log has called Fatal
 		return mark{}
 	}
 	return mark{last, sum}
 }
 
-// compare reports whether two marks are of the same entry, and of the same history. They are not
-// comparable if there is nothing that both of them know.
+// compare reports whether two marks can be compared, and whether they show the same history. They
+// can be compared if they have the same index, and both know the sum or both know the term.
 func (m mark) compare(other mark) (comparable, same bool) {
 	sums, terms := m.sum != 0 && other.sum != 0, m.term != 0 && other.term != 0
 	return m.index == other.index && m.index != 0 && (sums || terms),
 		(!sums || m.sum == other.sum) && (!terms || m.term == other.term)
 }
 
-// parted reports whether two marks are of logs that have parted: where both terms are known and the
-// same, another sum is that of a damaged state. A term is unknown only of an entry long ago.
+// parted reports whether two marks come from logs that have diverged. If both terms are known and
+// equal, a different sum means a damaged state instead. A term is unknown only for a very old
+// entry.
 func (m mark) parted(other mark) bool {
 	comparable, same := m.compare(other)
 	return comparable && !same && (m.term == 0 || m.term != other.term)
 }
 
-// compare asks the other voters for their states. Of those that differ from this node's and agree,
-// and are more than half of all, last is the newest entry that any of them has, or this node if its
-// log is theirs. Kind Unavailable: none could be compared, as it is away, of an older version, or
-// far behind.
+// compare asks the other voters for their states and returns this node's standing. For Parted, last
+// is the newest entry that any master of the majority has; this node's log counts, too, unless it
+// has diverged from theirs. Kind Unavailable: no peer could be compared, as each is away, of an
+// older version, or far behind.
 func (s *states) compare(ctx context.Context) (now Standing, last entryID, err error) {
 	at, all := s.differing(s.askStates(ctx, math.MaxUint64))
 	if all == math.MaxUint64 {
@@ -207,7 +210,7 @@ func (s *states) compare(ctx context.Context) (now Standing, last entryID, err e
 	if at == math.MaxUint64 {
 		return Agrees, last, nil
 	}
-	// once more, as of an entry that all of them have, unless that is from before they differed
+	// ask again for an entry that all peers have, unless the states were still equal there
 	answers, half := s.askStates(ctx, all), (1+len(s.n.others()))/2
 	if differs, _ := s.differing(answers); differs == math.MaxUint64 {
 		answers = s.askStates(ctx, at)
@@ -229,8 +232,8 @@ func (s *states) compare(ctx context.Context) (now Standing, last entryID, err e
 	return Differs, last, nil
 }
 
-// differing returns the first entry as of which an answer differs from this node's state, and the
-// first as of which any could be compared. Both are the greatest number if there is none.
+// differing returns the first entry at which an answer differs from this node's state, and the
+// first at which any answer could be compared. Each is math.MaxUint64 if there is none.
 func (s *states) differing(answers []promises) (at, compared uint64) {
 	at, compared = math.MaxUint64, math.MaxUint64
 	for _, p := range answers {
@@ -245,8 +248,8 @@ func (s *states) differing(answers []promises) (at, compared uint64) {
 	return at, compared
 }
 
-// agreeing counts those whose state is the one of a mark. last is the newest entry that one of them
-// has.
+// agreeing counts the answers whose state matches a mark. last is the newest entry that any of
+// these peers has.
 func agreeing(state mark, answers []promises) (last entryID, count int) {
 	for _, p := range answers {
 		if comparable, same := state.compare(p.state); comparable && same {
@@ -256,8 +259,8 @@ func agreeing(state mark, answers []promises) (last entryID, count int) {
 	return last, count
 }
 
-// askStates returns the promises of the voters that answer, with their states as of an entry, or as
-// of their last if they do not have that one yet.
+// askStates returns the promises of the voters that answer. Each reports its state as of the given
+// entry, or as of its last entry if it has not got that far.
 func (s *states) askStates(ctx context.Context, index uint64) (answers []promises) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -281,7 +284,7 @@ func (s *states) askStates(ctx context.Context, index uint64) (answers []promise
 	return answers
 }
 
-// fits refuses a peer whose state differs from this node's: kind Conflict.
+// fits returns kind Conflict if a peer's state differs from this node's.
 func (s *states) fits(ctx context.Context, peer string) error {
 	mine, err := promisesTo(s.n, peer)
 	if err != nil {
@@ -297,18 +300,18 @@ func (s *states) fits(ctx context.Context, peer string) error {
 	return nil
 }
 
-// Leave is Close for a master that has parted. If it returns nil, the others still differ, and
-// their state may take the place of this one: see Forget.
+// Leave is Close for a master that has parted. If it returns nil, the majority still has a
+// different state, which may replace this master's: see Forget.
 //
-// A leader may count on this master for entries that it then forgets. So from now on this master
-// votes for nobody who lacks them.
+// A leader may count on this master for entries that the master then forgets. So from now on this
+// master votes for no candidate that lacks them.
 func Leave(n *Node) error {
 	const op = "leave the masters"
 	n.StepDown()
 	if !n.gate.close() {
 		return lcfs.Errorf(op, lcfs.Unavailable, "this master is being stopped")
 	}
-	err := stop(n) // it acknowledges nothing any more
+	err := stop(n) // the node acknowledges nothing any more
 	if err == nil {
 		err = n.states.renounce()
 	}
@@ -326,8 +329,8 @@ func (s *states) renounce() error {
 	return s.n.vote.require(last)
 }
 
-// Forget removes all that a node has kept in dir, but for its votes. It can be repeated after a
-// crash. The state has to be gone before.
+// Forget removes a node's files from dir, except its votes. It can be repeated after a crash. The
+// caller must remove the state first.
 func Forget(dir string) error {
 	for _, name := range []string{"log", "snapshots"} {
 		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {

@@ -27,22 +27,23 @@ func newest(a, b entryID) entryID {
 	return a
 }
 
-// mark tells one history from another: by a log entry, and by the sum over a Machine's state behind
-// it. Its term and the sum are 0 if they are not known any more.
+// mark tells one history from another, by a log entry and by the Machine's checksum after that
+// entry. The term and the sum are 0 if they are no longer known.
 type mark struct {
 	entryID
 	sum uint64
 }
 
-// promises are what a master tells another one about itself.
+// promises is a master's report to a peer about its own progress.
 type promises struct {
-	arriving uint64 // 1: it has just started, and takes no part yet
-	term     uint64 // the greatest that it knows
+	arriving uint64 // 1 if the master has just started and does not take part yet
+	term     uint64 // the greatest term that it knows
 	last     entryID
-	// the newest entry that it has applied, or that the other has acknowledged to it as the leader
+	// the newest entry that the master has applied, or that the peer has acknowledged to it as
+	// leader
 	committed entryID
-	// in a question as of any entry; in the answer as of that one, or of the last that is applied
-	// if that comes before
+	// A question has the state as of any entry. The answer has it as of the same entry, or as of
+	// the last applied entry if that is earlier.
 	state mark
 }
 
@@ -71,10 +72,10 @@ func readPromises(r io.Reader) (p promises, err error) {
 	return p, nil
 }
 
-// exchange tells a peer how far this master is, and returns how far the peer is. Behind the
-// greeting go the length of this master's name, 1 byte, the name and the promises; the answer is
-// the peer's promises. An older version ends the connection each time: its promises are empty. One
-// that ends with its process does it once.
+// exchange tells a peer how far this master is, and returns how far the peer is. After the greeting
+// come the length of this master's name (1 byte), the name and the promises; the answer is the
+// peer's promises. An older version closes the connection each time, and its promises count as
+// empty. A peer whose process ends closes it only once, so exchange tries twice.
 func (s *streams) exchange(ctx context.Context, peer string, mine promises) (theirs promises, err error) {
 	for range 2 {
 		if theirs, err = s.exchangeOnce(ctx, peer, mine); err != nil || theirs != (promises{}) {
@@ -91,7 +92,8 @@ func (s *streams) exchangeOnce(ctx context.Context, peer string, mine promises) 
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_, _ = c.Write(append(append([]byte{byte(len(s.self))}, s.self...), mine.encode()...)) // reading shows it
+	// an error shows in the read
+	_, _ = c.Write(append(append([]byte{byte(len(s.self))}, s.self...), mine.encode()...))
 	theirs, err := readPromises(c)
 	if err != nil && !errors.Is(err, os.ErrDeadlineExceeded) && s.ctx.Err() == nil {
 		return promises{}, nil
@@ -115,14 +117,14 @@ func (s *streams) tell(c net.Conn) error {
 	}
 	mine, err := s.promised(string(name), theirs)
 	if err != nil {
-		<-s.done // nobody may take this for an older version
+		<-s.done // keep the connection open, or the peer would take this master for an older version
 		return err
 	}
 	_, err = c.Write(mine.encode())
 	return err
 }
 
-// promised answers a peer, which has said how far it is.
+// promised records a peer's promises and returns this node's.
 func promised(n *Node, peer string, theirs promises) (promises, error) {
 	select {
 	case <-n.started:
@@ -140,8 +142,8 @@ func promised(n *Node, peer string, theirs promises) (promises, error) {
 	return mine, err
 }
 
-// promisesTo says how far this node is. One that has parted from the others has no entries that
-// anybody should wait for.
+// promisesTo returns this node's promises for a peer. A node that has parted from the majority
+// reports no entries, as no master should wait for them.
 func promisesTo(n *Node, peer string) (p promises, err error) {
 	if p.term, err = n.vote.GetUint64([]byte("CurrentTerm")); err != nil {
 		return p, err

@@ -10,22 +10,22 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// slack is what a command may have beside the bytes of the mount that it came from.
+// slack is the room in a command beyond the bytes that the mount sent.
 const slack = 8 << 10
 
-// Propose has a command committed and applied and returns the Machine's answer. cmd must not change
-// from then on. It waits for the outcome even if ctx ends: that is known, or known to be unknown,
-// soon after a majority is lost.
+// Propose commits and applies a command, and returns the Machine's answer. cmd must not change
+// afterwards. Propose waits for the outcome even if ctx ends: soon after a majority is lost, the
+// outcome is known, or known to be unknown.
 //
-// Kinds: Unavailable: not taken, this node does not lead; Server names who does, if known. NoSpace:
-// not taken, the disk is full. Limit: not taken, cmd is too long. Unknown: it may or may not take
-// effect, now or later.
+// Kinds Unavailable, NoSpace and Limit mean that the command was not taken. Unavailable: this node
+// does not lead; Server names the leader, if known. NoSpace: the disk is full. Limit: cmd is too
+// long. Kind Unknown: the command may or may not take effect, now or later.
 func (n *Node) Propose(ctx context.Context, cmd []byte) (any, error) {
 	return n.propose(ctx, cmd, false)
 }
 
-// ProposeFreeing is Propose for commands that free space or close what is open: a part of the log
-// is kept for them when the disk is full.
+// ProposeFreeing is Propose for commands that free space or close chunks and sessions. A part of
+// the log is reserved for them when the disk is full.
 func (n *Node) ProposeFreeing(ctx context.Context, cmd []byte) (any, error) {
 	return n.propose(ctx, cmd, true)
 }
@@ -37,10 +37,10 @@ func (n *Node) propose(ctx context.Context, cmd []byte, freeing bool) (any, erro
 	return n.Submit(cmd, freeing)()
 }
 
-// Submit is Propose in two steps, for commands that have to keep their order without waiting for
-// one another: when it returns, cmd has its place behind all that were submitted before. wait
-// returns the outcome, as Propose does, and has to be called once: Close waits for it. freeing is
-// for commands that ProposeFreeing would take.
+// Submit is Propose in two steps, for commands that must keep their order without waiting for one
+// another. When Submit returns, cmd is queued after all commands submitted earlier. wait returns
+// the outcome, as Propose does. The caller must call wait exactly once: Close waits for that.
+// freeing marks a command that ProposeFreeing would take.
 func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 	refuse := func(err error) func() (any, error) { return func() (any, error) { return nil, err } }
 	switch {
@@ -103,7 +103,7 @@ type gate struct {
 	waiting sync.WaitGroup
 }
 
-// enter reports whether the gate is open; if so, leave has to follow.
+// enter reports whether the gate is open. If so, the caller must call leave.
 func (g *gate) enter() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()

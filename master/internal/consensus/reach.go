@@ -15,9 +15,9 @@ import (
 
 const connectTimeout = 3 * time.Second
 
-// watchReach transfers the lead when the others cannot connect to this node, twice in a row. Raft
-// would not notice, as the leader opens the connections; but neither could mounts and chunkservers
-// connect. The lead stays here if no other master is better connected.
+// watchReach transfers the lead if the peers cannot connect to this node twice in a row. Raft would
+// not notice, as the leader opens its connections; but mounts and chunkservers could not connect
+// either. The lead stays here if no other master is better connected.
 func (n *Node) watchReach() {
 	tick := time.NewTicker(10 * n.cfg.Heartbeat)
 	defer tick.Stop()
@@ -55,11 +55,11 @@ func (n *Node) watchReach() {
 	}
 }
 
-// Reachable returns false while this node leads and has found that the others cannot connect to it.
+// Reachable returns false while this node leads and has found that its peers cannot connect to it.
 func (n *Node) Reachable() bool { return n.missed.Load() < 2 }
 
-// reached reports whether a majority can connect to this node, itself included. heir is a master
-// that cannot, but can connect to a majority.
+// reached reports whether a majority, this node included, can connect to this node. heir is a
+// master that cannot, but that can connect to a majority.
 func (n *Node) reached() (yes bool, heir string) {
 	var voters []string
 	for _, m := range n.Members() {
@@ -81,7 +81,7 @@ func (n *Node) reached() (yes bool, heir string) {
 			mu.Lock()
 			defer mu.Unlock()
 			switch {
-			case err != nil: // it is down
+			case err != nil: // the peer is down
 			case slices.Contains(connects, n.peer):
 				by++
 			case len(connects) > len(voters)/2:
@@ -93,9 +93,9 @@ func (n *Node) reached() (yes bool, heir string) {
 	return by > len(voters)/2, heir
 }
 
-// askConnect returns those of others to whom a peer can connect. Behind the greeting goes their
-// number, 1 byte, and each name with its length, 1 byte, before it; the answer is 1 byte for each,
-// 1 or 0. An older version ends the connection: it is taken to reach them all.
+// askConnect returns the masters among others that peer can connect to. After the greeting come
+// their number (1 byte) and each name, preceded by its length (1 byte); the answer is 1 byte for
+// each, 1 or 0. An older version closes the connection, and counts as reaching them all.
 func (s *streams) askConnect(ctx context.Context, peer string, others []string) ([]string, error) {
 	c, err := s.greet(ctx, peer, wantConnect)
 	if err != nil {
@@ -106,7 +106,7 @@ func (s *streams) askConnect(ctx context.Context, peer string, others []string) 
 	for _, name := range others {
 		p = append(append(p, byte(len(name))), name...)
 	}
-	_, _ = c.Write(p) // reading shows it
+	_, _ = c.Write(p) // an error shows in the read
 	answer := make([]byte, len(others))
 	if _, err := io.ReadFull(c, answer); errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil, err

@@ -13,9 +13,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// TestLogSurvivesFailures has the disk fail now and then, after which a new process opens the log,
-// with what the system still has in memory. What it finds counts, and stays there whenever the
-// power fails from then on.
+// TestLogSurvivesFailures has the disk fail now and then. A new process then opens the log, with
+// the page cache still intact. The entries that it finds count, and must survive every later power
+// failure.
 func TestLogSurvivesFailures(t *testing.T) {
 	for seed := range uint64(10) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

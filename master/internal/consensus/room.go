@@ -11,30 +11,31 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The log is written over allocated blocks, so that a full disk takes it. Btrfs, ZFS, bcachefs, and
-// all filesystems with snapshots may need new blocks even for that. Then no command is taken while
-// there is little room (copyRoom), as raft can take none back. Commands that are
-// under way when others fill the disk wait (untilRoom).
+// The log overwrites allocated blocks, so it can be written on a full disk. Btrfs, ZFS, bcachefs,
+// and all filesystems with snapshots may need new blocks even for that. There the node takes no
+// command while little room is left (copyRoom), as raft cannot take a command back. If other
+// programs fill the disk while commands are under way, these commands wait (untilRoom).
 
 const (
 	leastRoom = 4 << 20 // bytes; chunkservers leave twice as much
 	roomPause = 100 * time.Millisecond
-	fastest   = 1 << 30 // bytes that others may write in a second
+	fastest   = 1 << 30 // bytes that other programs may write in a second
 	roomCount = time.Second
 )
 
-// copyRoom knows whether the next write to the log needs new blocks, and the disk has few.
+// copyRoom caches whether the next write to the log needs new blocks while the disk has few.
 type copyRoom struct {
 	disk disk.Room
 
 	mu    sync.Mutex
-	until time.Time // how long short counts; guarded by mu
+	until time.Time // short is valid until this time; guarded by mu
 	short bool      // guarded by mu
-	tight bool      // guarded by mu: others could make it short within a second
-	count time.Time // guarded by mu: when the filesystem last had to count its free blocks
+	tight bool      // other programs could make room short within a second; guarded by mu
+	count time.Time // time of the last recount; guarded by mu
 }
 
-// cramped is asked for each command, and looks at the disk now and then.
+// cramped reports whether the disk has too little room for the next write. It is called for each
+// command, and checks the disk only now and then.
 func (l *logStore) cramped() bool {
 	r := &l.room
 	r.mu.Lock()
@@ -48,7 +49,8 @@ func (l *logStore) cramped() bool {
 	r.tight = st.Blocks > 0 && left < fastest && l.copies()
 	r.short = r.tight && left < 0
 	r.until = now.Add(roomPause)
-	if left > 0 && left < fastest/int64(time.Second/roomPause) { // others may take it sooner
+	// other programs may use it up before roomPause is over
+	if left > 0 && left < fastest/int64(time.Second/roomPause) {
 		r.until = now.Add(time.Duration(left) * time.Second / fastest)
 	}
 	if r.short && time.Since(r.count) > roomCount {
@@ -58,8 +60,8 @@ func (l *logStore) cramped() bool {
 	return r.short
 }
 
-// MayWaitForRoom reports whether a command that a node has just taken may have to wait until the
-// disk has room, for however long.
+// MayWaitForRoom reports whether a command that the node has just taken may have to wait
+// indefinitely for room on the disk.
 func MayWaitForRoom(n *Node) bool {
 	r := &n.log.room
 	r.mu.Lock()
@@ -67,18 +69,18 @@ func MayWaitForRoom(n *Node) bool {
 	return r.tight
 }
 
-// recount has a filesystem write what it has changed. Btrfs says only then that there is room where
-// files were deleted, and else takes up to 30 s for it.
+// recount syncs the filesystem. Only then does Btrfs report the space of deleted files as free;
+// otherwise it takes up to 30 s.
 func recount(dir string) {
 	d, err := os.Open(dir)
 	if err != nil {
-		return // the next write says more
+		return // the next write will report the problem
 	}
 	defer d.Close()
 	_ = unix.Syncfs(int(d.Fd()))
 }
 
-// copies reports whether the filesystem copies what is written over at the end of the log.
+// copies reports whether overwriting the end of the log makes the filesystem allocate new blocks.
 func (l *logStore) copies() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -86,8 +88,8 @@ func (l *logStore) copies() bool {
 	return n > 0 && disk.Copies(l.segments[n-1].file, l.segments[n-1].end, maxBatch)
 }
 
-// untilRoom repeats a change that needs no room on most disks. While there is none, await decides
-// whether to try again; nil: no.
+// untilRoom repeats a change that needs no new blocks on most filesystems. After each NoSpace
+// error, await decides whether to try again; nil means never.
 func untilRoom(await func() bool, change func() error) error {
 	for {
 		err := change()

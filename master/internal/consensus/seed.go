@@ -10,14 +10,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Seed makes the directory of a first and only member whose state does not begin empty: write gives
-// the state, which has the entries up to index. Its first term is the one after term. Open then
-// takes the machine with that state, and others who are added get it as a snapshot. Of cfg, ID,
-// Dir, Log and Fault count; Dir must not have been used.
+// Seed creates the directory of a first and only member whose state does not start empty. write
+// writes the state, which includes the entries up to index. The node's first term is the one after
+// term. Open then takes a machine with that state, and masters added later get it as a snapshot.
+// Seed uses only ID, Dir, Log and Fault of cfg; Dir must be unused.
 func Seed(cfg Config, index, term uint64, write func(io.Writer) error) error {
 	const op = "create log"
 	if cfg.Fatal == nil {
-		cfg.Fatal = func(error) {} // the caller gets it too
+		cfg.Fatal = func(error) {} // the caller gets the error, too
 	}
 	a := &applier{fault: cfg.Fault}
 	snapshots, err := openSnapshots(&cfg, a)
@@ -34,7 +34,7 @@ func Seed(cfg Config, index, term uint64, write func(io.Writer) error) error {
 	}
 	peer := v.peer(cfg.ID)
 	members := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(peer), Address: raft.ServerAddress(peer)}}}
-	_, addresses := raft.NewInmemTransport("") // which only writes them down
+	_, addresses := raft.NewInmemTransport("") // used only to encode the addresses
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, index, term, members, index, addresses)
 	if err != nil {
 		return lcfs.E(op, lcfs.KindOf(err), err)

@@ -20,7 +20,7 @@ import (
 
 const segmentSuffix = ".log"
 
-// segment is one file of the log. Its fields are guarded by logStore.mu, file by the rule that only
+// segment is one file of the log. logStore.mu guards its fields. file needs no lock, as only
 // detached segments are closed.
 type segment struct {
 	header
@@ -31,7 +31,7 @@ type segment struct {
 	// where the last batch begins, as found when the log was opened; 0 if there is none
 	batch   int64
 	offsets []uint32 // of the frames of entries first, first+1, …
-	sealed  bool     // takes no more frames: behind end may be valid ones that are void
+	sealed  bool     // takes no more frames: intact but void ones may follow end
 }
 
 func segmentName(number uint64) string { return fmt.Sprintf("%016x%s", number, segmentSuffix) }
@@ -48,8 +48,8 @@ func parseSegmentName(name string) (number uint64, ok bool) {
 // last returns the index of the last entry, first-1 if there is none.
 func (s *segment) last() uint64 { return s.first + uint64(len(s.offsets)) - 1 }
 
-// cut drops the entries from index on. What is behind them on disk is void as soon as a later
-// segment begins at index.
+// cut drops the entries from index on. Their frames on disk become void as soon as a later segment
+// begins at index.
 func (s *segment) cut(index uint64) {
 	if index <= s.last() {
 		s.offsets = s.offsets[:max(index, s.first)-s.first]
@@ -79,7 +79,7 @@ func damaged(path string, off int64, index uint64, why string) error {
 		"%s is damaged at offset %d, where entry %d should be (%s); "+startAnew, path, off, index, why)
 }
 
-// startAnew is what to do with a master that has lost some of what it knew.
+// startAnew is the remedy for a master that has lost part of its log or votes.
 const startAnew = "take this master out with 'lcfs drain' on another one and let it join anew in an empty directory, under another name; if there is " +
 	"no other, restore a backup"
 
@@ -131,9 +131,10 @@ func (s *segment) scan(number uint64) (configs []uint64, err error) {
 	}
 }
 
-// closeTail looks behind the last entry of the last segment. There is nothing after a clean stop,
-// and after a crash at most a batch that was never acknowledged: it is cleared, so that none of its
-// frames can follow a new one. Frames of a later batch prove that the entry at end was once synced.
+// closeTail examines the bytes after the last entry of the last segment. A clean stop leaves
+// nothing there. A crash leaves at most one batch that was never acknowledged; closeTail clears it,
+// so that none of its frames can follow a new entry. Frames of a later batch prove that the entry
+// at end was once synced, so the segment is damaged.
 func (s *segment) closeTail() error {
 	w := window{file: s.file, size: s.size}
 	left := s.end
@@ -161,9 +162,10 @@ func (s *segment) closeTail() error {
 	return s.rewrite(left)
 }
 
-// rewrite puts the last batch on the disk and clears what is between it and left. What was read may
-// be in the page cache alone: a process was killed before its sync, or its sync has failed, after
-// which the system takes the pages for written. From now on others count on these entries.
+// rewrite writes the last batch to the disk again, and zeroes the bytes from there up to left. The
+// batch may be only in the page cache: a process was killed before its sync, or its sync failed,
+// after which the system treats the pages as written. From now on other masters count on these
+// entries.
 func (s *segment) rewrite(left int64) error {
 	from := s.end
 	if s.batch >= segmentHeader && s.batch < s.end {
@@ -178,7 +180,7 @@ func (s *segment) rewrite(left int64) error {
 	}
 	if err == nil {
 		if err = s.file.Sync(); err != nil {
-			_, _ = s.file.WriteAt(old, from) // so that the next process sees what it has to clear
+			_, _ = s.file.WriteAt(old, from) // so that the next process sees the frames to clear
 		}
 	}
 	if err != nil {
@@ -216,7 +218,7 @@ func (w *window) at(off int64, n int) ([]byte, error) {
 	return w.buf[off-w.off:][:n], nil
 }
 
-// frame reads the frame at off and gives its size. ok is false if none is there.
+// frame reads the frame at off and returns its size. ok is false if there is no valid frame.
 func (w *window) frame(off int64, generation uint64, e *raft.Log, batch *uint32) (size int, ok bool, err error) {
 	p, err := w.at(off, frameHeader)
 	if err != nil {

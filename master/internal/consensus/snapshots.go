@@ -12,22 +12,23 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// snapshots are raft's own files (a directory each with a checksum), of which two are kept. What is
-// added: half-written ones of an earlier process are removed, damaged ones put aside, outdated ones
-// from a leader refused, and raft can be made to start from the index that the state has reached
-// instead of from the last snapshot.
+// snapshots wraps raft's own snapshot files, each a directory with a checksum, of which two are
+// kept. The wrapper removes half-written snapshots of an earlier process, sets damaged ones aside,
+// and refuses outdated ones from a leader. It can also make raft start from the index that the
+// state has reached instead of from the last snapshot.
 type snapshots struct {
 	*raft.FileSnapshotStore
 	dir   string
 	apply *applier
-	start *raft.SnapshotMeta // what List shows while raft starts, if not nil
-	// refuses a leader's that would take back what is committed; nil while a directory is seeded
+	start *raft.SnapshotMeta // if not nil, the result of List while raft starts
+	// install refuses a leader's snapshot that would take back committed entries. It is nil during
+	// Seed.
 	install func(index, term uint64, own bool) error
 }
 
 func openSnapshots(cfg *Config, apply *applier) (*snapshots, error) {
 	if err := disk.MkdirAll(filepath.Join(cfg.Dir, "snapshots")); err != nil {
-		// raft would not sync what it lies in
+		// raft would create the directory without syncing its parent
 		return nil, lcfs.E("open snapshots", lcfs.KindOf(err), err)
 	}
 	store, err := raft.NewFileSnapshotStoreWithLogger(cfg.Dir, 2, newLogger(cfg.Log))
@@ -42,13 +43,13 @@ func openSnapshots(cfg *Config, apply *applier) (*snapshots, error) {
 	for _, e := range entries {
 		_, err := os.Stat(filepath.Join(s.dir, e.Name(), "meta.json"))
 		if strings.HasSuffix(e.Name(), ".tmp") || errors.Is(err, os.ErrNotExist) {
-			// the latter was being removed
+			// a snapshot without meta.json was being removed
 			if err := os.RemoveAll(filepath.Join(s.dir, e.Name())); err != nil {
 				return nil, lcfs.E("open snapshots", lcfs.IO, err)
 			}
 		}
 	}
-	if err := disk.SyncDir(s.dir); err != nil { // a process may have been killed before it did
+	if err := disk.SyncDir(s.dir); err != nil { // an earlier process may have been killed before this sync
 		return nil, lcfs.E("open snapshots", lcfs.IO, err)
 	}
 	return s, nil
@@ -61,8 +62,8 @@ func (s *snapshots) List() ([]*raft.SnapshotMeta, error) {
 	return s.FileSnapshotStore.List()
 }
 
-// Create refuses what a leader sends if the state has it already, as when an answer was lost and
-// the leader has sent the snapshot twice, or if it would take back what is committed.
+// Create refuses a leader's snapshot that would take back committed entries, or that the state
+// already has. The latter happens when an answer was lost and the leader sends the snapshot twice.
 func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64,
 	transport raft.Transport) (raft.SnapshotSink, error) {
@@ -79,8 +80,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 	return durableSink{sink, s}, nil
 }
 
-// durableSink syncs the names of a snapshot's files too, which raft leaves out, before the snapshot
-// counts.
+// durableSink also syncs a snapshot's directory, which raft omits, before the snapshot counts.
 type durableSink struct {
 	raft.SnapshotSink
 	s *snapshots

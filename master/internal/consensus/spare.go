@@ -14,8 +14,8 @@ import (
 
 const spareName = "spare"
 
-// spare is a file that is ready to become a segment: its blocks are allocated and written, so that
-// a sync behind an append has no metadata to write.
+// spare is a file that is ready to become a segment. Its blocks are allocated and written, so a
+// sync after an append has no metadata to write.
 type spare struct {
 	file disk.File
 	size int64
@@ -31,10 +31,10 @@ type spares struct {
 
 	mu    sync.Mutex
 	ready *spare // guarded by mu
-	// not nil while the name is in use, closed and cleared behind it; guarded by mu
+	// not nil while the file's name is in use; then closed and cleared; guarded by mu
 	making chan struct{}
 	err    error     // of the last attempt; guarded by mu
-	tried  time.Time // when that ended; guarded by mu
+	tried  time.Time // when the last attempt ended; guarded by mu
 	closed bool      // guarded by mu
 }
 
@@ -70,8 +70,8 @@ func (s *spares) prepare(size int64) {
 	}
 }
 
-// start is called with mu held; the channel is closed when the attempt, a new or the running one,
-// has ended.
+// start begins an attempt to make a spare, unless one is running. The returned channel is closed
+// when that attempt has ended. The caller holds mu.
 func (s *spares) start(size int64) <-chan struct{} {
 	if s.making == nil {
 		s.making = make(chan struct{})
@@ -89,8 +89,7 @@ func (s *spares) make(size int64) {
 	s.making = nil
 }
 
-// fill writes zeros in steps that are synced one by one: a large sync would hold up those of the
-// log.
+// fill writes zeros in steps and syncs each step: one large sync would hold up the log's syncs.
 func (s *spares) fill(size int64) (*spare, error) {
 	f, err := s.fs.OpenFile(s.path(), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -115,9 +114,9 @@ func (s *spares) isClosed() bool {
 	return s.closed
 }
 
-// use makes the spare the file named path, which begins with head, both durable. If there is
-// none of at least size bytes it makes one or waits for the one that is being made; only that
-// may fail with lcfs.NoSpace.
+// use writes head to the spare and renames it to path, both durably. If there is no spare of at
+// least size bytes, use makes one, or waits for the one that is being made. Only that may fail with
+// lcfs.NoSpace.
 func (s *spares) use(size int64, path string, head []byte) (*spare, error) {
 	got, err := s.wait(size)
 	if err != nil {
@@ -129,7 +128,7 @@ func (s *spares) use(size int64, path string, head []byte) (*spare, error) {
 			return err
 		}
 		if err := got.file.Sync(); err != nil {
-			return lcfs.E("sync log", lcfs.IO, err) // never to be tried again
+			return lcfs.E("sync log", lcfs.IO, err) // a failed sync must never be repeated
 		}
 		if err := s.fault.At("consensus.log.extend"); err != nil {
 			return err
@@ -187,8 +186,8 @@ func (s *spares) release() {
 	s.making = nil
 }
 
-// give offers a segment that is not needed any more as the spare. It returns false if there is one
-// already, or a new one would be better.
+// give offers a segment that is no longer needed as the spare. It returns false if there is a spare
+// already, or if a new file would be better.
 func (s *spares) give(old *segment) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +195,7 @@ func (s *spares) give(old *segment) (bool, error) {
 		return false, nil
 	}
 	if err := s.fs.Rename(old.path, s.path()); lcfs.KindOf(err) == lcfs.NoSpace {
-		return false, nil // to remove it makes room
+		return false, nil // removing the segment makes room
 	} else if err != nil {
 		return false, err
 	}

@@ -14,18 +14,18 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// A connection begins with a greeting of the one who dials:
+// A connection begins with a greeting from the dialing master:
 //
 //	0  8  "lcfs-rft"
 //	8  1  version, 1
-//	9  1  wanted: 'r' raft's own protocol, 'i' how far the peer is, 'c' to whom it can connect,
-//	      'p' promises
-//	10 1  length of the name that follows: the peer that is meant, with its nonce
+//	9  1  wanted: 'r' raft's own protocol, 'i' how far the peer is, 'c' which masters it can
+//	      connect to, 'p' promises
+//	10 1  length of the name that follows: the intended peer, with its nonce
 //
-// and an answer: 1 byte, 1 for yes, 0 if somebody else is meant; for 'i' the indexes of the last
-// entry and of the last that is applied follow, 8 bytes each, and the connection ends. So a master
-// whose directory was emptied is never taken for the voter that it was. For 'c' see reach.go, for
-// 'p' promises.go.
+// The answer is 1 byte: 1 for yes, 0 if the name is not this master's. So a master whose directory
+// was emptied is never taken for the voter that it was. For 'i', the indexes of the last entry and
+// of the last applied entry follow, 8 bytes each, and the connection ends. For 'c' see reach.go,
+// for 'p' promises.go.
 const (
 	greeting        = "lcfs-rft\x01"
 	wantRaft        = 'r'
@@ -36,10 +36,10 @@ const (
 	maxGreetings    = 64 // connections that have not greeted yet
 )
 
-// streams implements raft.StreamLayer over a Stream. A peer's address is its name: where it is
-// now is the Stream's affair.
+// streams implements raft.StreamLayer over a Stream. A peer's address is its name; the Stream knows
+// its current network address.
 type streams struct {
-	ctx      context.Context // of what is done for others
+	ctx      context.Context // for work done on behalf of peers
 	to       Stream
 	self     string
 	reached  func() (last, applied uint64)
@@ -99,7 +99,8 @@ func (s *streams) run() {
 	}
 }
 
-// track registers a connection for Close. Once closed, it closes the connection and returns nil.
+// track registers a connection for Close. If streams is closed already, track closes the connection
+// and returns nil.
 func (s *streams) track(conn net.Conn) *tracked {
 	c := &tracked{conn, s}
 	s.mu.Lock()
@@ -122,7 +123,7 @@ func (s *streams) welcome(c *tracked) {
 		case <-s.done:
 		}
 	}
-	if err == nil { // who asked sees that there is no answer
+	if err == nil { // on an error the peer sees that there is no answer
 		switch want {
 		case wantConnect:
 			_ = s.connect(c)
@@ -189,7 +190,7 @@ func (s *streams) greet(ctx context.Context, peer string, want byte) (net.Conn, 
 	return c, nil
 }
 
-// ask returns how far a peer is: the indexes of its last entry and of the last that it has applied.
+// ask returns how far a peer is: the indexes of its last entry and of its last applied entry.
 func (s *streams) ask(ctx context.Context, peer string) (last, applied uint64, err error) {
 	c, err := s.greet(ctx, peer, wantIndex)
 	if err != nil {

@@ -13,9 +13,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The file "terms" says of which terms the entries were that the log has dropped behind snapshots.
-// A master that was away for longer than the others keep their logs can so find out whether they
-// have what it had. Where the file has nothing, as behind a snapshot from a leader, nobody knows.
+// The file "terms" records the terms of the entries that the log has dropped after snapshots. With
+// it, a master that was away for longer than its peers keep their logs can find out whether they
+// had the same entries. If the file has no range for an entry, as after a snapshot from a leader,
+// the term is unknown.
 //
 //	 0  8  "lcfs-trm"
 //	 8  4  version, 1
@@ -25,15 +26,15 @@ const (
 	termsName    = "terms"
 	termsHead    = "lcfs-trm\x00\x00\x00\x01"
 	termsSize    = 3 * 8
-	mostOfTerms  = 1 << 16 // ranges that are kept, the newest
+	mostOfTerms  = 1 << 16 // the newest ranges that are kept
 	mostOfBytes  = mostOfTerms * termsSize
 	termsTrailer = 4
 )
 
-// termRange are entries of one term.
+// termRange is a run of entries with the same term.
 type termRange struct{ term, first, last uint64 }
 
-// keepTerms adds those of entries that the log still has, and is about to drop. write is held.
+// keepTerms records the terms of entries that the log is about to drop. The caller holds write.
 func (l *logStore) keepTerms(first, last uint64) error {
 	terms := slices.Clone(l.dropped)
 	for first <= last {
@@ -63,13 +64,14 @@ func (l *logStore) keepTerms(first, last uint64) error {
 	l.mu.Lock()
 	l.dropped = terms
 	l.mu.Unlock()
-	if err := l.saveTerms(terms); lcfs.KindOf(err) != lcfs.NoSpace { // to drop entries makes room
+	// go on without space: dropping the entries makes room
+	if err := l.saveTerms(terms); lcfs.KindOf(err) != lcfs.NoSpace {
 		return err
 	}
 	return nil
 }
 
-// droppedTerm returns the term of an entry that the log has dropped, 0 if nobody knows.
+// droppedTerm returns the term of an entry that the log has dropped, or 0 if it is unknown.
 func (l *logStore) droppedTerm(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -105,7 +107,7 @@ func (l *logStore) saveTerms(terms []termRange) error {
 	return nil
 }
 
-// loadTerms reads the file. A damaged one has nothing: no entry depends on it.
+// loadTerms reads the file. A damaged file counts as empty: no entry depends on it.
 func (l *logStore) loadTerms() error {
 	f, err := l.cfg.FS.OpenFile(filepath.Join(l.cfg.Dir, termsName), os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {

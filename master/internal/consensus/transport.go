@@ -10,25 +10,25 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxAppend is about how many bytes of entries go to another master at once: raft counts entries
-// only, and many large ones would take longer than a heartbeat.
+// maxAppend is roughly the most bytes of entries in one message to a peer. Raft counts only
+// entries, and many large ones would take longer than a heartbeat.
 const maxAppend = 2 << 20
 
-// transport is raft's own with smaller messages. At least one entry is always sent if there
-// is any: raft's followers take the entry behind the last common one as the sign to drop
-// what they have beyond it.
+// transport wraps raft's own transport and sends smaller messages. It always sends at least one
+// entry if there is any: a raft follower takes the entry after the last common one as the signal to
+// drop its own later entries.
 type transport struct {
 	*raft.NetworkTransport
 	streams  *streams
 	arrival  *arrival
-	arrived  chan raft.RPC // what reaches raft
+	arrived  chan raft.RPC // the messages that reach raft
 	mu       sync.Mutex
-	rejected map[raft.ServerID]bool // the peer did not have the entry before; guarded by mu
+	rejected map[raft.ServerID]bool // the peer lacked the preceding entry last time; guarded by mu
 	term     uint64                 // of acked; guarded by mu
-	acked    map[string]entryID     // the newest that each peer has acknowledged to this leader; guarded by mu
+	acked    map[string]entryID     // the newest entry that each peer has acknowledged; guarded by mu
 }
 
-// Consumer implements raft.Transport: raft gets what the arrival lets through.
+// Consumer implements raft.Transport: raft gets the messages that the arrival lets through.
 func (t *transport) Consumer() <-chan raft.RPC { return t.arrived }
 
 // SetHeartbeatHandler implements raft.Transport.
@@ -43,7 +43,7 @@ func (t *transport) SetHeartbeatHandler(f func(raft.RPC)) {
 	})
 }
 
-// admit passes on to raft what the arrival lets through.
+// admit forwards to raft the messages that the arrival lets through.
 func (t *transport) admit() {
 	select {
 	case <-t.arrival.follows:
@@ -65,8 +65,8 @@ func (t *transport) admit() {
 	}
 }
 
-// pass gives a message to raft unless the arrival refuses it. Even a lone master gets some, from
-// masters that it does not know as members any more, or not yet.
+// pass gives a message to raft unless the arrival refuses it. Even a lone master gets messages,
+// from masters that are no longer, or not yet, members in its log.
 func (t *transport) pass(rpc raft.RPC, give func(raft.RPC)) {
 	if t.arrival.refuse(rpc) {
 		return
@@ -103,25 +103,26 @@ func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, ar
 // mayStand reports whether this node may ask for votes. If not, known is the newest term in which
 // it must not vote.
 func (t *transport) mayStand(term uint64, last entryID) (yes bool, known uint64) {
-	if !t.arrival.isOver() || StandingOf(t.arrival.n) == Parted { // its log may be the longer one
+	// a parted node's log may be the longer one, and would win
+	if !t.arrival.isOver() || StandingOf(t.arrival.n) == Parted {
 		return false, 0
 	}
 	return t.arrival.mayLead(term, last), t.arrival.votes
 }
 
-// silent reports whether this node sends nothing as the leader of a term, so that another one is
-// elected: it has given up that lead, it is being closed, or it was elected while it found that it
-// has parted from the others. Masters that take none of its entries would still answer its
-// heartbeats: raft would go on to lead, and never answer the calls for which Close waits.
+// silent reports whether this node suppresses its messages as the leader of a term, so that another
+// master is elected. It does so if it has given up that lead, is being closed, or was elected while
+// it found that it has parted. Masters that take none of its entries would still answer its
+// heartbeats; raft would then keep leading, and never answer the calls that Close waits for.
 func (t *transport) silent(term uint64) bool {
 	n := t.arrival.n
 	return term <= n.ceded.Load() || n.gate.isClosed() || StandingOf(n) == Parted
 }
 
-// AppendEntries shortens args, from which raft then sees how far it has got. While raft goes back
-// entry by entry to where two logs part, it sends one at a time. The peer is told of no commits
-// behind what args compares or brings: raft's followers take all that they have up to there as
-// committed, also a tail of their own.
+// AppendEntries shortens args in place, so raft sees how far it has got. While raft goes back entry
+// by entry to where two logs diverge, AppendEntries sends one entry at a time. It caps the commit
+// index at the last entry that args compares or carries: a raft follower takes all its entries up
+// to that index as committed, even a tail of its own.
 func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, args *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse) error {
 	if t.silent(args.Term) {
@@ -160,9 +161,9 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	return err
 }
 
-// heed returns the error of a call, or one for an answer with a later term if this node is the only
-// member by now. Raft goes on sending to a removed master for a while, and would give up the lead
-// for such an answer, which it must not while it lags behind the log (lone).
+// heed returns the error of a call. If this node is now the only member, heed also turns an answer
+// with a later term into an error. Raft keeps sending to a removed master for a while and would
+// give up the lead on such an answer, which it must not do while it lags behind the log (lone).
 func (t *transport) heed(from raft.ServerID, laterTerm bool, err error) error {
 	if err != nil || !laterTerm {
 		return err
@@ -189,8 +190,8 @@ func (t *transport) acknowledged(peer string, term uint64) entryID {
 	return t.acked[peer]
 }
 
-// InstallSnapshot asks first whether the peer has come that far already. So it is when its answer
-// to an earlier one was lost; it would refuse the same one again.
+// InstallSnapshot first asks whether the peer has already got that far. That is the case when the
+// peer's answer to an earlier attempt was lost, and the peer would refuse the same snapshot again.
 func (t *transport) InstallSnapshot(id raft.ServerID, address raft.ServerAddress, args *raft.InstallSnapshotRequest,
 	resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	if t.silent(args.Term) {

@@ -8,9 +8,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// DeleteRange is how raft shortens the log: at the front behind a snapshot, at the end where the
-// leader has other entries, or as a whole once a snapshot from the leader is installed. Kind
-// Conflict: entries that are committed, and that no snapshot has, would go.
+// DeleteRange shortens the log for raft: at the front after a snapshot, at the end where the leader
+// has different entries, or entirely once a snapshot from the leader is installed. Kind Conflict:
+// it would drop committed entries that no snapshot has.
 func (l *logStore) DeleteRange(from, to uint64) error {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -35,10 +35,10 @@ func (l *logStore) deleteRange(from, to uint64) error {
 	snapshot, _ := l.cfg.Snapshot()
 	switch {
 	case first == 0 || to < first || from > last:
-		// raft asks for what an installed snapshot has replaced
+		// raft asks for entries that an installed snapshot has replaced
 		return nil
 	case from > first || to >= last && first > snapshot:
-		// StoreLogs gets the leader's next, and replaces these if there is space
+		// StoreLogs gets the leader's entries next, and replaces these if there is space
 		return l.mayReplace(from)
 	case to < last:
 		return l.dropTo(min(to, l.cfg.Keep()))
@@ -52,7 +52,7 @@ func (l *logStore) deleteRange(from, to uint64) error {
 	return l.void()
 }
 
-// void drops all entries. write is held.
+// void drops all entries. The caller holds write.
 func (l *logStore) void() error {
 	l.mu.Lock()
 	gone := l.cut(0)
@@ -60,8 +60,8 @@ func (l *logStore) void() error {
 	return l.discard(gone)
 }
 
-// cut drops the entries from index on and returns the segments that had no others, newest first.
-// After a crash they may be back. mu is held.
+// cut drops the entries from index on, and returns the segments that had no other entries, newest
+// first. After a crash these segments may be back. The caller holds mu.
 func (l *logStore) cut(index uint64) (gone []*segment) {
 	for len(l.segments) > 0 && l.segments[len(l.segments)-1].first >= index {
 		n := len(l.segments) - 1
@@ -77,10 +77,10 @@ func (l *logStore) cut(index uint64) (gone []*segment) {
 	return gone
 }
 
-// dropTo removes segments whose entries are all up to index. write is held.
+// dropTo removes the segments that have no entry after index. The caller holds write.
 func (l *logStore) dropTo(index uint64) error {
 	n := 0
-	for n < len(l.segments)-1 && l.segments[n].last() <= index { // only who holds write changes them
+	for n < len(l.segments)-1 && l.segments[n].last() <= index { // segments changes only under write
 		n++
 	}
 	if n == 0 {
@@ -96,8 +96,8 @@ func (l *logStore) dropTo(index uint64) error {
 	return l.discard(gone)
 }
 
-// discard removes detached segments, or keeps one for re-use. They have to go in the given order,
-// lest a crash leave a gap.
+// discard removes detached segments, or keeps one for re-use. It goes in the given order, so that a
+// crash leaves no gap.
 func (l *logStore) discard(gone []*segment) error {
 	for _, s := range gone {
 		kept := false
@@ -150,7 +150,7 @@ func (l *logStore) matchSnapshot() error {
 	return l.void()
 }
 
-// size returns the bytes of the entries behind index.
+// size returns the bytes of the entries after index.
 func (l *logStore) size(index uint64) (sum int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -162,8 +162,8 @@ func (l *logStore) size(index uint64) (sum int64) {
 	return sum
 }
 
-// low reports whether the disk is full and the last quarter of the last segment is in use, which is
-// kept for what frees space and for raft itself.
+// low reports whether the disk is full and the log has reached the last quarter of its last
+// segment. That quarter is reserved for commands that free space and for raft's own entries.
 func (l *logStore) low() bool {
 	if !l.spares.missing() {
 		return false

@@ -17,8 +17,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The file "vote" holds what a voter must never forget, twice, so that neither a torn write nor a
-// bad sector makes it vote again in a term. Each copy, at 0 and at 4096, is 512 bytes:
+// The file "vote" holds a voter's term and vote twice, so that neither a torn write nor a bad
+// sector makes it vote again in a term. Each copy, at 0 and at 4096, is 512 bytes:
 //
 //	  0  8  "lcfs-vot"
 //	  8  4  version, 1
@@ -29,7 +29,7 @@ import (
 //	 40  8  term of the last vote
 //	 48  1  length of the name that follows: the candidate that got it
 //	304  8  term and
-//	312  8  index of the entry without which nobody gets a vote; see arrival
+//	312  8  index of the entry that a candidate must have; see arrival
 //	508  4  CRC-32C of the bytes before
 const (
 	voteMagic    = "lcfs-vot"
@@ -42,11 +42,11 @@ const (
 type vote struct {
 	file  disk.File
 	fatal func(error)
-	fault *fault.Set  // point: consensus.vote
+	fault *fault.Set  // fault point: consensus.vote
 	await func() bool // see untilRoom: raft panics if it cannot save its term
 
 	mu sync.Mutex // held over writes and syncs: one change after the other
-	// of the change that failed: nobody knows what is on the disk, and no vote is given any more
+	// the error of a failed change: the disk's content is unknown, and the node no longer votes
 	broken    error
 	next      uint64 // the term of the vote whose candidate raft names next
 	serial    uint64
@@ -57,8 +57,7 @@ type vote struct {
 	must      entryID
 }
 
-// openVote opens the file. fresh says that the directory has never been used: then the file is
-// made.
+// openVote opens the vote file. If fresh says that the directory is unused, it creates the file.
 func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, error) {
 	path := filepath.Join(dir, "vote")
 	f, err := fs.OpenFile(path, os.O_RDWR, 0)
@@ -85,7 +84,7 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 	}
 	err = v.save() // makes both copies alike again
 	if err == nil {
-		err = fs.SyncDir(dir) // a process may have been killed before it did
+		err = fs.SyncDir(dir) // an earlier process may have been killed before this sync
 	}
 	if err != nil {
 		return nil, errors.Join(lcfs.E("open log", lcfs.IO, err), f.Close())
@@ -93,7 +92,7 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 	return v, nil
 }
 
-// createVote gives the file its name once it is complete.
+// createVote writes a new vote file, and gives it its name once it is complete.
 func createVote(fs disk.FS, dir, path string, fatal func(error)) (*vote, error) {
 	f, err := fs.OpenFile(path+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -132,7 +131,7 @@ func (v *vote) encode() []byte {
 	return p
 }
 
-// decode reads one copy, if it is whole and newer than what v holds.
+// decode reports whether one copy is intact, and loads it if it is newer than v.
 func (v *vote) decode(p []byte) bool {
 	if len(p) != voteCopySize || string(p[:8]) != voteMagic || binary.BigEndian.Uint32(p[8:]) != voteVersion ||
 		binary.BigEndian.Uint32(p[508:]) != crc32.Checksum(p[:508], castagnoli) {
@@ -150,8 +149,7 @@ func (v *vote) decode(p []byte) bool {
 	return true
 }
 
-// save writes one copy after the other, each synced. Called with mu held, or before anybody else
-// knows v.
+// save writes and syncs one copy after the other. The caller holds mu, or v is not shared yet.
 func (v *vote) save() error {
 	v.serial++
 	p := v.encode()
@@ -193,8 +191,8 @@ func (v *vote) change(set func()) error {
 	return v.broken
 }
 
-// begin takes back the term of a node that has never voted, without which raft takes
-// its directory for a new one.
+// begin resets the term of a node that has never voted, so that raft takes its directory for a new
+// one.
 func (v *vote) begin() error {
 	v.mu.Lock()
 	voted := v.votedTerm != 0
@@ -205,7 +203,7 @@ func (v *vote) begin() error {
 	return v.SetUint64([]byte("CurrentTerm"), 0)
 }
 
-// require notes the entry without which nobody gets a vote.
+// require records the entry that a candidate must have to get this node's vote.
 func (v *vote) require(e entryID) error {
 	v.mu.Lock()
 	known := v.must == e && v.broken == nil
@@ -216,8 +214,8 @@ func (v *vote) require(e entryID) error {
 	return v.change(func() { v.must = e })
 }
 
-// SetUint64 only remembers the term of a vote: raft sets the candidate next, and one without the
-// other would be a vote for somebody else.
+// SetUint64 keeps the term of a vote in memory only. Raft sets the candidate next, and the new term
+// with the old candidate would be a vote for the wrong master.
 func (v *vote) SetUint64(key []byte, value uint64) error {
 	if string(key) == "LastVoteTerm" {
 		v.mu.Lock()

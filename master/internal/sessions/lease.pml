@@ -1,7 +1,7 @@
-/* Leases on directories, for spin 6.5: the rules of this package together with what mounts do (packages names and session).
+/* Leases on directories, for spin 6.5: the rules of this package together with those of mounts (packages metadata and session).
  *
- * Two mounts, one leader that may be replaced, one directory, or all where a mount is alone. What its lease covers is one register
- * with a version. truth is what a single machine would hold. Time is ticks: a mount believes its leases for at most MT ticks after it sent the last
+ * Two mounts, one leader that may be replaced, one directory, or all where a mount is alone. The lease covers one register
+ * with a version. truth is the value that a single machine would hold. Time is ticks: a mount believes its leases for at most MT ticks after it sent the last
  * keep-alive that was answered, and the leader waits TS ticks after it received one before it ends a session.
  *
  * lease_test.go runs this, also without each of the guards below (-DNO_…): then spin has to find an error.
