@@ -1,4 +1,4 @@
-# What is in the packages that scripts/package makes. It has put all that is made into bin/package.
+# The content of the packages. scripts/package puts all generated files into bin/package before it runs nfpm.
 name: lcfs
 arch: ${ARCH}
 platform: linux
@@ -35,7 +35,7 @@ contents:
   - {src: deploy/needrestart.conf, dst: /etc/needrestart/conf.d/lcfs.conf, type: config|noreplace, packager: deb}
   - {dst: /var/lib/lcfs, type: dir}
 rpm:
-  buildhost: lcfs # not that of whoever builds it: the same commit gives the same bytes
+  buildhost: lcfs # not the real host, so that the same commit gives the same bytes
 scripts:
   postinstall: deploy/installed
   preremove: deploy/remove

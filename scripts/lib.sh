@@ -12,7 +12,7 @@ die() {
   exit 1
 }
 
-# at_end COMMAND runs it when the script ends, also by a signal, and whole: whoever interrupts it may do so twice.
+# at_end COMMAND runs COMMAND when the script ends, also by a signal. A second interrupt does not cut COMMAND short.
 at_end() {
   trap "trap '' INT TERM; $1" EXIT
   trap "trap '' INT TERM; exit 1" INT TERM
@@ -80,7 +80,7 @@ missing() {
 # apt_install PACKAGE… waits if the system itself is installing something. Services that it starts must not keep the lock of need.
 apt_install() { DEBIAN_FRONTEND=noninteractive apt-get install -qq -y ${apt_options-} -o DPkg::Lock::Timeout=600 "$@" 9<&-; }
 
-# version is what git knows of this tree; nothing without git: lcfs then says what Go knows.
+# version prints the version of this tree from git. Without git it prints nothing, and lcfs reports the version from Go.
 version() {
   git -C "$root" describe --tags --always --dirty 2>/dev/null || true
 }

@@ -1,18 +1,19 @@
 # shellcheck shell=bash
-# Shared by the benchmarks, which source it: filesystems to measure, all on this machine and its disk. NAME is one of
+# Shared by the benchmarks, which source it. It sets up "places": filesystems to measure, all on this machine and its disk.
+# NAME is one of
 #
-#   alone        lcfs mount with a cluster of its own, one copy      local       the disk itself
+#   alone        lcfs mount with its own cluster, one replica        local       the disk itself
 #   lcfs         a cluster of separate processes, mounted once       nullfs      a FUSE filesystem that keeps nothing (test/nullfs)
 #   gocryptfs, moosefs, glusterfs                                    as Debian packages them, with their defaults
 #
-# and place_up NAME [SERVERS COPIES] brings it to $dir/NAME/mnt, with its data in $dir/NAME. Each has a function NAME_start, NAME_mount
-# or both; what NAME_mount does is done again for a cold mount.
+# place_up NAME [SERVERS COPIES] mounts the place at $dir/NAME/mnt, with its data in $dir/NAME. Each place has a function NAME_start,
+# NAME_mount or both. NAME_mount runs again for a cold mount.
 #
-# VERSION/alone and VERSION/lcfs are places, too, if place_call calls the functions for them. VERSION is one that version_build has
-# built, or any other name for a second instance of the present one. Later versions of lcfs use this file of earlier ones: place_up,
-# place_cold and places_down keep their names and arguments.
+# VERSION/alone and VERSION/lcfs are places, too, if their functions are called through place_call. VERSION is a commit that
+# version_build has built, or any other name for a second instance of the current version. Later versions of lcfs source this file
+# from earlier commits, so place_up, place_cold and places_down must keep their names and arguments.
 
-# places_begin makes $dir, and has everything end with the script, also when that is interrupted.
+# places_begin creates $dir, and removes all places when the script ends or is interrupted.
 places_begin() {
   export dir net ip=10.77.0.1
   dir=$(mktemp -d "${TMPDIR:-/tmp}/lcfs-bench-XXXXXX")
@@ -29,7 +30,7 @@ version_build() {
   "$tree/scripts/build" >"$dir/log" 2>&1 || die "$1 does not build: $(tail -n 5 "$dir/log"); compare with a commit that does"
 }
 
-# place_call FUNCTION NAME calls a function of this file for a place, and for VERSION/NAME as that version has it.
+# place_call FUNCTION NAME calls a function of this file for a place. For VERSION/NAME it calls the function of that version.
 place_call() {
   if [[ $2 != */* ]]; then
     "$1" "$2"
@@ -52,7 +53,7 @@ place_up() {
   if declare -F "$1_mount" >/dev/null; then "$1_mount" "$dir/$1"; fi
 }
 
-# place_cold NAME empties the caches of its mount, which starts anew, and of the kernel.
+# place_cold NAME remounts the place and drops the kernel's caches.
 place_cold() {
   if declare -F "$1_mount" >/dev/null; then
     place_unmount "$1"
@@ -69,7 +70,7 @@ place_unmount() {
   esac
 }
 
-# places_down ends all places and removes their data, but first ends what 'measure' runs on them.
+# places_down stops the command that 'measure' runs, then stops all places and removes their data.
 places_down() {
   local at
   if [ -n "${measuring:-}" ]; then
@@ -93,7 +94,7 @@ places_down() {
   rm -rf --one-file-system "${dir:?}"/*/
 }
 
-# measure COMMAND… runs it so that the script can be interrupted meanwhile, and COMMAND with all that it has started.
+# measure COMMAND… runs COMMAND so that an interrupt reaches the script, which can then stop COMMAND and its children.
 measure() {
   setsid "$@" &
   measuring=$!
@@ -129,7 +130,7 @@ gocryptfs_start() {
   gocryptfs -q -init -extpass 'echo benchmark' "$1/cipher" >/dev/null
 }
 
-# What goes on in the background must not keep the output of whoever waits for the end of it.
+# The background process must not inherit the output: a caller that reads the output to its end would wait for ever.
 gocryptfs_mount() { gocryptfs -q -nosyslog -extpass 'echo benchmark' "$1/cipher" "$1/mnt" >"$1/log" 2>&1; }
 
 # apart COMMAND… runs it in a network of its own whose one machine, $ip, is this one, for servers that take no loopback address.

@@ -1,5 +1,5 @@
-# Alerts for lcfs. "critical": somebody should look now, as programs wait or files are in danger. "warning": within a day.
-# 'lcfs status', on any machine of the cluster, says more about each of them.
+# Alerts for lcfs. "critical": act now, because programs wait or files are in danger. "warning": act within a day.
+# 'lcfs status', on any machine of the cluster, says more about each alert.
 
 groups:
   - name: lcfs
@@ -118,7 +118,7 @@ groups:
             'lcfs status' shows which one. Look whether that machine reaches all chunkservers, and whether their disks are slow.
 
       - alert: LcfsMountCutOff
-        # of mounts that are scraped themselves
+        # only for mounts that Prometheus scrapes directly
         expr: lcfs_mount_connected == 0
         for: 2m
         labels: { severity: warning }
@@ -128,7 +128,7 @@ groups:
             Programs wait there. If LcfsNoLeader is not firing, too, look at the network between that machine and the masters.
 
       - alert: LcfsBackupOld
-        # only where there have been any; Prometheus remembers them when a master starts anew
+        # only once there has been a backup; Prometheus remembers the last backup when a master restarts
         expr: time() - max(max_over_time(lcfs_master_last_backup_timestamp_seconds[14d])) > 3 * 86400
         labels: { severity: warning }
         annotations:
@@ -137,7 +137,7 @@ groups:
             Without their data all files are lost. Run 'lcfs backup FILE' on a master, and look why it is no longer done each day.
 
       - alert: LcfsCertificateEnds
-        # They last ten years and are renewed each year. Leave this out if 'lcfs master --certificate-life' is below 60 days.
+        # Certificates last ten years and are renewed each year. Remove this alert if 'lcfs master --certificate-life' is below 60 days.
         expr: min by (name, role) (lcfs_cluster_certificate_end_timestamp_seconds) - time() < 30 * 86400
         for: 1h
         labels: { severity: warning }

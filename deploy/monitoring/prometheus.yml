@@ -1,8 +1,8 @@
 # Scrapes lcfs with Prometheus: put your machines' names here and run
 #   prometheus --config.file=prometheus.yml
 #
-# Servers answer on loopback alone unless they are started with --http, as in 'lcfs master --http a:9402'. /metrics asks for no
-# password: let nobody but Prometheus reach that port.
+# Servers listen only on loopback unless they are started with --http, as in 'lcfs master --http a:9402'. /metrics asks for no
+# password, so let only Prometheus reach that port.
 
 global:
   scrape_interval: 15s
@@ -12,7 +12,7 @@ rule_files:
   - lcfs.rules.yml
 
 scrape_configs:
-  # All masters: the one that leads has what concerns the cluster, lcfs_cluster_…, and the others do not, so nothing counts twice.
+  # Scrape all masters. Only the leader exports the cluster's metrics, lcfs_cluster_…, so nothing counts twice.
   - job_name: lcfs-master
     static_configs:
       - targets: ["a:9402", "b:9402", "c:9402"]
@@ -21,7 +21,7 @@ scrape_configs:
     static_configs:
       - targets: ["a:9412", "b:9412", "c:9412"]
 
-  # Only for mounts with 'lcfs mount --metrics HOST:9422'. The masters know the same of all mounts, but for what waits in each.
+  # Only for mounts with 'lcfs mount --metrics HOST:9422'. The masters export the same for all mounts, except for each mount's queues.
   # - job_name: lcfs-mount
   #   static_configs:
   #     - targets: ["laptop:9422"]

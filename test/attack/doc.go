@@ -1,5 +1,4 @@
-// Package attack does to a cluster of real processes what its adversaries would: it
-// looks for plaintext on the disks of the servers and on the network, and talks to every
-// port without the right credentials. docs/THREAT-MODEL.md says which line of the threat
-// model is held by which test.
+// Package attack tests a cluster of real processes against the attackers of the threat model. It
+// searches the servers' disks and the network traffic for plaintext, and connects to every port
+// without valid credentials. docs/THREAT-MODEL.md lists the tests for each guarantee.
 package attack

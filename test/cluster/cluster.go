@@ -14,21 +14,22 @@ import (
 	"lcfs/pkg/disk"
 )
 
-// Config of a cluster. Masters and Chunkservers of 0 mean what scripts/cluster-up takes.
+// Config describes a cluster. If Masters or Chunkservers is 0, the default of scripts/cluster-up
+// applies.
 type Config struct {
 	Masters, Chunkservers, Replicas int
 	Mounts                          int
 	Apart                           bool     // each mount can be cut off; see Cluster.Cut
 	Set                             []string // KEY=VALUE, keys of the configuration file
-	// where servers and mounts keep what they keep; "" = below the cluster's directory
+	// directory for the data of servers and mounts; "" = below the cluster's directory
 	Data   string
-	Faults bool // Arm will be used
+	Faults bool // the test will call Arm
 }
 
 // Cluster is a running cluster. Its methods may be used by several goroutines.
 type Cluster struct {
-	Dir    string   // as scripts/cluster-up describes it
-	Mounts []string // mount points, of the processes mount-1, mount-2 …
+	Dir    string   // see scripts/cluster-up -h for its content
+	Mounts []string // mount points of the processes mount-1, mount-2 …
 
 	root     string // of the source tree
 	guard    *exec.Cmd
@@ -44,7 +45,8 @@ for group in "$1"/run/*.group; do [ ! -L "$group" ] || rmdir "$(readlink "$group
 rm -rf --one-file-system "$1"
 exit $status`
 
-// New starts a cluster that ends with the test, and skips the test where there can be none.
+// New starts a cluster that ends with the test. It skips the test if this machine cannot run a
+// cluster.
 func New(t testing.TB, config Config) *Cluster {
 	t.Helper()
 	if why := Unavailable(); why != "" {
@@ -92,7 +94,7 @@ func Main(m *testing.M, config Config, use func(*Cluster)) int {
 	return status
 }
 
-// Unavailable returns why there can be no cluster, or nothing.
+// Unavailable returns why this machine cannot run a cluster, or "" if it can.
 func Unavailable() string {
 	if os.Getenv("CI") == "true" {
 		return ""
@@ -106,7 +108,8 @@ func Unavailable() string {
 	return ""
 }
 
-// Start starts a cluster, which the caller closes even if there is an error besides.
+// Start starts a cluster. The caller must close a returned cluster even if Start also returns an
+// error.
 func Start(config Config) (*Cluster, error) {
 	root, err := sourceTree()
 	if err != nil {
@@ -189,8 +192,7 @@ func (c *Cluster) startGuard() error {
 	return c.guard.Start()
 }
 
-// Close unmounts, stops every process and removes the data. It fails if something had to be killed
-// for that.
+// Close unmounts, stops every process and removes the data. It fails if it had to kill a process.
 func (c *Cluster) Close() error {
 	err := errors.Join(c.lifeline.Close(), c.guard.Wait())
 	if err != nil {

@@ -25,8 +25,8 @@ import (
 // no test.
 const patience = 3 * time.Minute
 
-// Up brings back every process that does not run, and adds what the arguments of
-// scripts/cluster-up ask for.
+// Up restarts every process that is not running. args go to scripts/cluster-up, and may add servers
+// or mounts.
 func (c *Cluster) Up(t testing.TB, args ...string) {
 	t.Helper()
 	if err := c.up(args...); err != nil {
@@ -34,9 +34,9 @@ func (c *Cluster) Up(t testing.TB, args ...string) {
 	}
 }
 
-// UpLater prepares Up for a moment at which this process may have a file open in a mount: a new
-// process begins with closing such a file, and that waits for the servers which it is to bring
-// back. up may be called several times.
+// UpLater prepares Up for a time when this process may have a file open in a mount. A process
+// forked at that time would first close the file, and the close would wait for the servers that the
+// process should restart. up may be called several times.
 func (c *Cluster) UpLater(t testing.TB, args ...string) (up func() error) {
 	t.Helper()
 	cmd := exec.Command("bash", append([]string{"-c",
@@ -72,7 +72,7 @@ func (c *Cluster) UpLater(t testing.TB, args ...string) (up func() error) {
 
 func (c *Cluster) faults(point string) string { return filepath.Join(c.Dir, "faults", point) }
 
-// Arm has the next process that passes a fault point die there, of those started with
+// Arm makes the next process that passes the fault point die there. The cluster needs
 // Config.Faults.
 func (c *Cluster) Arm(t testing.TB, point string) {
 	t.Helper()
@@ -87,7 +87,7 @@ func (c *Cluster) Passed(point string) bool {
 	return err == nil
 }
 
-// Victim waits for a process to die at a point that was armed, and gives its name.
+// Victim waits for a process to die at an armed fault point, and returns the name of the process.
 func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	t.Helper()
 	var pid int
@@ -114,7 +114,7 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	return ""
 }
 
-// Mount adds a mount, whose process fails where fault says; see pkg/fault.
+// Mount adds a mount whose process has the given fault; see pkg/fault.
 func (c *Cluster) Mount(t testing.TB, fault string) {
 	t.Helper()
 	number := strconv.Itoa(len(c.Mounts) + 1)
@@ -125,7 +125,7 @@ func (c *Cluster) Mount(t testing.TB, fault string) {
 	c.Up(t, "--mount", c.Mounts[len(c.Mounts)-1])
 }
 
-// Signal sends a signal to the process of this name, such as chunkserver-1. For SIGSTOP see Stop.
+// Signal sends a signal to the named process, such as chunkserver-1. For SIGSTOP, use Stop.
 func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	t.Helper()
 	if signal == syscall.SIGSTOP {
@@ -135,7 +135,7 @@ func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	}
 }
 
-// Stop sends SIGSTOP to a process, and returns when it does nothing any more.
+// Stop sends SIGSTOP to a process and waits until the process has stopped.
 func Stop(t testing.TB, pid int) {
 	t.Helper()
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
@@ -156,7 +156,7 @@ func stopped(pid int) error {
 	return errors.New("all of its threads go on")
 }
 
-// Kill ends a process with SIGKILL and returns when it has gone.
+// Kill sends SIGKILL to the named process and waits until the process is gone.
 func (c *Cluster) Kill(t testing.TB, name string) {
 	t.Helper()
 	pid := c.pid(t, name)
@@ -179,7 +179,7 @@ func (c *Cluster) KillAll(t testing.TB) {
 	}
 }
 
-// Running reports whether the process of this name is there.
+// Running reports whether the named process is running.
 func (c *Cluster) Running(name string) bool {
 	b, err := os.ReadFile(filepath.Join(c.Dir, "run", name+".pid"))
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(b)))
@@ -207,7 +207,7 @@ func (c *Cluster) pid(t testing.TB, name string) int {
 	return pid
 }
 
-// Command prepares bin/lcfs with these arguments and the variables that make it use the cluster.
+// Command returns a command that runs bin/lcfs with these arguments against the cluster.
 func (c *Cluster) Command(args ...string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(c.root, "bin", "lcfs"), args...)
 	env, _ := os.ReadFile(filepath.Join(c.Dir, "env"))
@@ -215,14 +215,14 @@ func (c *Cluster) Command(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// FreeAddress returns an address on loopback that stays free until a server starts there, and while
-// the server restarts. A port that the kernel chose could go to another listener meanwhile; so each
-// call takes another IP address.
+// FreeAddress returns a loopback address that stays free until a server starts there, and while the
+// server restarts. Each call uses another IP address, because another listener could take a port
+// that the kernel chose.
 func FreeAddress() string {
 	return fmt.Sprintf("127.%d.%d.%d:%d", 201+rand.IntN(50), rand.IntN(256), 1+rand.IntN(254), 10000+rand.IntN(20000))
 }
 
-// Status is what `lcfs status --json` prints, as far as tests need it.
+// Status has the fields of `lcfs status --json` that tests need.
 type Status struct {
 	Health  string
 	Masters []struct {
@@ -246,7 +246,8 @@ type Status struct {
 	LostFound []string `json:"lost_found"`
 }
 
-// Status asks the cluster how it is. The exit status of lcfs, which speaks of health, is no error.
+// Status runs `lcfs status --json`. The command's exit status reports the cluster's health, and is
+// not an error here.
 func (c *Cluster) Status() (Status, error) {
 	var s Status
 	out, err := c.Command("status", "--json").Output()
@@ -272,8 +273,8 @@ func Wait(t testing.TB, what string, done func() error) {
 	t.Fatalf("waited %v for %s: %v", patience, what, err)
 }
 
-// Manifest describes everything below dir: the SHA-256 of files, the targets of links, the mode of
-// all.
+// Manifest describes everything below dir: the SHA-256 of each file, the target of each symlink,
+// and all modes.
 func Manifest(dir string) (map[string]string, error) {
 	all := map[string]string{}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {

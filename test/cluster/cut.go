@@ -35,8 +35,8 @@ func (c *Cluster) separate(mounts int) error {
 	return err
 }
 
-// Cut has the kernel drop all packets from and to a mount, until join is called. The
-// cluster needs Config.Apart.
+// Cut makes the kernel drop all packets from and to a mount, until join is called. The cluster
+// needs Config.Apart.
 func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	t.Helper()
 	group, err := os.Open(filepath.Join(c.Dir, "run", mount+".group"))

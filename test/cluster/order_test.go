@@ -113,7 +113,8 @@ func put(dir, path string, i int) error {
 	return unix.Linkat(unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", fd), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW)
 }
 
-// look describes what is in the directory. What only was to take another's place does not count.
+// look describes the directory's content. It skips the temporary files that were to replace other
+// files.
 func (s *script) look() (map[string]string, error) {
 	found := map[string]string{}
 	list, err := os.ReadDir(s.dir)
@@ -158,9 +159,9 @@ func (s *script) check() error {
 		s.states[s.synced], s.steps[s.synced:])
 }
 
-// TestOrder kills the mount again and again while programs change names and replace
-// files. What is there afterwards is what was there at some moment since the last fsync,
-// and no file is half written.
+// TestOrder kills the mount again and again while programs change names and replace files.
+// Afterwards the directory must be as it was at some moment since the last fsync, and no file may
+// be half written.
 func TestOrder(t *testing.T) {
 	seed, rounds := number(t, "LCFS_TEST_SEED", 1), number(t, "LCFS_TEST_MOMENTS", 2)
 	t.Logf("again with: scripts/test --seed %d -run=TestOrder ./test/cluster", seed)

@@ -1,9 +1,10 @@
-// Package conformance holds what a person's programs expect of a directory: go-fuse's posixtest,
-// checks of our own for what that leaves out, random operations against a model, and real programs.
+// Package conformance tests the behaviour that programs expect of a directory. It runs go-fuse's
+// posixtest, further checks for the cases that posixtest leaves out, random operations against a
+// model, and real programs.
 //
-// The checks need nothing but a directory. Without more they run in a mount of a cluster that
-// test/cluster starts in other processes; with LCFS_TEST_DIR=DIR they run in DIR. Run so on a local
-// filesystem, the checks are themselves checked:
+// The checks need only a directory. By default they run in a mount of a cluster that test/cluster
+// starts in other processes. With LCFS_TEST_DIR=DIR they run in DIR. A run on a local filesystem
+// tests the checks themselves:
 //
 //	LCFS_TEST_DIR=/var/tmp scripts/test ./test/conformance
 package conformance

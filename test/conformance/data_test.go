@@ -194,8 +194,8 @@ func TestMmap(t *testing.T) {
 	wantAt(t, again, size-10, "mapped")
 }
 
-// TestMappedHole stores into holes through a mapping, and goes on. Whoever copies the file
-// meanwhile finds the bytes.
+// TestMappedHole stores into holes through a mapping, and keeps the mapping. A program that copies
+// the file meanwhile must find the bytes.
 func TestMappedHole(t *testing.T) {
 	f := create(t, "mapped")
 	const size = 1 << 20

@@ -102,7 +102,7 @@ func meaning(name string) (program int, kind byte, number int) {
 	return -1, 0, 0
 }
 
-// Kinds of things, as find(1) calls them too.
+// The file types, with the letters of find(1).
 const (
 	file    = 'f'
 	dir     = 'd'

@@ -1,27 +1,28 @@
-// Package crowd has many programs work in the same directories of real mounts, and everybody
-// compares what they see with what they have done. What else tests what programs see plays the
-// kernel as we imagine it, or has one program in a directory: this has the real one, with listings,
-// look-ups and changes of many processes meeting in its memory of names.
+// Package crowd runs many processes in the same directories of real mounts. Each process compares
+// the files that it sees with the changes that it has made. Other tests simulate the kernel, or run
+// one program in a directory. This test uses the real kernel, so that the listings, look-ups and
+// changes of many processes meet in its dentry cache.
 //
-// Some processes work (steps.go, namesteps.go): each makes files, directories and links of its
-// own, and replaces, renames, maps, removes them, in directories that all share and that are too
-// long to be listed in one piece. Each knows what has to stand under its names (model.go) and
-// looks after every step. Others only watch: they list, read, and run ls, find, du and tar. They
-// know no more than what the names and the content themselves tell (content.go): whose a name is,
-// what kind of thing it stands for, whether it is there all the time, and for each word of a file
-// who has written it where.
+// Workers (steps.go, namesteps.go) create their own files, directories and links, and replace,
+// rename, map and remove them. They share directories that are too long to list in one request.
+// Each worker has a model of its own names (model.go) and checks it after every step.
 //
-// TestTrouble has the same in two mounts, between which each program goes to and fro, while servers
-// and mounts are killed or stopped for moments and a third mount comes and goes. Programs may
-// notice only what docs/CONSISTENCY.md says: what was written has to be synced or closed before
-// others see it, and who holds a file open may not see what another mount does to it.
+// Watchers only list, read, and run ls, find, du and tar. They check the facts that names and
+// content carry (content.go). A name tells its owner, its file type, and whether it exists all the
+// time. Each word of a file tells which worker wrote it, and at which position.
 //
-// On a local filesystem the test has to find nothing. (Not on tmpfs, which may list a name twice
-// that is replaced meanwhile.)
+// TestTrouble runs the same in two mounts, and each worker alternates between them. Meanwhile
+// servers and mounts are killed or briefly stopped, and a third mount comes and goes. Programs may
+// notice only the effects that docs/CONSISTENCY.md allows: written data must be synced or closed
+// before another mount sees it, and a program that holds a file open may not see another mount's
+// changes to the file.
+//
+// On a local filesystem the test must find no fault. The exception is tmpfs, which may list a name
+// twice if the name is replaced during the listing.
 //
 //	LCFS_TEST_DIR=/var/tmp scripts/test -run=TestCrowd ./test/crowd
 //
-// LCFS_TEST_SEED chooses what all do, but not in which order that happens, so a seed that fails may
-// have to be repeated. LCFS_TEST_ROUNDS says how many seeds are tried, one after another;
-// scripts/soak crowd and trouble run them for longer.
+// LCFS_TEST_SEED chooses the operations but not their order across processes, so a failing seed may
+// need several runs to fail again. LCFS_TEST_ROUNDS sets the number of seeds, which run one after
+// another. scripts/soak crowd and scripts/soak trouble run the tests for longer.
 package crowd

@@ -9,20 +9,20 @@ import (
 	"syscall"
 )
 
-// Plan is what a process of the crowd has to know. It gets it in the environment.
+// Plan tells a process of the crowd what to do. The process gets the plan in its environment.
 type Plan struct {
 	Seed       uint64
 	Dirs       []string // the shared directory, in each mount
-	Programs   int      // that change things; one more may come and go
-	Steps      int      // of each
-	Stay       int      // steps in one mount, about
+	Programs   int      // number of workers; one more may come and go
+	Steps      int      // steps of each worker
+	Stay       int      // approximate steps before a worker changes mounts
 	Bystanders int      // names that never change
 
-	Role   string // Work, or what watches
-	Number int    // of the process; from 1 on for those that work
+	Role   string // Work, or the role of a watcher
+	Number int    // number of the process; workers count from 1
 }
 
-// Roles.
+// The roles of the processes.
 const (
 	Work  = "work"
 	Look  = "look"
@@ -40,7 +40,8 @@ func (p *Plan) environment() string {
 	return variable + "=" + string(b)
 }
 
-// Main does what a process of the crowd has to do and ends it. In any other process it returns.
+// Main runs the plan and exits if this process belongs to the crowd. In any other process, Main
+// returns.
 func Main() {
 	plan, there := os.LookupEnv(variable)
 	if !there {

@@ -104,7 +104,8 @@ func (p *program) leave() {
 	}
 }
 
-// turn goes on in the next mount. What was written has to be seen there once it is synced.
+// turn continues in the next mount. It first syncs the written files, so that their bytes must be
+// visible there.
 func (p *program) turn() {
 	for _, h := range p.held {
 		if h.dirty {

@@ -1,9 +1,9 @@
-// Package heal tests that a real cluster loses nothing and mends itself: while chunkservers are
-// killed under programs that write and read, and after the files on their disks were damaged in
-// every way. What has to be there is known outside of lcfs. The finer cases are tests of
-// package master, in one process.
+// Package heal tests that a real cluster loses no data and repairs itself. The tests kill
+// chunkservers while programs write and read, and damage the files on the chunkservers' disks in
+// every way. They keep the expected content outside of lcfs. Package master tests the finer cases,
+// in one process.
 //
-// LCFS_TEST_SEED chooses moments, servers and damage; LCFS_TEST_MOMENTS how many there are,
-// and LCFS_TEST_SIZE how many MiB the large files have. scripts/soak faults and scripts/soak
-// damage run it for longer.
+// LCFS_TEST_SEED chooses the moments, the servers and the damage. LCFS_TEST_MOMENTS sets the number
+// of moments, and LCFS_TEST_SIZE the size of the large files in MiB. scripts/soak faults and
+// scripts/soak damage run the tests for longer.
 package heal

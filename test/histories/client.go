@@ -75,9 +75,10 @@ func (c *client) note(began int64, text string, ops ...op) {
 // reasons say for each error what must have been so at some moment of the call.
 type reasons map[unix.Errno][]op
 
-// failed notes an error. One that no tree explains becomes an op that never fits, unless the mount
-// may have lost something, or could not reach a server (EINTR): then did is what the call may have
-// done or not, at any time from its beginning on.
+// failed records an error. An error that no state of the tree explains becomes an op that never
+// fits. The exceptions are a mount that may have lost changes, and a mount that could not reach a
+// server (EINTR). Then the ops in did may or may not have taken effect, at any time after the
+// call's start.
 func (c *client) failed(began int64, err error, text string, at, to slot, why reasons, did ...op) {
 	errno := err.(unix.Errno)
 	text += " = " + unix.ErrnoName(errno)

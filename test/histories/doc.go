@@ -1,59 +1,60 @@
-// Package histories shows that several mounts tell one truth: what a call has returned in one mount
-// is seen by every call that begins later in another.
+// Package histories tests that several mounts are linearizable: once a call has returned in one
+// mount, every call that begins later in another mount sees its effect.
 //
-// Programs in several mounts of a real cluster make random system calls on few names. Each call is
-// noted with the moments at which it began and ended, on one clock, and with what it did or saw.
-// Then a checker (porcupine) looks for an order of all calls that a tree on one machine could have
-// gone through, with each call at one moment between its beginning and its end. If there is none,
-// somebody was told what was no longer so, or not yet. A checker that does not come to an end is a
-// failure too. LCFS_TEST_SEED chooses what the programs do, LCFS_TEST_HISTORIES how often;
-// scripts/soak histories runs it for longer.
+// Programs in several mounts of a real cluster make random system calls on a few names. The history
+// records each call with its start, its end and its result, on one clock. A checker (porcupine)
+// then searches for an order of all calls that is possible for a directory tree on one machine,
+// with each call at one moment between its start and its end. If there is no such order, a program
+// got an outdated or premature answer. The test also fails if the checker does not finish.
+// LCFS_TEST_SEED chooses the calls, and LCFS_TEST_HISTORIES sets the number of histories.
+// scripts/soak histories runs the test for longer.
 //
-// Here the mounts are real ones, which are killed, stopped and cut off, as are leaders
-// (blow_test.go). In package sim the same programs work in mounts without a kernel, in virtual
-// time, and much more often.
+// This package uses real mounts, and kills, stops and cuts off mounts and leaders (blow_test.go).
+// Package sim runs the same programs much more often, in mounts without a kernel and in virtual
+// time.
 //
-// # What is asked for
+// # Required
 //
-// Look-up, create, O_EXCL, O_TRUNC, mkdir, rename, link, unlink, rmdir, listing, link
-// count, truncate and reading have to fit exactly. So has a listing as a whole: it is short
-// enough to be of one moment.
+// Look-up, create, O_EXCL, O_TRUNC, mkdir, rename, link, unlink, rmdir, link count, truncate and
+// read must fit the order exactly. So must a listing as a whole, because it is short enough to show
+// one moment.
 //
-// Bytes that are written have to be there from the return of close or fsync on, as
-// docs/CONSISTENCY.md says. So a write and the close or fsync behind it count as one call, and the
-// bytes may show at any moment from its beginning to its end. As they show earlier in the mount
-// that writes them, one program of each mount works with content, and the others with names.
+// Written bytes must be visible once close or fsync has returned, as docs/CONSISTENCY.md says. So a
+// write and the close or fsync after it count as one call, and the bytes may appear at any moment
+// of that call. The writing mount sees the bytes earlier than other mounts. Therefore only one
+// program of each mount works with content, and the other programs work with names.
 //
-// A mount that dies, or is cut off for so long that its session ends, may lose the end of what its
-// programs did: from some moment on, but nothing that was done before an fsync which returned. So
-// its history is tried with each possible end (lost.go).
+// A mount that dies, or is cut off until its session ends, may lose its latest changes. It loses
+// all changes from some moment on, but none from before an fsync that returned. So the checker
+// tries the history with each possible moment (lost.go).
 //
-// A snapshot that is taken while programs work has to be what all names and files were at one
-// moment between the beginning and the end of its taking, in the same order, and the same when
-// another mount looks at it later (past.go). Only package sim takes any.
+// A snapshot that is taken while programs work must show all names and files as of one moment of
+// the same order, between the start and the end of taking it. Another mount must later see the same
+// content in the snapshot (past.go). Only package sim takes snapshots.
 //
-// # What is not
+// # Not required
 //
-// A system call on a path is not one step: the kernel looks up one name after the other, and then
-// tells the filesystem. Under the locks of one machine nobody notices; two machines do not share
-// them. The model takes this as it is:
+// A system call on a path is not atomic: the kernel looks up one name after the other, and then
+// calls the filesystem. On one machine, the kernel's locks hide these steps. Two machines do not
+// share those locks, and the model allows for that:
 //
-//   - Names are looked up in directories that are held open, so that no path has more than one
-//     part. What a call sees of several things (of two names, or of a name and the size behind it)
-//     may be of several moments of the call.
-//   - link gives the new name to an inode that stood under the old one and may not stand there any
-//     more, or says ENOENT as that has lost its last name.
-//   - rename does nothing if the kernel found one inode under both names, at one moment or at two.
-//   - A directory that was removed in another mount answers ENOENT or ESTALE to those who stand in
-//     it. So may one that was moved in another mount, when it is moved again.
-//   - If a name goes and comes again while it is opened, twice, the kernel gives up with ESTALE.
-//   - While no server can be reached a signal ends a call with EINTR. Names have not changed then;
-//     bytes may still be written.
-//   - rmdir and rename let the kernel mark the directory that it last saw under a name as removed,
-//     though the name may stand for another one by then. One program alone takes away names of the
-//     directories in which the others work.
-//   - While a snapshot is taken programs go on, and what a mount has in memory then may be missing
-//     in it, though it has what another mount did afterwards. So one is compared with the order
-//     only if nothing was changed during its taking after another change had returned there, and
-//     if every mount has sent what it had.
+//   - Programs look up names in directories that they hold open, so no path has more than one part.
+//     A call that sees several things (two names, or a name and the file's size) may see each of
+//     them at a different moment of the call.
+//   - link gives the new name to an inode that was under the old name but may no longer be there.
+//     It fails with ENOENT if that inode has lost its last name.
+//   - rename does nothing if the kernel found the same inode under both names, at one moment or at
+//     two.
+//   - A directory that another mount has removed answers ENOENT or ESTALE to programs that are in
+//     it. A directory that another mount has moved may do so when it is moved again.
+//   - If a name disappears and reappears twice during an open, the kernel gives up with ESTALE.
+//   - While no server is reachable, a signal ends a call with EINTR. The call has then changed no
+//     names, but its bytes may still be written.
+//   - After rmdir and rename, the kernel marks the directory that it last saw under the name as
+//     removed, although the name may refer to another directory by then. So only one program
+//     removes the names of the directories in which the other programs work.
+//   - Programs continue while a snapshot is taken. The snapshot may lack a change that one mount
+//     has in memory, yet include a later change of another mount. So the checker compares a
+//     snapshot with the order only if every mount has flushed, and if no change during the taking
+//     began after another change during the taking had returned.
 package histories

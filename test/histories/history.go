@@ -17,7 +17,8 @@ import (
 // wrong.
 const patience = 2 * time.Minute
 
-// History is what the programs in one directory did and saw. Safe for concurrent use.
+// History records the calls of the programs in one directory, and their results. It is safe for
+// concurrent use.
 type History struct {
 	start  time.Time
 	first  state
@@ -90,9 +91,9 @@ func (h *History) model() porcupine.Model {
 	return m.ToModel()
 }
 
-// Check reports whether the calls can have happened one after another, each between its
-// beginning and its end. If not, or if that cannot be found out, the error names the
-// files that show the history.
+// Check returns nil if the calls can have happened one after another, each between its start and
+// its end. If they cannot, or if the checker does not finish, the error names the files that show
+// the history.
 func (h *History) Check(name string) error {
 	slices.SortFunc(h.events, func(a, b event) int { return cmp.Compare(a.began, b.began) })
 	h.meet()

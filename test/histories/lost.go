@@ -60,8 +60,8 @@ func (h *History) returns() []int64 {
 	return returns
 }
 
-// without returns the history without what was lost from end on. What was being done then may have
-// taken effect. What was seen after it has no meaning, until the mount was back.
+// without returns the history without the calls that were lost from end on. A call that was running
+// at end may have taken effect. The results of later calls mean nothing until the mount was back.
 func (h *History) without(end, back int64) (rest []event) {
 	for _, e := range h.events {
 		if h.lossy[e.client] && e.ended >= end && e.ended <= back && !e.synced() {

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// The tree of a history: its own directory, number 0, and two more that begin in it as a and b.
-// Each has room for the names a, b and c.
+// The tree of a history has three directories: its root, number 0, and two more that start in the
+// root as a and b. Each directory has room for the names a, b and c.
 const (
 	dirs   = 3
 	perDir = 3

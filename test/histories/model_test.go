@@ -64,9 +64,9 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// TestLost holds what a mount that was cut off from 20 to 30 may have lost: a name
-// that it made before, unless it had synced something since. What it syncs after it is
-// back says nothing of that.
+// TestLost checks which changes a mount may have lost when it was cut off from 20 to 30. It may
+// have lost a name that it created before, unless it had synced since. An fsync after the mount is
+// back does not make that name durable.
 func TestLost(t *testing.T) {
 	for synced, ok := range map[int64]bool{10: false, 50: true} {
 		t.Setenv("TMPDIR", t.TempDir())

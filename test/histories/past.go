@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Past is what a snapshot has of the directories of a history. Inodes have the numbers that they
-// have in the present.
+// Past reads the directories of a history in a snapshot. Inodes have the same numbers as in the
+// current volume.
 type Past interface {
 	List(dir int) (map[string]uint64, error)
 	Stat(dir int, name string) (unix.Stat_t, error)

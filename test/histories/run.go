@@ -7,30 +7,30 @@ import (
 	"time"
 )
 
-// Plan says how a history comes to be.
+// Plan describes how to produce a history.
 type Plan struct {
 	Rand   *rand.Rand
 	Dirs   [dirs]uint64           // inode numbers of the directories
-	Mounts int                    // that take part; some have two programs
-	System func(mount int) System // for one program, in one of the mounts
-	Calls  int                    // of each program
-	Pause  func(*rand.Rand)       // before each
+	Mounts int                    // number of mounts; some have two programs
+	System func(mount int) System // returns the system calls for one program
+	Calls  int                    // calls of each program
+	Pause  func(*rand.Rand)       // runs before each call
 
-	// Strike, if it is not nil, is called once, in the middle of it all. It breaks something
-	// and mends it. The mount Victim (-1: none) may then have lost what it had not synced, and
-	// has gone if Strike says so.
+	// Strike, if not nil, is called once, in the middle of the run. It injects a fault and ends the
+	// fault. The mount Victim (-1: none) may then have lost its unsynced changes. gone reports that
+	// this mount has ended.
 	Strike func() (gone bool)
 	Victim int
 
-	// Snapshot, if it is not nil, is called once, at any time. It has a snapshot taken and returns
-	// how to look at it from a mount, nil if there may be none, and whether it has what all mounts
-	// had.
+	// Snapshot, if not nil, is called once, at any time, to take a snapshot. look opens the
+	// snapshot in a mount, and is nil if the snapshot may not exist. whole reports that all mounts
+	// had flushed their changes into the snapshot.
 	Snapshot func() (look func(mount int) (Past, error), whole bool)
 }
 
 const lookEvery = 300 * time.Millisecond
 
-// Run lets programs work as planned.
+// Run runs the programs of a plan and returns their history.
 func Run(p *Plan) *History {
 	h := &History{start: time.Now(), lossy: map[int]bool{}}
 	for i, ino := range p.Dirs {

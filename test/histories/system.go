@@ -2,9 +2,10 @@ package histories
 
 import "golang.org/x/sys/unix"
 
-// System is what a program in one mount can call, in the directories of one history: 0 is its own,
-// the others begin in it as a and b. Errors are of type unix.Errno; ENOTCONN says that the mount
-// has gone. It has more methods than an interface should: they are the system calls.
+// System has the system calls of a program in one mount, for the directories of one history.
+// Directory 0 is the history's root; the other directories start in it as a and b. Errors are of
+// type unix.Errno; ENOTCONN means that the mount is gone. The interface is large because it has a
+// method for each system call.
 type System interface {
 	Open(dir int, name string, flags int) (File, uint64, error)
 	Stat(dir int, name string) (unix.Stat_t, error)
@@ -16,7 +17,7 @@ type System interface {
 	Link(dir int, name string, to int, newName string) error
 }
 
-// File is an open one.
+// File is an open file.
 type File interface {
 	ReadAt(p []byte, off int64) (int, error) // no error at the end
 	WriteAt(p []byte, off int64) (int, error)

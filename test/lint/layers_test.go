@@ -1,6 +1,6 @@
-// Package lint holds the house's own rules over the whole module, as tests: which package may
-// import which, that every package says what it is, and how long files and functions and how wide
-// lines may be. It only reads the sources.
+// Package lint enforces the project's own rules for the whole module, as tests. The rules say which
+// package may import which, require a comment for every package, limit the length of files,
+// functions and lines, and check the pages. The tests only read the sources.
 package lint
 
 import (

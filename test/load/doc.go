@@ -1,4 +1,4 @@
-// Package load has programs that work with files in random ways and know what has to be there
-// afterwards, also if the power has failed meanwhile: the other tests let them loose on mounts and
-// take servers away under them.
+// Package load has programs that work with files at random. Each program keeps a model of the
+// content that must exist afterwards, also after a power cut. Other tests run these programs on
+// mounts while they break servers.
 package load

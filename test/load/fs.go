@@ -7,17 +7,17 @@ import (
 	"path/filepath"
 )
 
-// FS is where a program works. Names are relative to its root. Errors are Wrong or mean that it
-// does not answer any more.
+// FS is the filesystem in which a program works. Names are relative to its root. An error is either
+// Wrong, or means that the filesystem no longer answers.
 type FS interface {
 	Mkdir(name string) error
 	Rename(from, to string) error
 	Remove(name string) error // a file or an empty directory
-	// makes a file that is missing if it is to be written; may open a directory
+	// Open creates a missing file if write is set. It can also open a directory.
 	Open(name string, write bool) (File, error)
 	Read(name string) ([]byte, error)
-	// Look reads everything in a directory, if it is there, and the directory itself. Directories
-	// have nil, an empty file has not.
+	// Look reads a directory, if it exists, and everything in it. The content of a directory is
+	// nil; the content of an empty file is not nil.
 	Look(dir string) (map[string][]byte, error)
 }
 

@@ -7,10 +7,11 @@ import (
 	"strings"
 )
 
-// Kept returns an error that names what a program had made, was told of, and is nowhere: neither in
-// the volume nor in what its mount, which lives, has kept of changes that it had to undo. Each of
-// found is such a place: names as the program knows them, with their content. What the last call
-// was about may be there or not, and what was moved may be back under the name that it had.
+// Kept returns an error that names a file or directory which the program created successfully but
+// which is in none of the places in found. A place is the volume, or the undone changes that the
+// program's surviving mount has salvaged. It maps names, as the program knows them, to content. The
+// target of the program's last call may be missing, and a moved file may be back under its old
+// name.
 func (p *Program) Kept(found ...map[string][]byte) error {
 	var last op
 	if len(p.ops) > 0 {

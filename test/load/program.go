@@ -12,7 +12,8 @@ import (
 
 const most = 24 // names in a directory, about
 
-// Program works in a directory of its own and keeps a model of it. For one goroutine.
+// Program works in its own directory and keeps a model of that directory. It is not safe for
+// concurrent use.
 type Program struct {
 	*model
 	fs     FS
@@ -25,7 +26,7 @@ type Program struct {
 	doubts bool          // they promise nothing
 }
 
-// New makes a program that works in dir, which it makes too. All it does follows from the seed.
+// New returns a program that creates dir and works in it. The seed determines all its steps.
 func New(fs FS, dir string, seed uint64, small, large int) *Program {
 	p := &Program{model: newModel(dir, nil), fs: fs, small: small, large: large, rnd: rand.New(rand.NewPCG(seed, 0))}
 	var key [32]byte
@@ -36,22 +37,22 @@ func New(fs FS, dir string, seed uint64, small, large int) *Program {
 	return p
 }
 
-// Wrong is an error of the filesystem under test: it has lost something, or made something up.
+// Wrong is a fault of the filesystem under test: the filesystem has lost or invented data.
 type Wrong struct{ error }
 
-// IsWrong tells such an error from one of a filesystem that does not answer.
+// IsWrong reports whether err is Wrong, and not the error of a filesystem that does not answer.
 func IsWrong(err error) bool {
 	var w Wrong
 	return errors.As(err, &w)
 }
 
-// Dir is the program's directory.
+// Dir returns the program's directory.
 func (p *Program) Dir() string { return p.dir }
 
-// Syncs is how many fsyncs have returned.
+// Syncs returns how many fsyncs have returned.
 func (p *Program) Syncs() int { return p.syncs }
 
-// Files lists what should be there.
+// Files lists the files that should exist.
 func (p *Program) Files() []string {
 	var names []string
 	for name, f := range p.now {
@@ -63,8 +64,8 @@ func (p *Program) Files() []string {
 	return names
 }
 
-// Content returns what its calls have made of its directory: the bytes of each file, and nil for a
-// directory.
+// Content returns the expected content of the program's directory: the bytes of each file, and nil
+// for a directory.
 func (p *Program) Content() map[string][]byte {
 	all := map[string][]byte{}
 	for name, f := range p.now {
@@ -75,8 +76,8 @@ func (p *Program) Content() map[string][]byte {
 	return all
 }
 
-// Check compares what is there after a crash, seen through any mount, with what has to be there.
-// From then on it is certain.
+// Check compares the content after a crash, seen through any mount, with the model. From then on,
+// the model treats the content that Check found as durable.
 func (p *Program) Check(fs FS) error {
 	found, err := fs.Look(p.dir)
 	if err != nil {
@@ -89,8 +90,8 @@ func (p *Program) Check(fs FS) error {
 	return nil
 }
 
-// Doubt has fsync promise nothing until the next Check: the filesystem will go back to some moment
-// from now on.
+// Doubt voids the guarantee of fsync until the next Check, because the filesystem will go back to
+// some moment after this call.
 func (p *Program) Doubt() { p.doubts = true }
 
 // Synced notes that everything is durable now.
@@ -103,11 +104,11 @@ func (p *Program) Synced() {
 	}
 }
 
-// Late tells that the last change of names may have been made when others before it were lost: the
-// mount was cut off for long, and went on afterwards.
+// Late notes that the last change of names may have taken effect although earlier changes were
+// lost. That happens if the mount was cut off for long and then continued.
 func (p *Program) Late() { p.late = true }
 
-// Run works until something fails.
+// Run makes steps until one fails.
 func (p *Program) Run() error {
 	for {
 		if err := p.Step(); err != nil {
@@ -116,7 +117,7 @@ func (p *Program) Run() error {
 	}
 }
 
-// Step does one thing.
+// Step runs one random operation.
 func (p *Program) Step() error {
 	if _, ok := p.now[p.dir]; !ok {
 		return p.mkdir(p.dir)

@@ -70,7 +70,7 @@ func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out 
 	return child, h, openFlags, errno
 }
 
-// Tmpfile would make files that the journal does not see.
+// Tmpfile is refused, because the journal would not see such files.
 func (n *node) Tmpfile(context.Context, uint32, uint32, *fuse.EntryOut) (*fs.Inode, fs.FileHandle, uint32,
 	syscall.Errno) {
 	return nil, nil, 0, unix.EOPNOTSUPP
@@ -168,7 +168,7 @@ func (f *file) Write(_ context.Context, p []byte, off int64) (written uint32, er
 	return written, errno
 }
 
-// Allocate knows what programs use to reserve space.
+// Allocate supports the modes with which programs reserve space.
 func (f *file) Allocate(_ context.Context, off, size uint64, mode uint32) syscall.Errno {
 	if mode&^unix.FALLOC_FL_KEEP_SIZE != 0 {
 		return unix.EOPNOTSUPP
@@ -196,5 +196,5 @@ func (f *file) Getattr(_ context.Context, out *fuse.AttrOut) syscall.Errno {
 
 func (f *file) Release(context.Context) syscall.Errno { return fs.ToErrno(unix.Close(f.fd)) }
 
-// Flush is of no use here: the kernel need not ask again.
+// Flush returns ENOSYS, so that the kernel sends no more flush requests.
 func (f *file) Flush(context.Context) syscall.Errno { return unix.ENOSYS }

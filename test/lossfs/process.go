@@ -21,8 +21,8 @@ import (
 // is shown; mnt, where it is shown; trash; guest, see Disk.
 const argument = "lossfs-process"
 
-// Main has to come first in the TestMain of a package that mounts. It does not return in a
-// process that Mount has started.
+// Main must be the first call in the TestMain of a package that uses Mount. In a process that Mount
+// has started, Main does not return.
 func Main() {
 	if len(os.Args) != 3 || os.Args[1] != argument {
 		return
@@ -107,7 +107,7 @@ func mount(data, mnt string, j *journal) (*fuse.Server, error) {
 
 // Disk is a mounted lossfs.
 type Disk struct {
-	Dir string // where it is mounted
+	Dir string // mount point
 	// Guest is an empty directory at which a program on the disk may mount something. It is
 	// unmounted with the disk, also if the test has been killed.
 	Guest string
@@ -182,17 +182,17 @@ func (d *Disk) start() {
 	}
 }
 
-// FailAfter lets the power fail with the n-th change of the disk from now on, counted
-// from 1; a sync is one too. That change and all later ones neither happen nor return.
-// The channel is closed then.
+// FailAfter makes the power fail at the n-th change of the disk from now, counted from 1. A sync
+// counts as a change. That change and all later changes neither take effect nor return. The channel
+// is closed when the power has failed.
 func (d *Disk) FailAfter(n int) <-chan struct{} {
 	d.t.Helper()
 	d.have("fail %d\n", n)
 	return d.failed
 }
 
-// Lose takes back what was not synced: all with seed 0, otherwise a part. Everybody who uses the
-// disk must have been killed. Afterwards it is there again.
+// Lose undoes the unsynced changes: all of them with seed 0, otherwise a part. All processes that
+// use the disk must have been killed. Afterwards the disk works again.
 func (d *Disk) Lose(seed uint64) {
 	d.t.Helper()
 	d.tell("lose %d\n", seed)
@@ -207,15 +207,16 @@ func (d *Disk) wait() error {
 	return d.process.Wait()
 }
 
-// Clone copies the directory from to the new one to, both relative to Dir, as it is at this moment.
-// With power, what was not synced stays so in the copy; without, it is lost there as Lose says.
-// Those who use from do not notice.
+// Clone copies the current content of the directory from to the new directory to, both relative to
+// Dir. With power, unsynced changes stay unsynced in the copy. Without power, the copy loses them
+// as in Lose. Programs that use from notice nothing.
 func (d *Disk) Clone(from, to string, power bool, seed uint64) {
 	d.t.Helper()
 	d.have("clone %t %d %s %s\n", power, seed, from, to)
 }
 
-// Lie has syncs of the files whose path, relative to Dir, begins with this do nothing from now on.
+// Lie makes syncs do nothing, from now on, for all files whose path relative to Dir begins with
+// path.
 func (d *Disk) Lie(path string) {
 	d.t.Helper()
 	d.have("lie %s\n", path)

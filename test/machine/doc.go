@@ -1,5 +1,5 @@
-// Package machine starts whole Debian machines for tests, each with a systemd of its own, and a
-// network between them:
+// Package machine starts whole Debian machines for tests, each with its own systemd, and a network
+// between them:
 //
 //	machines := machine.Start(t, machine.Config{
 //		Names:    []string{"a", "b"},
@@ -8,11 +8,12 @@
 //	machines[0].WriteFile(t, "/root/greeting", []byte("hello"))
 //	machines[1].Run(t, "getent hosts a")
 //
-// A machine is a set of namespaces. It ends with its test, or with the test's process however that
-// ends, and leaves nothing: the files that a machine changes are in memory. The machines reach one
-// another by name, and nothing else; their network does not show on the machine that tests.
+// A machine is a set of namespaces. It ends with its test, or with the test's process, however that
+// process ends. A machine leaves nothing behind, because the files that it changes are in memory.
+// The machines reach one another by name, and reach nothing else. Their network is not visible on
+// the host.
 //
-// The Debian below the machines is made once for each release and list of packages, and kept in
-// ${XDG_CACHE_HOME:-$HOME/.cache}/lcfs-tools/debian-…, where nothing changes it. While no test runs
-// it may be removed (as root): the next test makes a new one, with the packages of that day.
+// The package builds a Debian image once for each release and list of packages, and keeps it
+// unchanged in ${XDG_CACHE_HOME:-$HOME/.cache}/lcfs-tools/debian-…. Root may remove the image while
+// no test runs. The next test then builds a new image with current packages.
 package machine

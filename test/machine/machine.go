@@ -12,19 +12,19 @@ import (
 	"lcfs/test/cluster"
 )
 
-// Config of machines.
+// Config describes the machines to start.
 type Config struct {
 	Names    []string // host names
-	Packages []string // of Debian, which the machines have besides the essential ones and systemd
+	Packages []string // Debian packages besides the essential ones and systemd
 }
 
-// Machine is one of several in a network.
+// Machine is one machine in the test's network.
 type Machine struct {
 	Name string
 	pid  int // of its systemd
 }
 
-// Unavailable returns why there can be no machines, or nothing.
+// Unavailable returns why this host cannot run machines, or "" if it can.
 func Unavailable() string {
 	if _, err := exec.LookPath("mmdebstrap"); os.Getenv("CI") != "true" && (err != nil || os.Geteuid() != 0) {
 		return "making machines needs root and mmdebstrap"
@@ -32,7 +32,7 @@ func Unavailable() string {
 	return ""
 }
 
-// Start starts machines that end with the test, and skips the test where there can be none.
+// Start starts machines that end with the test. It skips the test if this host cannot run machines.
 func Start(t testing.TB, config Config) []*Machine {
 	t.Helper()
 	if why := Unavailable(); why != "" {
@@ -98,8 +98,7 @@ func (m *Machine) command(args ...string) *exec.Cmd {
 		"TERM=dumb", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND=noninteractive"}, args...)...)
 }
 
-// Run runs a script of bash as root, and returns what it prints. The test fails with the first
-// command that does.
+// Run runs a bash script as root and returns its output. The first failing command fails the test.
 func (m *Machine) Run(t testing.TB, script string) string {
 	t.Helper()
 	cmd := m.command("bash", "-ec", "umask 022; cd; "+script)

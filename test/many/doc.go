@@ -1,7 +1,8 @@
-// Command many makes as many empty files as one likes, 1,000 in each directory, through a mount
-// without a kernel, which is several times as fast as with one. It prints how long that took.
+// Command many creates any number of empty files, 1,000 in each directory, and prints how long that
+// took. It uses a mount without a kernel, which is several times as fast as a real mount.
 //
 //	many -state DIR -files N HOST:PORT
 //
-// DIR is where a machine that has joined keeps its identity and keys. scripts/bench-memory uses it.
+// DIR holds the identity and keys of a machine that has joined the cluster. scripts/bench-memory
+// runs this command.
 package main

@@ -1,3 +1,2 @@
-// Package monitoring holds what deploy/monitoring and the docs say of metrics against those that
-// there are.
+// Package monitoring checks that the metrics named in deploy/monitoring and in the docs exist.
 package monitoring

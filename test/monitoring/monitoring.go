@@ -26,8 +26,9 @@ lcfs_chunkserver_chunks lcfs_chunkserver_connections lcfs_chunkserver_damaged_ch
 lcfs_chunkserver_fetched_leaves_total lcfs_chunkserver_free_bytes lcfs_chunkserver_read_bytes_total
 lcfs_chunkserver_syncs_total`)
 
-// Check holds that all metrics with one of the prefixes that alert rules, the dashboard and the
-// docs name are there, and those of the first releases. root is the module's directory.
+// Check fails the test if the collector lacks a metric that the alert rules, the Grafana dashboard
+// or the docs name, or that the first releases had. It checks only metrics with one of the
+// prefixes. root is the module's directory.
 func Check(t *testing.T, root string, there prometheus.Collector, prefixes ...string) {
 	t.Helper()
 	ch, known := make(chan *prometheus.Desc), map[string]bool{}

@@ -1,19 +1,19 @@
-// Command outage measures what programs notice of the death of a server, and how long a cluster
-// takes to be whole again. While one program writes a file and another reads one that is in no
-// cache, it kills the server, and then waits for what status commands say.
+// Command outage measures how long programs wait when a server dies, and how long the cluster takes
+// to repair itself. One program writes a file and another program reads an uncached file. Meanwhile
+// outage kills the server, and then polls the commands -dead and -whole until they succeed.
 //
 //	outage -kill COMMAND -dead COMMAND -whole COMMAND [-size MiB] [-pause DURATION] DIR
 //
-// With several mounts of one filesystem it measures the longest time that programs wait which
-// change names in the same directory:
+// With several mounts of one filesystem, outage measures the longest wait of programs that change
+// names in the same directory:
 //
 //	outage -kill COMMAND DIR DIR…
 //
-// With -join instead of -kill it measures the longest fsync of a program and the rate of another
-// one that reads, before and while new servers join, until -whole says that all is as it should be:
+// With -join instead of -kill, outage measures the longest fsync of one program and the read rate
+// of another program. It measures before new servers join, and from then until -whole succeeds:
 //
 //	outage -join COMMAND -whole COMMAND [-size MiB] DIR
 //
-// The commands are the shell's. DIR is in the filesystem; scripts/bench-heal calls this
-// for lcfs and for MooseFS.
+// Each COMMAND is a shell command, and DIR is a directory in the filesystem. scripts/bench-heal
+// runs outage for lcfs and for MooseFS.
 package main

@@ -1,3 +1,3 @@
-// Package installed uses lcfs as those do who install its package: on three machines with a clean
-// Debian and a systemd of their own, each in namespaces that end with the test.
+// Package installed tests the Debian package of lcfs as its users run it: on three machines, each
+// with a clean Debian and its own systemd. The machines are namespaces that end with the test.
 package installed

@@ -1,17 +1,17 @@
-// Package power cuts the power of whole clusters while programs work in a mount, and looks whether
-// all is there that has to be.
+// Package power cuts the power of whole clusters while programs work in a mount, and checks that
+// all durable data survives.
 //
-// The data directories of unmodified servers are on test/lossfs. After a number of changes of the
-// disk that the seed chooses, the power fails: everything is killed with -9, and what was not
-// synced is lost, all or in part. Then all is started again, and what is in the mount is compared
-// with what the programs know, in the memory of the test (test/load).
+// Unmodified servers keep their data directories on test/lossfs. The power fails after a number of
+// disk changes that the seed chooses: the test kills all processes with SIGKILL, and the disk loses
+// all or part of the unsynced changes. The test then restarts the processes and compares the
+// mount's content with the programs' models, which are in the test's memory (test/load).
 //
-// Single processes are killed too, where they pass fault points (pkg/fault): each point of masters,
-// chunkservers and mounts, of which the sources tell that the list is complete.
+// Other tests kill single processes at fault points (pkg/fault). They cover each point of masters,
+// chunkservers and mounts; TestAllPoints checks their list against the sources.
 //
-// Or the data lie on ext4 or xfs in an image that is a file of test/lossfs, and the kernel replays
-// the journal when it mounts that again.
+// Further tests keep the data on ext4 or xfs, in an image file on test/lossfs. The kernel replays
+// the journal when it mounts the image again.
 //
-// LCFS_TEST_SEED chooses the moments, LCFS_TEST_MOMENTS how many there are; scripts/soak
-// power runs it for longer.
+// LCFS_TEST_SEED chooses the moments, and LCFS_TEST_MOMENTS sets their number. scripts/soak power
+// runs the tests for longer.
 package power

@@ -88,7 +88,8 @@ func (s *simulation) readLines(w *worker) error {
 	return nil
 }
 
-// checkLines compares the file with what was written to it. What is not there now will never be.
+// checkLines compares the file with the lines that were written to it. A line that is missing now
+// must never appear later.
 func (s *simulation) checkLines(m *mount) {
 	s.Helper()
 	b, err := m.Read(appendix)

@@ -163,8 +163,8 @@ type file struct {
 
 func (m *mount) Open(name string, write bool) (load.File, error) { return m.open(name, write, false) }
 
-// open opens a file or a directory, or makes a file if it is to be written and missing. What is
-// written to it goes to its end if appends is set.
+// open opens a file or a directory. If write is set, it creates a missing file. If appends is set,
+// writes go to the end of the file.
 func (m *mount) open(name string, write, appends bool) (load.File, error) {
 	f := &file{m: m}
 	return f, m.call(func() error {
@@ -220,7 +220,7 @@ func (m *mount) Read(name string) (p []byte, err error) {
 	return p, err
 }
 
-// Copy does what cp does, and the kernel for it.
+// Copy makes the calls that cp and the kernel make to copy a file.
 func (m *mount) Copy(from, to string) error {
 	return m.call(func() error {
 		_, attr, err := m.find(from)

@@ -255,8 +255,8 @@ func (c *conn) keep() bool {
 
 func (c *conn) Read(p []byte) (int, error) { return c.in.read(p) }
 
-// Write fails once a Read would say that the connection has ended, and not before: nothing else
-// tells that the other end has gone.
+// Write fails only once a Read would report the end of the connection, because a writer has no
+// earlier way to learn that the peer is gone.
 func (c *conn) Write(p []byte) (int, error) {
 	if c.in.ended() {
 		return 0, &net.OpError{Op: "write", Net: "sim", Err: syscall.EPIPE}

@@ -6,19 +6,20 @@ type plant struct {
 	name, file, old, new string
 }
 
-// elsewhere has the plants that no simulation finds, as something else makes up for them there, and
-// the package and test that does.
+// elsewhere lists the plants that no simulation finds, because another mechanism compensates for
+// them there. It names the package and the test that finds each.
 var elsewhere = map[string][2]string{
 	"replicas are not cut to what was committed": {"chunkserver/internal/store", "TestFinalize"},
-	// Their servers mostly know what has rotted before anybody copies it.
+	// In a simulation, servers mostly find their rotten leaves before a copy reads them.
 	"copies take leaves that are wrong":               {"chunkserver", "TestCopy"},
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
-	// A master that comes back with old data asks the others first, so none parts in a simulation.
+	// A master that comes back with old data asks the other masters first, so no state diverges in
+	// a simulation.
 	"masters give up changes that a leader lacks": {"master/internal/consensus", "TestLeaderLacksCommittedEntries"},
 	"masters do not compare their states":         {"master/internal/consensus", "TestLeaderHasAnotherState"},
-	// Answers are hardly ever lost in a simulation: its network is faster than anybody dies.
+	// A simulation hardly ever loses an answer: its network delivers faster than a process dies.
 	"a command takes effect each time it comes": {"master", "TestCommandsTakeEffectOnce"},
 	// Not found by 600 histories: somebody has to get a lease and to look twice while one commit is
 	// under way. lease.pml has this rule too (USES). Histories find it too, but not always.
@@ -29,21 +30,21 @@ var elsewhere = map[string][2]string{
 	"a linked file gets its name before its bytes":        {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"later changes overtake a promised name":              {"fs/internal/ops", "TestLinkWaitsForNoBytes"},
 	"a mount keeps its leases when its session ends":      {"fs/internal/ops", "TestLeasesEndWithTheirSession"},
-	// The session that sleeps ends when it comes back, so that programs see nothing wrong.
+	// The sleeping session ends when it comes back, so programs see nothing wrong.
 	"the lease on the volume is given while others have leases": {"master/internal/sessions", "TestNotAloneBesideLeases"},
 	// The simulation finds it too, but not always.
 	"a master without committed changes may lead": {"master/internal/consensus", "TestOldCopyElectsNobodyBehind"},
 	// Only if no other master has the newest entry in its state, and all have just started.
 	"the newest log may lose after a power cut": {"master/internal/consensus", "TestArrivalRefuses"},
-	// They take a full disk, a second master or a lock at the right moment.
+	// These need a full disk, a second master or a lock at the right moment.
 	"a lone master's command overtakes one that was refused": {"master/internal/consensus", "TestLoneMasterWithoutRoom"},
 	"raft takes over from a lone master without catching up": {"master/internal/consensus", "TestLoneMaster"},
 	"messages of a lane overtake those of its stream":        {"pkg/lane", "TestOneOrder"},
 	"a lease on locks is given while another mount has some": {"pkg/locks", "TestLease"},
 	"a mount keeps its leases on locks over a hello":         {"fs/internal/ops", "TestLockLeaseGoesBack"},
-	// Reads find it, and repair.
+	// Reads find the missing replica, and the leader repairs it.
 	"what a chunkserver has lost is not missed": {"master/internal/chunkservers", "TestRangesFindAll"},
-	// The leader knows of the end too, and does not even propose such commands.
+	// The leader also knows that the session has ended, and does not even propose such commands.
 	"the end of a session does not keep its commands out": {"master/internal/state", "TestScripts"},
 }
 
@@ -162,8 +163,8 @@ var plants = []plant{
 
 const sessions = "master/internal/sessions/"
 
-// rules are plants that TestHistories has to find: each takes away a rule of what mounts see of one
-// another.
+// rules are the plants that TestHistories must find. Each removes a rule that keeps mounts
+// consistent with one another.
 var rules = []plant{
 	{"mounts change what others have leases to read", sessions + "leases.go",
 		"if h.sid == sid || !write && !h.write {", "if h.sid == sid || (!write || PLANTED) && !h.write {"},

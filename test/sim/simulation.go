@@ -89,7 +89,7 @@ func newSimulation(c *cluster, seed uint64, programs int) *simulation {
 	return s
 }
 
-// The program sees the present mount.
+// Mkdir and the following methods pass the program's calls to its current mount.
 func (w *worker) Mkdir(name string) error                         { return w.mount.Mkdir(name) }
 func (w *worker) Rename(from, to string) error                    { return w.mount.Rename(from, to) }
 func (w *worker) Remove(name string) error                        { return w.mount.Remove(name) }

@@ -71,9 +71,9 @@ func (s *simulation) admin(ask func(context.Context, wire.AdminClient) error) er
 	return err
 }
 
-// check looks whether each snapshot is still what the volume was, seen from a mount, and
-// deletes some. Those that the masters have taken by themselves, and those of which nobody knows
-// what they have, are what they were when they were first seen.
+// check verifies through a mount that each snapshot still has its content, and deletes some
+// snapshots. For scheduled snapshots, and other snapshots whose content the test does not know, the
+// content that check saw first is the expected content.
 func (s *moments) check(m *mount) {
 	s.Helper()
 	all, err := m.volume.Snapshots(bg)

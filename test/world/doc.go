@@ -1,16 +1,19 @@
-// Command world measures what a large cluster does when it loses its leader.
+// Command world measures how a large cluster recovers from the loss of its leader.
 //
 //	world [-chunkservers N] [-mounts N] [-chunks N] [-kills N] [-dir DIR]
 //
-// The masters are real: three processes on loopback. Everybody else is played by this process, over
-// connections and with certificates of their own: mounts are the product's without a kernel
-// (mounts.go), chunkservers know the control stream and have no disks, and say that they hold what
-// the masters expect (servers.go). Once all work, the leader is killed, and each mount makes a file
-// and syncs it: that it can shows that its session, its leases and the log work again. The killed
-// master comes back before the next kill.
+// The masters are three real processes on loopback. world simulates all mounts and chunkservers,
+// each with its own connection and certificate. The mounts run the real code without a kernel
+// (mounts.go). The chunkservers speak the control stream, have no disks, and report the replicas
+// that the masters expect (servers.go).
 //
-// What the players take of the processor is part of what is measured. So each line says how much
-// that was, and how much all took that runs on the machine.
+// Once all of them work, world kills the leader. Each mount then creates a file and syncs it, which
+// shows that the mount's session, its leases and the log work again. The killed master restarts
+// before the next kill.
 //
-// DIR gets the masters' directories and logs. scripts/bench-leader calls this.
+// The simulated mounts and chunkservers share the processors with the masters, and so affect the
+// measurement. Each line of output therefore gives their processor time, and the processor time of
+// the whole machine.
+//
+// DIR gets the masters' directories and logs. scripts/bench-leader runs this command.
 package main

@@ -28,8 +28,8 @@ type masterProcess struct {
 	cmd    *exec.Cmd
 }
 
-// These variables say what a process is to be that this program has started: a master, with its
-// directory, ID and addresses; or all chunkservers, with their number, a master's directory and the
+// These environment variables give a child process its role. A master gets its directory, ID and
+// addresses. The process for all chunkservers gets their number, a master's directory and the
 // addresses of all masters.
 const (
 	childMaster  = "LCFS_WORLD_MASTER"
