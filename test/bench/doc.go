@@ -1,11 +1,16 @@
-// Command bench measures directories against one another: what programs do with files, first in one
-// directory, then in the next, in turn, so that a machine's moods meet all alike. It prints medians
-// and their ratios, also of the processor time and of the switches between threads that the whole
-// machine needed for them, and writes all figures as JSON.
+// Command bench compares the speed of directories. It runs each group of file operations in every
+// directory in turn, so that the machine's changing speed affects all directories alike. It prints
+// the medians and their ratios, also for the whole machine's processor time and context switches,
+// and writes all figures as JSON.
 //
 //	bench [FLAG]… NAME=DIR NAME=DIR…
 //
-// The ratios say how many times as good the first is as each of the others: scripts/bench gives
-// lcfs first and the null filesystem (test/nullfs) last. With -versions the second is another
-// instance of lcfs, and the third an earlier version: bench then says which rows got slower.
+// A ratio says how many times as good the first directory is as another one. scripts/bench passes
+// lcfs first and the null filesystem (test/nullfs) last. With -versions, the second directory is
+// another instance of lcfs and the third an earlier version; bench then says which rows got slower.
+//
+//	bench -report [-chart SVG] [-only REGEXP] FILE…
+//
+// With -report, bench measures nothing. It reads the JSON files of earlier runs (record.go), prints
+// the Markdown table of docs/PERFORMANCE.md (report.go), and draws that table (chart.go).
 package main

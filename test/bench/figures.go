@@ -2,31 +2,25 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
-	"os"
-	"os/exec"
-	"runtime"
 	"slices"
-	"strings"
 	"text/tabwriter"
-	"time"
 )
 
-// figures has for each row, by place, what was measured in each run.
+// figures has the measurements of one row: for each place, the value of each run.
 type figures struct {
 	Row  string               `json:"row"`
 	Unit string               `json:"unit"`
 	Less bool                 `json:"less_is_better,omitempty"`
 	Runs map[string][]float64 `json:"runs"`
-	// how many times as good the first place is as each of the others
+	// how many times as good the first place is as each other place
 	Ratios map[string]ratio `json:"ratios"`
 	// slower, faster or same as the earlier version, if one is measured, too
 	Verdict string `json:"verdict,omitempty"`
 }
 
-// ratio is that of medians, and the least and the greatest of single runs.
+// ratio has the ratio of the medians, and the least and the greatest ratio of single runs.
 type ratio struct {
 	Median float64 `json:"median"`
 	Least  float64 `json:"least"`
@@ -40,8 +34,8 @@ func (r ratio) String() string {
 	return fmt.Sprintf("%.2f (%.2f–%.2f)", r.Median, r.Least, r.Most)
 }
 
-// compare fills the ratios of the first place to the others. There is none to nothing: short rows
-// may take no processor time that the kernel counts.
+// compare fills the ratios of the first place to the other places. A zero value gives no ratio: a
+// short row may take no processor time that the kernel counts.
 func (f *figures) compare(places []place) {
 	f.Ratios = map[string]ratio{}
 	for _, p := range places[1:] {
@@ -142,26 +136,12 @@ func (f *figures) print(w io.Writer, places []place) {
 	fmt.Fprintln(w)
 }
 
-// digits behind the point that say something.
+// digits returns how many digits after the point are significant.
 func digits(v float64) int {
 	if v < 100 {
 		return 2
 	}
 	return 0
-}
-
-func (r *results) write(file string) error {
-	commit, _ := exec.Command("git", "describe", "--always", "--dirty").Output()
-	b, err := json.MarshalIndent(struct {
-		Time   string `json:"time"`
-		Commit string `json:"commit"`
-		CPUs   int    `json:"cpus"`
-		*results
-	}{time.Now().UTC().Format(time.RFC3339), strings.TrimSpace(string(commit)), runtime.NumCPU(), r}, "", "  ")
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(file, append(b, '\n'), 0o644)
 }
 
 func median(v []float64) float64 {

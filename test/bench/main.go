@@ -32,7 +32,14 @@ func main() {
 	flag.StringVar(&c.file, "json", "", "write all figures to this file")
 	flag.BoolVar(&c.versions, "versions", false,
 		"the second DIR is another instance of the first one's filesystem, the third an earlier version: say which rows got slower")
+	report := flag.Bool("report", false, "measure nothing: read the FILEs that -json wrote, and print their Markdown table")
+	chart := flag.String("chart", "", "with -report: also draw the table as SVG, into this file")
+	only := flag.String("only", "", "with -report: only the rows whose names match this regular expression")
 	flag.Parse()
+	if *report && flag.NArg() > 0 {
+		exitOn(writeReport(os.Stdout, flag.Args(), *only, *chart))
+		return
+	}
 	var places []place
 	for _, arg := range flag.Args() {
 		name, dir, ok := strings.Cut(arg, "=")
@@ -42,14 +49,17 @@ func main() {
 		}
 		places = append(places, place{name, dir})
 	}
-	if len(places) == 0 || c.versions && len(places) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: bench [flags] NAME=DIR NAME=DIR…, three or more with -versions; see bench -h")
+	if len(places) == 0 || *chart != "" || *only != "" || c.versions && len(places) < 3 {
+		fmt.Fprintln(os.Stderr, "usage: bench [flags] NAME=DIR NAME=DIR…, three or more with -versions; or bench -report [-chart SVG] [-only REGEXP] FILE…; see bench -h")
 		os.Exit(2)
 	}
 	var err error
-	if c.rows, err = regexp.Compile(*rows); err == nil {
-		err = c.measure(places)
-	}
+	c.rows, err = regexp.Compile(*rows)
+	exitOn(err)
+	exitOn(c.measure(places))
+}
+
+func exitOn(err error) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
