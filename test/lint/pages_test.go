@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// source is a file that a page names, such as `names/tx.go`.
+// source is a file that a page names, such as `metadata/tx.go`.
 var source = regexp.MustCompile("`([\\w/.-]+\\.(?:go|proto|pml|py))`")
 
-// TestPagesNameFiles holds that the sources which a page names are there, so that who moves one
-// finds the sentence about it.
+// TestPagesNameFiles checks that the source files which a page names exist, so that moving a file
+// leads to the sentence about it.
 func TestPagesNameFiles(t *testing.T) {
 	files := listFiles(t)
 	for _, page := range files {
