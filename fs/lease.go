@@ -9,8 +9,15 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// sessionEvents receives the callbacks of a volume's session. A new callback belongs on this type,
+// so that it stays out of the exported API. Some older callbacks are methods of Volume, because
+// released versions export them.
+type sessionEvents struct{ *Volume }
+
+var _ session.Events = sessionEvents{}
+
 // Granted records that the masters have granted this mount leases on directories.
-func (v *Volume) Granted(dirs []lcfs.Ino, write bool) {
+func (v sessionEvents) Granted(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
@@ -27,7 +34,7 @@ func (v *Volume) Granted(dirs []lcfs.Ino, write bool) {
 // The flush cannot deadlock with another mount. The masters know every file that is open without a
 // write lease, and grant no other mount a write lease on it. So the data flushed here never waits
 // for a mount that waits for this one.
-func (v *Volume) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func()) {
+func (v sessionEvents) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) (flush func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if !v.joined {

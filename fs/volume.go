@@ -125,11 +125,11 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 	}
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network})
 	s, err := session.Open(ctx, session.Config{Masters: cfg.Masters, Mount: cfg.Name, Host: cfg.Host,
-		ReadOnly: cfg.ReadOnly, Events: v, Log: cfg.Log, Clock: cfg.Clock, LockDir: cfg.Remains, Fault: cfg.Fault,
+		ReadOnly: cfg.ReadOnly, Events: sessionEvents{v}, Log: cfg.Log, Clock: cfg.Clock, LockDir: cfg.Remains,
 		Claim: func(sid lcfs.SessionID) (member, proof []byte) {
 			return cfg.Keys.Sign(keys.Claim{CID: cfg.Identity.CID, Session: sid, Machine: cfg.Identity.ID})
 		},
-		Flush: v.flush, Tally: &v.tally,
+		Flush: v.flush, Tally: &v.tally, Fault: cfg.Fault,
 		RecallLocks: func(file locks.File) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -341,5 +341,3 @@ func (v *Volume) Locks() []locks.Lock {
 	}
 	return v.ops.Locks()
 }
-
-var _ session.Events = (*Volume)(nil)
