@@ -101,15 +101,7 @@ func (v *DB) recheckOpens(ctx context.Context) {
 	}
 	v.mu.Unlock()
 	_ = v.View(ctx, func(tx *Tx) error { // programs that use the files will get any error
-		if err := tx.Inodes(list); err != nil {
-			return err
-		}
-		for _, ino := range list {
-			if _, err := tx.Inode(ino); err != nil && lcfs.KindOf(err) != lcfs.Stale {
-				return err
-			}
-		}
-		return nil
+		return tx.EachInode(list, func(*Node) error { return nil }) // Tx.Inode does the check
 	})
 }
 

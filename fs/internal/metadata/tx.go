@@ -149,6 +149,23 @@ func (tx *Tx) Inodes(inos []lcfs.Ino) error {
 	return tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, missing...) })
 }
 
+// EachInode fetches many inodes with few requests, and calls each for every one that exists.
+func (tx *Tx) EachInode(inos []lcfs.Ino, each func(*Node) error) error {
+	if err := tx.Inodes(inos); err != nil {
+		return err
+	}
+	for _, ino := range inos {
+		n, err := tx.Inode(ino)
+		if err == nil {
+			err = each(n)
+		}
+		if err != nil && lcfs.KindOf(err) != lcfs.Stale {
+			return err
+		}
+	}
+	return nil
+}
+
 // Dir is like Inode, for a directory. Kind NotDir if the inode is no directory.
 func (tx *Tx) Dir(ino lcfs.Ino) (*Node, error) {
 	n, err := tx.Inode(ino)

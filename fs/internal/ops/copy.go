@@ -90,7 +90,8 @@ func (c *copying) present() bool { return c.from.Extents == nil }
 // presentExtents is Source.Extents for the live volume.
 func (v *Volume) presentExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64,
 	err error) {
-	return extents(ctx, v.names.View, ino, r)
+	rec, list, err := ReadExtents(ctx, v.names.View, ino, r)
+	return list, rec.Size, err
 }
 
 // step copies as much as suits one change. The target then looks like a copy that ends there.

@@ -74,7 +74,7 @@ func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode,
 		if err := tx.Link(dir, name, n); err != nil {
 			return err
 		}
-		touch(tx, dir, n.Rec.Btime)
+		Touch(tx, dir, n.Rec.Btime)
 		return finish(tx, n)
 	})
 }
@@ -153,8 +153,9 @@ func vacant(dir *metadata.Node, name string) error {
 	return nil
 }
 
-// touch sets mtime and ctime of a directory whose names have changed.
-func touch(tx *metadata.Tx, n *metadata.Node, now int64) {
+// Touch sets mtime and ctime of a directory whose names have changed. The kernel validates its
+// cached names by these times.
+func Touch(tx *metadata.Tx, n *metadata.Node, now int64) {
 	rec := tx.Edit(n)
 	rec.Mtime, rec.Ctime = now, now
 }

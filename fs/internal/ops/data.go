@@ -29,21 +29,36 @@ var (
 // Extents returns the committed extents that overlap r, and the committed size.
 func (s ExtentStore) Extents(ctx context.Context, ino lcfs.Ino,
 	r lcfs.Range) (list []meta.Extent, size int64, err error) {
-	return extents(ctx, s.Names.Peek, ino, r)
+	rec, list, err := ReadExtents(ctx, s.Names.Peek, ino, r)
+	return list, rec.Size, err
 }
 
-// extents implements ExtentStore.Extents. look is DB.Peek or DB.View.
-func extents(ctx context.Context, look func(context.Context, func(*metadata.Tx) error) error, ino lcfs.Ino,
-	r lcfs.Range) (list []meta.Extent, size int64, err error) {
-	err = look(ctx, func(tx *metadata.Tx) error {
+// Viewer runs a transaction that only reads: View, Peek or ViewBytes of a metadata.DB.
+type Viewer func(context.Context, func(*metadata.Tx) error) error
+
+// ReadExtents returns the committed record of a file and its extents that overlap r.
+func ReadExtents(ctx context.Context, view Viewer, ino lcfs.Ino,
+	r lcfs.Range) (rec meta.Inode, list []meta.Extent, err error) {
+	err = view(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
-			size = n.Rec.Size
+			rec = n.Rec
 			list, err = tx.Extents(n, r)
 		}
 		return err
 	})
-	return list, size, err
+	return rec, list, err
+}
+
+// ReadRecord returns the record of an inode, without the size and times of uncommitted data.
+func ReadRecord(ctx context.Context, view Viewer, ino lcfs.Ino) (meta.Inode, error) {
+	rec, _, err := ReadExtents(ctx, view, ino, lcfs.Range{})
+	return rec, err
+}
+
+// Span returns the range from the first to the last of some ascending extents.
+func Span(extents []meta.Extent) lcfs.Range {
+	return lcfs.Range{Off: extents[0].Off, Len: extents[len(extents)-1].Range().End() - extents[0].Off}
 }
 
 // Chunk returns a chunk's row with capabilities to read.

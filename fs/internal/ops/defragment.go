@@ -160,9 +160,8 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 
 // join reseals the small extents that the file now has in the range of run, and then pauses.
 func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run []meta.Extent) error {
-	began, r := time.Now(), run[0].Range()
-	r.Len = run[len(run)-1].Range().End() - r.Off
-	_, extents, err := d.extents(ctx, ino, r)
+	began := time.Now()
+	_, extents, err := ReadExtents(ctx, d.names.ViewBytes, ino, Span(run))
 	if err == nil {
 		extents, err = d.synced(ctx, extents)
 	}
@@ -178,28 +177,15 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 	return err
 }
 
-// extents returns the record of a file and its extents in r.
-func (d *defragmenter) extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (rec meta.Inode, extents []meta.Extent,
-	err error) {
-	err = d.names.ViewBytes(ctx, func(tx *metadata.Tx) error {
-		n, err := tx.Inode(ino)
-		if err == nil {
-			rec = n.Rec
-			extents, err = tx.Extents(n, r)
-		}
-		return err
-	})
-	return rec, extents, err
-}
-
 // fragmentsIn returns the runs of extents that are worth resealing. later is true if the window has
 // many extents and some are too recent for that.
 func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (fid lcfs.FID, runs [][]meta.Extent, later bool,
 	err error) {
-	rec, extents, err := d.extents(ctx, w.ino, lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize})
+	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
+	rec, extents, err := ReadExtents(ctx, d.names.ViewBytes, w.ino, r)
 	fid = rec.FID
 	if w.chunks != nil || err != nil {
-		return fid, leftovers(extents, w.chunks), false, err
+		return fid, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
 	}
 	if waits(len(extents), time.Duration(d.names.Now()-rec.Mtime), time.Since(w.noted)) {
 		return fid, nil, true, nil
@@ -237,27 +223,17 @@ func (d *defragmenter) synced(ctx context.Context, extents []meta.Extent) ([]met
 }
 
 // fragments returns the contiguous runs of small extents that are worth joining.
-func fragments(extents []meta.Extent) (runs [][]meta.Extent) {
-	for len(extents) > 0 {
-		n, size := 0, int64(0)
-		for n < min(len(extents), mostRows) && extents[n].Len < smallExtent && size < mostBytes &&
-			(n == 0 || extents[n-1].Range().End() == extents[n].Off) {
-			size += int64(extents[n].Len)
-			n++
-		}
-		if n >= fewSmall {
-			runs = append(runs, slices.Clone(extents[:n]))
-		}
-		extents = extents[max(n, 1):]
-	}
-	return runs
+func fragments(extents []meta.Extent) [][]meta.Extent {
+	runs := runsOf(extents, func(e meta.Extent) bool { return e.Len < smallExtent })
+	return slices.DeleteFunc(runs, func(run []meta.Extent) bool { return len(run) < fewSmall })
 }
 
-// leftovers returns the extents that lie in chunks, as contiguous runs. It splits large extents.
-func leftovers(extents []meta.Extent, chunks map[lcfs.ChunkID]bool) (runs [][]meta.Extent) {
+// runsOf returns the chosen extents as contiguous runs, each small enough for one Reseal. It splits
+// large extents.
+func runsOf(extents []meta.Extent, chosen func(meta.Extent) bool) (runs [][]meta.Extent) {
 	size := int64(0)
 	for _, e := range extents {
-		for rest := e.Range(); chunks[e.Chunk] && rest.Len > 0; {
+		for rest := e.Range(); chosen(e) && rest.Len > 0; {
 			part := lcfs.Range{Off: rest.Off, Len: min(rest.Len, mostBytes)}
 			rest.Off, rest.Len = part.End(), rest.Len-part.Len
 			n := len(runs) - 1
@@ -284,8 +260,7 @@ func same(tx *metadata.Tx, n *metadata.Node, cuts []filedata.FileUpdate,
 			others++
 		}
 	}
-	r := c.Instead[0].Range()
-	r.Len = c.Instead[len(c.Instead)-1].Range().End() - r.Off
+	r := Span(c.Instead)
 	old, err := tx.Extents(n, r)
 	for i, e := range old {
 		old[i] = e.Slice(e.Range().Intersect(r))

@@ -280,10 +280,8 @@ func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 // only if the session ended before the masters knew of the file, or of the handle on a file without
 // a name.
 func (o *openFiles) exists(ctx context.Context, ino lcfs.Ino) error {
-	return o.names.Peek(ctx, func(tx *metadata.Tx) error {
-		_, err := tx.Inode(ino)
-		return err
-	})
+	_, err := ReadRecord(ctx, o.names.Peek, ino)
+	return err
 }
 
 // Flush is FlushFile for a caller that has no File.

@@ -159,18 +159,11 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 // fits checks that the cluster has space for a file to grow to end. It assumes so if the masters do
 // not answer. Kind NoSpace.
 func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
-	var size int64
-	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
-		n, err := tx.Inode(ino)
-		if err == nil {
-			size = n.Rec.Size
-		}
-		return err
-	})
+	rec, err := ReadRecord(ctx, v.names.Peek, ino)
 	if err != nil {
 		return err
 	}
-	if room, err := v.master.StatFS(ctx); err == nil && end-size > int64(room.Available+room.Yields) {
+	if room, err := v.master.StatFS(ctx); err == nil && end-rec.Size > int64(room.Available+room.Yields) {
 		return &lcfs.Error{Op: "allocate", Kind: lcfs.NoSpace, Ino: ino}
 	}
 	return nil

@@ -110,20 +110,11 @@ func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error)
 // Attrs reads the attributes of many inodes at once. The result omits inodes that are gone.
 func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.Ino]Attr, err error) {
 	err = in.names.View(ctx, func(tx *metadata.Tx) error {
-		if err := tx.Inodes(inos); err != nil {
-			return err
-		}
 		attrs = make(map[lcfs.Ino]Attr, len(inos))
-		for _, ino := range inos {
-			n, err := tx.Inode(ino)
-			if err == nil {
-				attrs[ino], err = in.stat(tx, n)
-			}
-			if err != nil && lcfs.KindOf(err) != lcfs.Stale {
-				return err
-			}
-		}
-		return nil
+		return tx.EachInode(inos, func(n *metadata.Node) (err error) {
+			attrs[n.Rec.Ino], err = in.stat(tx, n)
+			return err
+		})
 	})
 	return attrs, err
 }

@@ -29,7 +29,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 			return err
 		}
 		now := max(tx.Now(dir), tx.Now(n))
-		touch(tx, dir, now)
+		Touch(tx, dir, now)
 		if err := addName(tx, dir, name, n, now); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 			return nil
 		}
 		now := max(tx.Now(dir), tx.Now(n))
-		touch(tx, dir, now)
+		Touch(tx, dir, now)
 		a = v.attr(tx, n)
 		a.Nlink++
 		a.Ctime = now

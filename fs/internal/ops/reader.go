@@ -50,19 +50,11 @@ func (r *Reader) Release(lcfs.Ino) {}
 // Read reads into dst from offset off. A short read means the end of the file. Read uses only
 // f.Ino.
 func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
-	var fid lcfs.FID
-	var size int64
-	err := r.names.Peek(ctx, func(tx *metadata.Tx) error {
-		n, err := tx.Inode(f.Ino)
-		if err == nil {
-			fid, size = n.Rec.FID, n.Rec.Size
-		}
-		return err
-	})
-	if err != nil || off >= size {
+	rec, err := ReadRecord(ctx, r.names.Peek, f.Ino)
+	if err != nil || off >= rec.Size {
 		return 0, err
 	}
-	return r.data.Read(ctx, r.key(f.Ino), fid, off, dst, size)
+	return r.data.Read(ctx, r.key(f.Ino), rec.FID, off, dst, rec.Size)
 }
 
 // Seek finds the next data or hole at or after off.

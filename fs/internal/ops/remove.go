@@ -51,7 +51,7 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 		if err := tx.Unlink(dir, name, n); err != nil {
 			return err
 		}
-		touch(tx, dir, now)
+		Touch(tx, dir, now)
 		tx.Edit(n).Ctime = now
 		gone = unused(tx, n)
 		return nil
@@ -112,50 +112,11 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	var gone, replaced lcfs.Ino
 	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		gone, replaced = 0, 0
-		src, n, err := existing(tx, "rename", from, name)
-		if err != nil {
+		_, old, err := Move(tx, from, name, to, newName, flags)
+		if err != nil || old == nil {
 			return err
 		}
-		dst, old, err := tx.Resolve(to, newName)
-		if err != nil {
-			return err
-		}
-		if err := vacant(dst, newName); err != nil {
-			return err
-		}
-		if err := mayRename(tx, src, n, dst, old, flags); err != nil || old == n {
-			return err // two names of one inode: POSIX says that nothing happens
-		}
-		left, err := successor(tx, src, old, flags)
-		if err != nil {
-			return err
-		}
-		now := max(tx.Now(src), tx.Now(dst), tx.Now(n))
-		if err := tx.Unlink(src, name, n); err != nil {
-			return err
-		}
-		if old != nil {
-			now = max(now, tx.Now(old))
-			if err := tx.Unlink(dst, newName, old); err != nil {
-				return err
-			}
-			tx.Edit(old).Ctime = now
-		}
-		if err := tx.Link(dst, newName, n); err != nil {
-			return err
-		}
-		if left != nil {
-			if err := tx.Link(src, name, left); err != nil {
-				return err
-			}
-		}
-		if old != nil {
-			gone = unused(tx, old)
-		}
-		touch(tx, src, now)
-		touch(tx, dst, now)
-		tx.Edit(n).Ctime = now
-		if gone != 0 && old.Rec.IsFile() {
+		if gone = unused(tx, old); gone != 0 && old.Rec.IsFile() {
 			gone, replaced = 0, gone
 			tx.Hold(old)
 		}
@@ -168,6 +129,53 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 		v.replaced.add(replaced)
 	}
 	return err
+}
+
+// Move changes the names for Rename. It returns the moved inode, and the inode that had the new
+// name, if any.
+func Move(tx *metadata.Tx, from lcfs.Ino, name string, to lcfs.Ino, newName string,
+	flags uint32) (n, old *metadata.Node, err error) {
+	src, n, err := existing(tx, "rename", from, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	dst, old, err := tx.Resolve(to, newName)
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := vacant(dst, newName); err != nil {
+		return nil, nil, err
+	}
+	if err := mayRename(tx, src, n, dst, old, flags); err != nil || old == n {
+		return n, nil, err // two names of one inode: POSIX says that nothing happens
+	}
+	left, err := successor(tx, src, old, flags)
+	if err != nil {
+		return nil, nil, err
+	}
+	now := max(tx.Now(src), tx.Now(dst), tx.Now(n))
+	if err := tx.Unlink(src, name, n); err != nil {
+		return nil, nil, err
+	}
+	if old != nil {
+		now = max(now, tx.Now(old))
+		if err := tx.Unlink(dst, newName, old); err != nil {
+			return nil, nil, err
+		}
+		tx.Edit(old).Ctime = now
+	}
+	if err := tx.Link(dst, newName, n); err != nil {
+		return nil, nil, err
+	}
+	if left != nil {
+		if err := tx.Link(src, name, left); err != nil {
+			return nil, nil, err
+		}
+	}
+	Touch(tx, src, now)
+	Touch(tx, dst, now)
+	tx.Edit(n).Ctime = now
+	return n, old, nil
 }
 
 // successor returns the inode that takes over the old name in dir after a rename, or nil. A

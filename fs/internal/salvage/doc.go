@@ -32,6 +32,10 @@
 // volume (look.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
 // and removes the suffix ".unfinished".
 //
+// The package shares functions with package ops, but does not call the methods of ops.Volume. Its
+// methods put changes into the journal, where the changes can be undone again. They also give a new
+// inode the current time, and the group and access control list of its directory.
+//
 // # Failures
 //
 //   - The mount is cut off again: each step waits, or fails and is repeated, and recognises its

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -201,13 +202,7 @@ func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent,
 			continue
 		}
 		var some []meta.Extent
-		err = k.names.View(ctx, func(tx *metadata.Tx) error {
-			n, err := tx.Inode(r.now.Ino)
-			if err == nil {
-				some, err = tx.Extents(n, part)
-			}
-			return err
-		})
+		_, some, err = ops.ReadExtents(ctx, k.names.View, r.now.Ino, part)
 		extents = append(extents, some...)
 	}
 	return extents, gone(err)
@@ -245,9 +240,7 @@ func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) e
 			if err != nil {
 				return err
 			}
-			first := group[0].Off
-			if _, err := tx.Extents(n, lcfs.Range{Off: first,
-				Len: group[len(group)-1].Range().End() - first}); err != nil {
+			if _, err := tx.Extents(n, ops.Span(group)); err != nil {
 				return err
 			}
 			return tx.PutExtents(n, group)

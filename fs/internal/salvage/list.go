@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
 
@@ -54,22 +55,15 @@ func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, er
 		return at, nil
 	}
 	p.dirs[dir] = dirPath{} // also ends the recursion if the parents form a cycle
-	var parent lcfs.Ino
-	err := k.names.View(ctx, func(tx *metadata.Tx) error {
-		n, err := tx.Dir(dir)
-		if err == nil {
-			parent = n.Rec.Parent
-		}
-		return err
-	})
-	if err != nil {
+	rec, err := ops.ReadRecord(ctx, k.names.View, dir)
+	if err != nil || !rec.IsDir() {
 		return dirPath{}, gone(err)
 	}
-	above, err := k.path(ctx, p, parent)
+	above, err := k.path(ctx, p, rec.Parent)
 	if err != nil || !above.known {
 		return dirPath{}, err
 	}
-	name, err := k.name(ctx, parent, dir)
+	name, err := k.name(ctx, rec.Parent, dir)
 	if err != nil || name == "" {
 		return dirPath{}, err
 	}

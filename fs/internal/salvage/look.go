@@ -99,18 +99,10 @@ func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.
 	now := make(map[lcfs.Ino]meta.Inode, len(inos))
 	for part := range slices.Chunk(inos, atOnce) {
 		err := k.names.View(ctx, func(tx *metadata.Tx) error {
-			if err := tx.Inodes(part); err != nil {
-				return err
-			}
-			for _, ino := range part {
-				n, err := tx.Inode(ino)
-				if err == nil {
-					now[ino] = n.Rec
-				} else if lcfs.KindOf(err) != lcfs.Stale {
-					return err
-				}
-			}
-			return nil
+			return tx.EachInode(part, func(n *metadata.Node) error {
+				now[n.Rec.Ino] = n.Rec
+				return nil
+			})
 		})
 		if err != nil {
 			return nil, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/seal"
@@ -208,7 +209,7 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	if err != nil {
 		return id{}, err
 	}
-	dir, old, err := tx.Resolve(p.home, p.name+Unfinished)
+	_, old, err := tx.Resolve(p.home, p.name+Unfinished)
 	if err != nil {
 		return id{}, err
 	}
@@ -218,13 +219,12 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	if done != nil || old != nil {
 		return id{}, nil
 	}
-	if err := tx.Reserve(); err != nil {
+	n, err := directory(tx, p.home, p.name+Unfinished, k.cfg.mine(w, meta.TypeDir))
+	if err != nil {
 		return id{}, err
 	}
-	n := tx.New(dir, k.cfg.mine(w, meta.TypeDir))
 	p.tried[n.Rec.FID] = true
-	touch(tx, dir)
-	return idOf(n), tx.Link(dir, p.name+Unfinished, n)
+	return idOf(n), nil
 }
 
 // Plain reports whether a name has only harmless characters, like the names that mounts create in
@@ -259,16 +259,8 @@ func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*
 		return nil, err
 	}
 	n = tx.New(dir, rec)
-	touch(tx, dir)
+	ops.Touch(tx, dir, tx.Now(dir))
 	return n, tx.Link(dir, name, n)
-}
-
-// touch sets the times of a directory whose names change. The kernel validates its cached names by
-// these times.
-func touch(tx *metadata.Tx, n *metadata.Node) {
-	now := tx.Now(n)
-	rec := tx.Edit(n)
-	rec.Mtime, rec.Ctime = now, now
 }
 
 // plant creates the nodes of list in the existing directory at, and all nodes below them.
@@ -407,20 +399,14 @@ func (k *Salvager) date(ctx context.Context, at *node) error {
 // finish removes the suffix ".unfinished".
 func (k *Salvager) finish(ctx context.Context, p *plan) error {
 	err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-		home, n, err := tx.Resolve(p.home, p.name+Unfinished)
-		if err != nil || n == nil { // an earlier try has renamed the directory, or a user has removed it
-			return err
+		n, _, err := ops.Move(tx, p.home, p.name+Unfinished, p.home, p.name, ops.RenameNoReplace)
+		if kind := lcfs.KindOf(err); kind == lcfs.NotFound || kind == lcfs.Exist {
+			return nil // an earlier try has renamed the directory, or a user has changed the names
 		}
-		_, other, err := tx.Resolve(p.home, p.name)
-		if err != nil || other != nil {
-			return err
+		if err == nil {
+			ops.Touch(tx, n, tx.Now(n))
 		}
-		touch(tx, home)
-		touch(tx, n)
-		if err := tx.Unlink(home, p.name+Unfinished, n); err != nil {
-			return err
-		}
-		return tx.Link(home, p.name, n)
+		return err
 	})
 	return gone(err)
 }
