@@ -3,6 +3,7 @@ package page
 import (
 	"bufio"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,8 +12,8 @@ import (
 	"lcfs/test/cluster"
 )
 
-// browser is a Chromium without a window, with one page open. It is told what to do through a pipe,
-// in the words of the DevTools protocol.
+// browser is a headless Chromium with one open page. The test controls it through a pipe, with the
+// DevTools protocol.
 type browser struct {
 	t       testing.TB
 	to      *os.File
@@ -21,7 +22,7 @@ type browser struct {
 	calls   int
 }
 
-// chromium returns where it is. Without it the test is skipped.
+// chromium returns the path of Chromium. Without Chromium, the test is skipped outside CI.
 func chromium(t testing.TB) string {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
@@ -34,7 +35,7 @@ func chromium(t testing.TB) string {
 	return program
 }
 
-// browse opens a page of this machine.
+// browse starts a browser and opens a URL of this machine in it.
 func browse(t testing.TB, program, url string) *browser {
 	t.Helper()
 	theirs, to, err := os.Pipe()
@@ -52,7 +53,7 @@ func browse(t testing.TB, program, url string) *browser {
 		args = append(args, "--no-sandbox")
 	}
 	cmd := exec.Command(program, args...)
-	cmd.ExtraFiles = []*os.File{theirs, its} // 3 and 4, as it expects
+	cmd.ExtraFiles = []*os.File{theirs, its} // Chromium expects the pipes as descriptors 3 and 4
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -61,8 +62,8 @@ func browse(t testing.TB, program, url string) *browser {
 	b := &browser{t: t, to: to, from: bufio.NewReader(from)}
 	t.Cleanup(func() {
 		_ = b.call("Browser.close", nil, nil)
-		_ = cmd.Wait() // it says what it wants
-		// some of its processes may still write there
+		_ = cmd.Wait() // the exit status does not matter
+		// child processes of the browser may still write to the profile
 		cluster.Wait(t, "the browser to leave its files", func() error { return os.RemoveAll(profile) })
 		to.Close()
 		from.Close()
@@ -80,7 +81,7 @@ func browse(t testing.TB, program, url string) *browser {
 	return b
 }
 
-// call has the browser do one thing. What it tells unasked is passed over.
+// call sends one request to the browser and decodes the answer. It skips the browser's events.
 func (b *browser) call(method string, params, result any) error {
 	b.calls++
 	request := map[string]any{"id": b.calls, "method": method}
@@ -121,10 +122,23 @@ func (b *browser) call(method string, params, result any) error {
 	}
 }
 
-// text returns what can be read in an element of the page.
+// text returns the visible text of the element that a CSS selector finds.
 func (b *browser) text(element string) (string, error) {
 	var r struct{ Result struct{ Value string } }
 	err := b.call("Runtime.evaluate", map[string]any{
 		"expression": "String(document.querySelector('" + element + "')?.innerText)"}, &r)
 	return r.Result.Value, err
+}
+
+// screenshot returns a PNG of the top of the page, in light colours. The size is in pixels.
+func (b *browser) screenshot(width, height int) ([]byte, error) {
+	var shot struct{ Data []byte }
+	err := errors.Join(
+		b.call("Emulation.setEmulatedMedia",
+			map[string]any{"features": []any{map[string]string{"name": "prefers-color-scheme", "value": "light"}}}, nil),
+		b.call("Emulation.setScrollbarsHidden", map[string]any{"hidden": true}, nil),
+		b.call("Emulation.setDeviceMetricsOverride",
+			map[string]any{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil),
+		b.call("Page.captureScreenshot", nil, &shot))
+	return shot.Data, err
 }

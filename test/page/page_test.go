@@ -1,7 +1,8 @@
-// Package page looks at the masters' page with a real browser.
+// Package page tests the masters' web page in a real browser.
 package page
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,11 +12,23 @@ import (
 	"lcfs/test/cluster"
 )
 
-// shows waits until the page has some words in one of its elements, without being loaded again.
+var picture = flag.Bool("picture", false, "write a screenshot of the page to docs/dashboard.png")
+
+// run runs lcfs for the cluster and returns its output.
+func run(t *testing.T, c *cluster.Cluster, args ...string) string {
+	t.Helper()
+	out, err := c.Command(args...).Output()
+	if err != nil {
+		t.Fatalf("lcfs %s: %v", strings.Join(args, " "), err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// shows waits until an element of the page contains the words. It does not reload the page.
 func (b *browser) shows(element, words string) {
 	b.t.Helper()
 	cluster.Wait(b.t, fmt.Sprintf("%q on the page", words), func() error {
-		text, err := b.text(element) // none is there while the page is loaded
+		text, err := b.text(element) // the element is missing while the page loads
 		if err == nil && !strings.Contains(text, words) {
 			err = fmt.Errorf("%s is %q", element, text)
 		}
@@ -23,8 +36,8 @@ func (b *browser) shows(element, words string) {
 	})
 }
 
-// TestPage looks at a cluster while a chunkserver dies and comes back, and the master, too. What
-// people have named stays text.
+// TestPage watches the page while a chunkserver and then the master die and come back. The page
+// must show HTML in a mount point's name as text.
 func TestPage(t *testing.T) {
 	program := chromium(t)
 	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Mounts: 1})
@@ -32,11 +45,7 @@ func TestPage(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, 1<<20), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	url, err := c.Command("dashboard").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b := browse(t, program, strings.TrimSpace(string(url)))
+	b := browse(t, program, run(t, c, "dashboard"))
 	b.shows("h1", "All is well.")
 	b.shows("#mounts", "/<i>two")
 	b.shows("#chunkservers", "chunkserver-3")
@@ -51,4 +60,33 @@ func TestPage(t *testing.T) {
 	b.shows("h1", "This master does not answer.")
 	c.Up(t)
 	b.shows("h1", "All is well.")
+}
+
+// TestThreeMasters checks the page of the cluster that docs/INSTALL.md sets up. It also makes the
+// picture in the README: go test ./test/page -run TestThreeMasters -picture
+func TestThreeMasters(t *testing.T) {
+	program := chromium(t)
+	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})
+	size := 1 << 20
+	if *picture {
+		size = 300 << 20 // several chunks
+	}
+	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, size), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	run(t, c, "snapshot", "create", "before-the-upgrade")
+	b := browse(t, program, run(t, c, "dashboard"))
+	b.shows("#masters", "leads")
+	b.shows("#masters", "follows")
+	b.shows("#snapshots", "before-the-upgrade")
+	b.shows("#events", "before-the-upgrade")
+	b.shows("h1", "All is well.")
+
+	png, err := b.screenshot(960, 520) // down to the servers
+	if err == nil && *picture {
+		err = os.WriteFile("../../docs/dashboard.png", png, 0o644)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
