@@ -11,26 +11,27 @@ import (
 type tx struct {
 	history
 	index   uint64 // of the log entry
-	freeing uint64 // the snapshot that the command frees, or the heir of its bytes
-	step    int    // freeStep, but for tests
-	page    int    // sweepStep, but for tests
+	freeing uint64 // the snapshot that the command frees, or that inherits its bytes
+	step    int    // freeStep, except in tests
+	page    int    // sweepStep, except in tests
 }
 
 // apply applies one command.
 func (t *tx) apply(index uint64, e entry) *Result {
 	t.begin(index, e.Time)
 	if k, ok := e.Cmd.(*SessionCommand); ok && t.m.sys.initialized() {
-		return t.mount(k)
+		return t.sessionCommand(k)
 	}
 	return t.applyOrUndo(func() *Result { return t.command(e.Cmd) })
 }
 
 func (t *tx) begin(index uint64, now int64) {
-	clear(t.undo) // keeps no rows in memory
+	clear(t.undo) // so that the slice keeps no rows alive
 	t.index, t.now, t.undo, t.freeing = index, now, t.undo[:0], 0
 }
 
-// whole undoes what f did if it refuses, and otherwise puts the chunks that it changed.
+// applyOrUndo runs f. If f refuses, applyOrUndo undoes its changes; otherwise it saves the chunks
+// that f has loaded.
 func (t *tx) applyOrUndo(f func() *Result) *Result {
 	undo, before := len(t.undo), t.m.sys
 	r := f()
@@ -57,7 +58,7 @@ func (t *tx) command(cmd Command) *Result {
 	}
 	switch k := cmd.(type) {
 	case *PutSettings:
-		return t.set(k.Settings)
+		return t.putSettings(k.Settings)
 	case *CreateToken:
 		return t.createToken(&k.Token)
 	case *Enrol:
@@ -71,29 +72,29 @@ func (t *tx) command(cmd Command) *Result {
 	case *CloseChunk:
 		return t.closeChunk(k.Chunk)
 	case *ReportReplica:
-		return t.finalized(k)
+		return t.reportReplica(k)
 	case *ConfirmErase:
-		return t.erased(k)
+		return t.confirmErase(k)
 	case *AddReplica:
-		return t.place(k)
+		return t.addReplica(k)
 	case *MarkStale:
 		return t.markStale(k)
 	case *EraseReplica:
-		return t.trim(k)
+		return t.eraseReplica(k)
 	case *FreeOrphan:
 		return t.freeOrphan(k.Ino)
 	case *FreeOrphans:
 		return freeOrphans(t, k.Inos)
 	case *CompareChecksum:
-		return t.compare(k)
+		return t.compareChecksum(k)
 	case *BeginIncarnation:
-		return t.restored(k)
+		return t.beginIncarnation(k)
 	case *RaiseCommandLevel:
-		return t.understood(k)
+		return t.raiseClusterVersion(k)
 	case *PutSleepNote:
-		return t.sleep(k)
+		return t.putSleepNote(k)
 	case *LastMount:
-		return t.visit(k)
+		return t.putLastMount(k)
 	case *TakeSnapshot:
 		return t.takeSnapshot(k)
 	case *DropSnapshot:
@@ -106,7 +107,7 @@ func (t *tx) command(cmd Command) *Result {
 	case *SetOption:
 		return t.setOption(k)
 	case *RecordEvents:
-		return t.note(k)
+		return t.recordEvents(k)
 	case *Sweep:
 		return sweeper{t}.sweep()
 	case *PutSecrets:
@@ -140,7 +141,7 @@ func (s *Settings) valid() bool {
 	return s.MinReplicas >= 1 && s.MinReplicas <= s.Replicas && s.Replicas <= lcfs.MaxReplicas && s.EraseAfter >= 0
 }
 
-func (t *tx) set(s Settings) *Result {
+func (t *tx) putSettings(s Settings) *Result {
 	if !s.valid() {
 		return refuse(lcfs.Invalid, outOfRange)
 	}
@@ -183,7 +184,7 @@ func (t *tx) enrol(k *Enrol) *Result {
 	if old, ok := t.server(k.Server.ID); ok && old.State != ServerLeft {
 		return refuse(lcfs.Exist, "another server has this id")
 	}
-	if t.get(turnKey(k.Server.ID)) != nil {
+	if t.get(transitionKey(k.Server.ID)) != nil {
 		return refuse(lcfs.Busy, "a server of this name has just left; try again in a minute")
 	}
 	k.Server.State = ServerEnrolled
@@ -191,17 +192,17 @@ func (t *tx) enrol(k *Enrol) *Result {
 	return &Result{}
 }
 
-func (t *tx) understood(k *RaiseCommandLevel) *Result {
+func (t *tx) raiseClusterVersion(k *RaiseCommandLevel) *Result {
 	if k.Newest > t.newest() {
-		t.put(key(tNewest), []byte{version, k.Newest})
-		t.m.sys.format = max(t.m.sys.format, newerSys)
+		t.put(key(tClusterVersion), []byte{version, k.Newest})
+		t.m.sys.format = max(t.m.sys.format, versionedSys)
 	}
 	return &Result{}
 }
 
-// compare changes nothing: the leader may be the one whose state is wrong. The masters ask one
-// another (Machine.Sum), and the majority decides.
-func (t *tx) compare(k *CompareChecksum) *Result {
+// compareChecksum only logs a difference, because the leader's state may be the wrong one. The
+// masters compare their states with Machine.Sum, and the majority decides.
+func (t *tx) compareChecksum(k *CompareChecksum) *Result {
 	if have := t.m.sys.Mark; have.Index == k.Index && have.Sum != k.Sum {
 		t.m.cfg.Log.Error("this master's state differs from the leader's", "entry", k.Index)
 	}

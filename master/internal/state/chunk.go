@@ -10,15 +10,15 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// chunkSet has the chunks that a command changes. They change in memory; once the command is
-// accepted, save writes each of them with what follows from it: indexes, totals, orders to erase.
+// chunkSet holds the chunks that a command changes in memory. Once the command is accepted, save
+// writes each chunk and updates its indexes, totals and erase orders.
 type chunkSet struct {
 	writer
 	now    int64                               // time of the log entry
-	loaded map[lcfs.ChunkID]*Chunk             // by the present command; see tx.whole
-	used   lcfs.ChunkID                        // of the extent that use was last given
-	fresh  bool                                // the extents that come now are of an inode that the command makes
-	lives  map[lcfs.ServerID]*ServerTransition // see alive
+	loaded map[lcfs.ChunkID]*Chunk             // by the current command; see tx.applyOrUndo
+	used   lcfs.ChunkID                        // chunk of the extent in the last call of use
+	fresh  bool                                // the command creates the inode of the next extents
+	lives  map[lcfs.ServerID]*ServerTransition // cache of alive
 }
 
 // id48 joins the incarnation and a counter to a chunk id or an epoch.
@@ -27,7 +27,7 @@ func (cs *chunkSet) id48(n uint64) uint64 {
 	return uint64(c.Incarnation)<<48 | n&(1<<48-1)
 }
 
-// load returns a chunk to change, the same one for the whole command, or nil.
+// load returns a chunk for changing, or nil. All calls in one command return the same pointer.
 func (cs *chunkSet) load(id lcfs.ChunkID) *Chunk {
 	if c := cs.loaded[id]; c != nil {
 		return c
@@ -40,8 +40,8 @@ func (cs *chunkSet) load(id lcfs.ChunkID) *Chunk {
 	return &c
 }
 
-// placed returns a chunk and its replica on a server, if the replica has this epoch: reports about
-// another one are void.
+// placed returns a chunk and its replica on a server, if the replica has this epoch. A report about
+// a replica with another epoch is outdated.
 func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chunk, *Replica) {
 	if c := cs.load(id); c != nil {
 		if r := c.Replica(s); r != nil && r.Epoch == e {
@@ -69,8 +69,8 @@ func (cs *chunkSet) live(c *Chunk) (writing, good int) {
 	return writing, good
 }
 
-// use adds an extent to the live bytes of its chunk, or with by = -1 takes it away. It returns the
-// chunk, nil if there is none.
+// use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent. It returns the
+// chunk, or nil if the chunk does not exist.
 func (cs *chunkSet) use(e *meta.Extent, by int64) *Chunk {
 	c := cs.load(e.Chunk)
 	cs.used = e.Chunk
@@ -86,8 +86,9 @@ func (cs *chunkSet) close(c *Chunk) {
 	}
 }
 
-// saveLoaded saves all chunks that the command has loaded, in an order that is the same on all
-// masters: some rows are changed for several of them, and the sum over all changes counts each.
+// saveLoaded saves all chunks that the command has loaded, in the same order on all masters. The
+// order matters because several chunks can change the same row, and the state's checksum counts
+// every intermediate value.
 func (cs *chunkSet) saveLoaded() {
 	if len(cs.loaded) < 2 {
 		for _, c := range cs.loaded {
@@ -129,7 +130,7 @@ func (cs *chunkSet) save(c *Chunk) {
 	cs.putRecord(chunkKey(c.ID), c)
 }
 
-// doom marks a chunk that no file needs as DOOMED, with an erase row for every replica.
+// doom marks a chunk that no file or snapshot needs as DOOMED, and orders its replicas erased.
 func (cs *chunkSet) doom(c *Chunk) {
 	c.State, c.Changed = ChunkDoomed, cs.now
 	cs.dropRedo(c, math.MaxUint32)
@@ -168,9 +169,10 @@ func (c *Chunk) writing() bool {
 	return slices.ContainsFunc(c.Replicas, func(r Replica) bool { return r.State == ReplicaWriting })
 }
 
-// endFinalizing ends the finalizing of a closed chunk once all live replicas are GOOD. One that was
-// not reached is STALE: there is no redo for it any more. What counts is the server's own row: one
-// that has just come is alive for new chunks, whatever the old ones were told (see Turn).
+// endFinalizing drops the redo of a closed chunk once all live replicas are GOOD. A WRITING replica
+// on a server that is not alive becomes STALE, because its redo is gone. The server's own row
+// decides here, not its ServerTransition: a server that has just come back already holds new
+// chunks, while the transition has not reached them.
 func (cs *chunkSet) endFinalizing(c *Chunk) {
 	good := false
 	for _, r := range c.Replicas {
@@ -217,8 +219,8 @@ func (cs *chunkSet) dropRedo(c *Chunk, upTo uint32) {
 	}
 }
 
-// redo returns the number of bytes that the masters hold of a chunk: all that are committed, behind
-// the header, and not synced.
+// redo returns the number of bytes that the masters hold of a chunk: the committed bytes behind the
+// header that are not synced.
 func (c *Chunk) redo() int64 {
 	if c.State == ChunkDoomed {
 		return 0
@@ -226,15 +228,15 @@ func (c *Chunk) redo() int64 {
 	return c.bytes().Redo()
 }
 
-// onlyKept returns how many of a chunk's bytes are there only for snapshots: at most those that no
-// file has. What snapshots have may overlap.
+// onlyKept returns the bytes of a chunk that only snapshots need. The extents of snapshots may
+// overlap, so the result is capped at the bytes that no file uses.
 func (c *Chunk) onlyKept() int64 { return min(c.Kept, max(0, int64(c.Length)-c.Live)) }
 
 func (c *Chunk) bytes() meta.Bytes {
 	return meta.Bytes{Length: c.Length, Synced: c.Synced, Root: c.Root}
 }
 
-// count adds a chunk's bytes to the totals, or with by = -1 takes them away.
+// count adds a chunk's bytes to the totals; by = -1 subtracts them.
 func (cs *chunkSet) count(c *Chunk, by int64) {
 	n := cs.counters()
 	n.Live += by * c.Live
@@ -242,7 +244,7 @@ func (cs *chunkSet) count(c *Chunk, by int64) {
 	cs.m.sys.Kept += by * c.onlyKept()
 }
 
-// reindex updates the rows by which chunks are found.
+// reindex updates the indexes tOpen, tUnfin and tHeld.
 func (cs *chunkSet) reindex(old, c *Chunk) {
 	cs.flag(openKey(c.Session, c.ID), old.State == ChunkOpen, c.State == ChunkOpen)
 	cs.flag(idKey(tUnfin, uint64(c.ID)), old.State == ChunkClosed && old.writing(), c.State == ChunkClosed &&

@@ -7,21 +7,21 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// version is the first byte of every row and command of this package; rows of package meta bring
-// their own.
+// version is the first byte of every row and command of this package. Rows of package meta have
+// their own version.
 const version = 1
 
 var be = binary.BigEndian
 
-// codec writes or reads a record, field by field: one function lists a record's fields for both
-// directions, so that they cannot differ.
+// codec writes or reads a record field by field. One method lists a record's fields for both
+// directions, so that writer and reader cannot differ.
 type codec struct {
 	out     []byte
 	in      fields.Reader
 	reading bool
 }
 
-// record is what a codec can write and read.
+// record is a row or command that lists its fields for a codec.
 type record interface{ fields(c *codec) }
 
 // encode appends the version byte and r's fields to dst.
@@ -47,7 +47,8 @@ func decode(b []byte, r record) error {
 	return nil
 }
 
-// more reports whether a record goes on: rows leave fields at their end out if those say nothing.
+// more reports whether an optional field at the end of a record is present. A writer passes whether
+// the field has a value.
 func (c *codec) more(says bool) bool {
 	if c.reading {
 		return len(c.in.Rest()) > 0
@@ -120,7 +121,7 @@ func (c *codec) bytes(p *[]byte) {
 	}
 }
 
-// str writes or reads a text with a u16 length; longer ones are cut by check before they get here.
+// str writes or reads a text with a u16 length. It cuts a text that is longer than maxText.
 func str[T ~string](c *codec, p *T) {
 	n := uint16(min(len(*p), maxText))
 	u16(c, &n)

@@ -39,39 +39,39 @@ func command(c *codec, p *Command) {
 
 // commands makes an empty command of each kind.
 var commands = [...]func() Command{
-	kindInit:         empty[Init],
-	kindSet:          empty[PutSettings],
-	kindCreateToken:  empty[CreateToken],
-	kindEnrol:        empty[Enrol],
-	kindPutServer:    empty[PutServer],
-	kindBeginSession: empty[BeginSession],
-	kindMount:        empty[SessionCommand],
-	kindEndSession:   empty[EndSession],
-	kindOpenChunk:    empty[OpenChunk],
-	kindCloseChunk:   empty[CloseChunk],
-	kindNewRange:     empty[NewRange],
-	kindPutKeyring:   empty[PutKeyring],
-	kindCommit:       empty[Commit],
-	kindFinalized:    empty[ReportReplica],
-	kindErased:       empty[ConfirmErase],
-	kindPlace:        empty[AddReplica],
-	kindMarkStale:    empty[MarkStale],
-	kindTrim:         empty[EraseReplica],
-	kindFreeOrphan:   empty[FreeOrphan],
-	kindCompare:      empty[CompareChecksum],
-	kindRestored:     empty[BeginIncarnation],
-	kindUnderstood:   empty[RaiseCommandLevel],
-	kindSleep:        empty[PutSleepNote],
-	kindVisit:        empty[LastMount],
-	kindPutSecrets:   empty[PutSecrets],
-	kindTakeSnapshot: empty[TakeSnapshot],
-	kindDropSnapshot: empty[DropSnapshot],
-	kindFreeSnapshot: empty[FreeSnapshot],
-	kindSetSchedule:  empty[SetSchedule],
-	kindSetOption:    empty[SetOption],
-	kindNote:         empty[RecordEvents],
-	kindSweep:        empty[Sweep],
-	kindFreeOrphans:  empty[FreeOrphans],
+	kindInit:                empty[Init],
+	kindPutSettings:         empty[PutSettings],
+	kindCreateToken:         empty[CreateToken],
+	kindEnrol:               empty[Enrol],
+	kindPutServer:           empty[PutServer],
+	kindBeginSession:        empty[BeginSession],
+	kindSessionCommand:      empty[SessionCommand],
+	kindEndSession:          empty[EndSession],
+	kindOpenChunk:           empty[OpenChunk],
+	kindCloseChunk:          empty[CloseChunk],
+	kindNewRange:            empty[NewRange],
+	kindPutKeyring:          empty[PutKeyring],
+	kindCommit:              empty[Commit],
+	kindReportReplica:       empty[ReportReplica],
+	kindConfirmErase:        empty[ConfirmErase],
+	kindAddReplica:          empty[AddReplica],
+	kindMarkStale:           empty[MarkStale],
+	kindEraseReplica:        empty[EraseReplica],
+	kindFreeOrphan:          empty[FreeOrphan],
+	kindCompareChecksum:     empty[CompareChecksum],
+	kindBeginIncarnation:    empty[BeginIncarnation],
+	kindRaiseClusterVersion: empty[RaiseCommandLevel],
+	kindPutSleepNote:        empty[PutSleepNote],
+	kindLastMount:           empty[LastMount],
+	kindPutSecrets:          empty[PutSecrets],
+	kindTakeSnapshot:        empty[TakeSnapshot],
+	kindDropSnapshot:        empty[DropSnapshot],
+	kindFreeSnapshot:        empty[FreeSnapshot],
+	kindSetSchedule:         empty[SetSchedule],
+	kindSetOption:           empty[SetOption],
+	kindRecordEvents:        empty[RecordEvents],
+	kindSweep:               empty[Sweep],
+	kindFreeOrphans:         empty[FreeOrphans],
 }
 
 func empty[T any, P interface {
@@ -89,7 +89,7 @@ func newCommand(k kind) Command {
 	return commands[k]()
 }
 
-// EntryTime returns the leader's time in a log entry, 0 if there is none.
+// EntryTime returns the leader's time in a log entry, or 0 if the entry is too short.
 func EntryTime(b []byte) int64 {
 	if len(b) < 9 {
 		return 0
@@ -97,8 +97,8 @@ func EntryTime(b []byte) int64 {
 	return int64(be.Uint64(b[1:]))
 }
 
-// parseEntry reads a log entry. Byte strings in it share b's memory. A Commit that makes no sense
-// is no error here: a mount made it, and it is refused.
+// parseEntry parses a log entry. Byte strings in the result share b's memory. A malformed Commit is
+// no error here: it came from a mount, and Apply refuses it.
 func parseEntry(b []byte) (e entry, err error) {
 	if err := decode(b, &e); err != nil {
 		return e, err
@@ -116,7 +116,7 @@ func parseEntry(b []byte) (e entry, err error) {
 	return e, nil
 }
 
-// allowed reports whether a session may give the command in m.
+// allowed reports whether a session may send m.Body.
 func (m *SessionCommand) allowed() bool {
 	switch m.Body.(type) {
 	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession:
@@ -126,36 +126,36 @@ func (m *SessionCommand) allowed() bool {
 }
 
 func (*Init) kind() kind              { return kindInit }
-func (*PutSettings) kind() kind       { return kindSet }
+func (*PutSettings) kind() kind       { return kindPutSettings }
 func (*CreateToken) kind() kind       { return kindCreateToken }
 func (*Enrol) kind() kind             { return kindEnrol }
 func (*PutServer) kind() kind         { return kindPutServer }
 func (*BeginSession) kind() kind      { return kindBeginSession }
-func (*SessionCommand) kind() kind    { return kindMount }
+func (*SessionCommand) kind() kind    { return kindSessionCommand }
 func (*EndSession) kind() kind        { return kindEndSession }
 func (*OpenChunk) kind() kind         { return kindOpenChunk }
 func (*CloseChunk) kind() kind        { return kindCloseChunk }
 func (*NewRange) kind() kind          { return kindNewRange }
 func (*PutKeyring) kind() kind        { return kindPutKeyring }
 func (*Commit) kind() kind            { return kindCommit }
-func (*ReportReplica) kind() kind     { return kindFinalized }
-func (*ConfirmErase) kind() kind      { return kindErased }
-func (*AddReplica) kind() kind        { return kindPlace }
+func (*ReportReplica) kind() kind     { return kindReportReplica }
+func (*ConfirmErase) kind() kind      { return kindConfirmErase }
+func (*AddReplica) kind() kind        { return kindAddReplica }
 func (*MarkStale) kind() kind         { return kindMarkStale }
-func (*EraseReplica) kind() kind      { return kindTrim }
+func (*EraseReplica) kind() kind      { return kindEraseReplica }
 func (*FreeOrphan) kind() kind        { return kindFreeOrphan }
-func (*CompareChecksum) kind() kind   { return kindCompare }
-func (*BeginIncarnation) kind() kind  { return kindRestored }
-func (*RaiseCommandLevel) kind() kind { return kindUnderstood }
-func (*PutSleepNote) kind() kind      { return kindSleep }
-func (*LastMount) kind() kind         { return kindVisit }
+func (*CompareChecksum) kind() kind   { return kindCompareChecksum }
+func (*BeginIncarnation) kind() kind  { return kindBeginIncarnation }
+func (*RaiseCommandLevel) kind() kind { return kindRaiseClusterVersion }
+func (*PutSleepNote) kind() kind      { return kindPutSleepNote }
+func (*LastMount) kind() kind         { return kindLastMount }
 func (*PutSecrets) kind() kind        { return kindPutSecrets }
 func (*TakeSnapshot) kind() kind      { return kindTakeSnapshot }
 func (*DropSnapshot) kind() kind      { return kindDropSnapshot }
 func (*FreeSnapshot) kind() kind      { return kindFreeSnapshot }
 func (*SetSchedule) kind() kind       { return kindSetSchedule }
 func (*SetOption) kind() kind         { return kindSetOption }
-func (*RecordEvents) kind() kind      { return kindNote }
+func (*RecordEvents) kind() kind      { return kindRecordEvents }
 func (*Sweep) kind() kind             { return kindSweep }
 func (*FreeOrphans) kind() kind       { return kindFreeOrphans }
 
@@ -172,7 +172,7 @@ func (k *SessionCommand) fields(c *codec) {
 	u64(c, &k.Acked)
 	c.fixed(k.Hash[:])
 	list(c, &k.Held, func(n *lcfs.Ino) { u64(c, n) })
-	if next := c.in.Rest(); len(next) > 0 && kind(next[0]) == kindMount {
+	if next := c.in.Rest(); len(next) > 0 && kind(next[0]) == kindSessionCommand {
 		c.in.Fail() // commands do not nest
 		return
 	}

@@ -5,8 +5,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Command is one of the types below, always as a pointer. What is random or depends on a clock is
-// in it.
+// Command is a pointer to one of the types below. A command carries every random value and time
+// that it needs.
 type Command interface {
 	record
 	kind() kind
@@ -14,111 +14,115 @@ type Command interface {
 
 type kind uint8
 
-// The kinds. Their numbers are in the log: append, never reorder.
+// The kinds of commands. The log stores their numbers: append, never reorder. A new kind needs a
+// new cluster version (version.go).
 const (
 	kindInit kind = iota + 1
-	kindSet
+	kindPutSettings
 	kindCreateToken
 	kindEnrol
 	kindPutServer
 	kindBeginSession
-	kindMount
+	kindSessionCommand
 	kindEndSession
 	kindOpenChunk
 	kindCloseChunk
 	kindNewRange
 	kindPutKeyring
 	kindCommit
-	kindFinalized
-	kindErased
-	kindPlace
+	kindReportReplica
+	kindConfirmErase
+	kindAddReplica
 	kindMarkStale
-	kindTrim
+	kindEraseReplica
 	kindFreeOrphan
-	kindCompare
-	kindRestored
-	kindUnderstood
-	kindSleep
-	kindVisit
+	kindCompareChecksum
+	kindBeginIncarnation
+	kindRaiseClusterVersion
+	kindPutSleepNote
+	kindLastMount
 	kindPutSecrets
 	kindTakeSnapshot
 	kindDropSnapshot
 	kindFreeSnapshot
 	kindSetSchedule
 	kindSetOption
-	kindNote
+	kindRecordEvents
 	kindSweep
 	kindFreeOrphans
 )
 
 // Newest is the greatest kind of command that this version knows. A master stops when it reads one
-// that it does not know, so those behind kindUnderstood are given only when View.Understood says
+// that it does not know, so those behind kindRaiseClusterVersion are given only when View.Understood says
 // that all masters know it.
 const Newest = uint8(kindFreeOrphans)
 
-// Init makes the cluster; every other command is refused before it. Exist if there is one.
+// Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
+// exists already.
 type Init struct{ Cluster }
 
-// Set replaces the settings. Invalid if they make no sense.
+// PutSettings replaces the settings. Invalid: a value is out of range.
 type PutSettings struct{ Settings }
 
-// CreateToken makes a join token valid. Expired ones are dropped on the way.
+// CreateToken stores a join token, and deletes the expired tokens.
 type CreateToken struct{ Token }
 
-// Enrol uses a token up and, for a master or a chunkserver, puts the server's row in state
-// ServerEnrolled. Role must be the token's. Unauthenticated: unknown, used, expired or another
-// role. Exist: another server has the id, unless it left.
+// Enrol consumes a join token. For a master or a chunkserver, it also stores the server's row in
+// state ServerEnrolled. Unauthenticated: the token is unknown, used, expired or for another role.
+// Exist: a server that has not left has the same id.
 type Enrol struct {
-	Token  [32]byte // its hash
+	Token  [32]byte // the token's hash
 	Server Server   // ID may be empty if Role is client
 }
 
-// PutServer replaces the row of an enrolled server (NotFound). A server that is not ServerAlive,
-// or alive with another Boot than before, closes all open chunks that have a replica there.
-// ServerLeft drops its replicas.
+// PutServer replaces the row of an enrolled server (otherwise NotFound). If the server is not
+// ServerAlive or its Boot has changed, PutServer closes all open chunks with a replica there.
+// ServerLeft also drops the server's replicas.
 type PutServer struct{ Server }
 
-// BeginSession starts a session. Exist if it lives; Fenced if it has ended.
+// BeginSession starts a session. Exist: the session is live. Fenced: the session has ended.
 type BeginSession struct{ Session }
 
-// EndSession ends a session, closes its chunks and forgets its results. Success also if it has
-// ended before. In a Mount, SID is not looked at.
+// EndSession ends a session, closes its chunks and deletes its stored results. It also succeeds if
+// the session has ended before. Inside a SessionCommand, SID is ignored.
 type EndSession struct{ SID lcfs.SessionID }
 
-// Mount is a command of a session, which takes effect once: the same Seq again gives the first
-// result. Fenced: the session has ended, or it just has because Seq came with another Hash. Limit:
-// more than lcfs.MaxOutstanding beyond Acked.
+// SessionCommand carries one command of a session. The state applies each command once: if the
+// mount sends the same Seq again, the mount gets the first result. Fenced: the session has ended,
+// or ends now because Seq came with another Hash. Limit: Seq is more than lcfs.MaxOutstanding
+// beyond Acked.
 type SessionCommand struct {
 	SID   lcfs.SessionID
 	Seq   uint64
-	Acked uint64 // results up to this one are no longer needed
-	// over what the mount sent, without Acked; what the leader adds to Body is not in it
+	Acked uint64 // the mount has received the results up to this Seq
+	// Hash covers the mount's message without Acked, and without the leader's additions to Body.
 	Hash [16]byte
-	// that lose their last name in a Commit, or are made by it, and are held open by the session
+	// Held lists the inodes that a Commit creates or unlinks for the last time, and that the
+	// session holds open.
 	Held []lcfs.Ino
 	Body Command // *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring or *EndSession
 }
 
-// Commit is the encoded meta.Commit. The leader has checked the MACs of its receipts. See
-// package meta for the rules.
+// Commit carries an encoded meta.Commit; package meta has the rules. The leader has checked the
+// MACs of its receipts. The state applies a Commit in two steps.
 //
-// First its chunks, all or none. ChunkClosed: Result.Chunk is closed at Result.Length (0: its bytes
-// are gone). Limit: too much redo, sync first. Invalid, Fenced (another session's chunk). A part
-// that took effect before is no error.
+// The chunks come first, all or none. Repeating a part that has taken effect is no error.
+// ChunkClosed: Result.Chunk is closed at Result.Length (0: its bytes are gone). Limit: there is too
+// much redo; sync first. Invalid: a chunk belongs to another session, or its update is malformed.
 //
-// Then, only if the chunks took effect, the rows, all or none; the chunks' part stands whatever
-// becomes of them. Conflict: Result.Inodes have other versions than the commit replaces, or are
-// gone. ChunkClosed with Result.Length 0: an extent names bytes of Result.Chunk that are gone;
-// write them again elsewhere. Exist, NotEmpty, Invalid.
+// The rows follow if the chunks took effect, again all or none. The chunks stay changed even if the
+// rows are refused. Conflict: Result.Inodes are gone, or have other versions than the commit
+// replaces. ChunkClosed with Result.Length 0: an extent refers to bytes of Result.Chunk that are
+// gone; write them again elsewhere. Other refusals are Exist, NotEmpty and Invalid.
 type Commit struct {
 	Rows []byte
 
-	parsed *meta.Commit // nil if Rows makes no sense; set by parseEntry
+	parsed *meta.Commit // nil if Rows is malformed; set by parseEntry
 	err    error
 }
 
-// OpenChunk opens a chunk of a session on Servers, which the leader chose. Result.Chunk is its id;
-// the epoch of all its replicas is in the row. Unavailable if a server is not alive.
+// OpenChunk opens a chunk for a session on Servers, which the leader has chosen. Result.Chunk is
+// the new id; the chunk's row has the epoch of its replicas. Unavailable: a server is not alive.
 type OpenChunk struct {
 	D, E    uint32
 	Suite   uint8
@@ -127,28 +131,28 @@ type OpenChunk struct {
 	Servers []lcfs.ServerID
 }
 
-// CloseChunk closes a chunk at its committed length. Success also if it is closed or gone.
-// By a Mount, only its own.
+// CloseChunk closes a chunk at its committed length. It also succeeds if the chunk is closed or
+// gone. A session may close only its own chunks.
 type CloseChunk struct{ Chunk lcfs.ChunkID }
 
-// NewRange gives the session fresh inode numbers from Result.First on: Count rounded up to a
-// multiple of RangeUnit, at most MaxRange. Result.Count says how many.
+// NewRange gives the session Result.Count unused inode numbers from Result.First on. The state
+// rounds Count up to a multiple of RangeUnit; Count must not exceed MaxRange.
 type NewRange struct{ Count uint32 }
 
-// Inode numbers are given out in whole units.
+// Sessions get inode numbers in multiples of RangeUnit, at most MaxRange at a time.
 const (
 	RangeUnit = 4096
 	MaxRange  = 64 * RangeUnit
 )
 
-// PutKeyring replaces the keyring. Conflict unless Serial is one above the present one (the first
+// PutKeyring replaces the keyring. Conflict: Serial is not one above the current serial (the first
 // is 1).
 type PutKeyring struct{ Keyring }
 
-// Finalized says that a server has a replica of a CLOSED chunk, synced, of this length and root. If
-// these are the chunk's, the replica is GOOD, else STALE. Once all live replicas are GOOD the whole
-// chunk counts as synced and its redo is dropped. It also ends a copy. NotFound: no such placement.
-// Invalid: the chunk is open.
+// ReportReplica records that a server has a synced replica of a CLOSED chunk, with this length and
+// root. The replica becomes GOOD if both match the chunk, and STALE otherwise. Once all live
+// replicas are GOOD, the whole chunk counts as synced and the state drops its redo. The command
+// also ends a copy. NotFound: the chunk has no such replica. Invalid: the chunk is open.
 type ReportReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
@@ -157,15 +161,16 @@ type ReportReplica struct {
 	Root   lcfs.Hash
 }
 
-// Erased confirms an erase row. Success also if there is none.
+// ConfirmErase records that a server has carried out an EraseOrder. It also succeeds if there is no
+// such order.
 type ConfirmErase struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
 }
 
-// Place gives a CLOSED chunk a replica in state COPYING, with a new epoch. A STALE one on
-// that server is placed anew.
+// AddReplica gives a CLOSED chunk a replica in state COPYING, with a new epoch. The new replica
+// replaces a STALE one on the same server.
 type AddReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
@@ -178,9 +183,9 @@ type MarkStale struct {
 	Epoch  lcfs.Epoch
 }
 
-// Trim gives a replica that is not needed to be erased. Proven are other replicas that have
-// shown the root in this term: Invalid unless as many of them as are wanted, and at least one,
-// are GOOD and on live servers.
+// EraseReplica orders a server to erase a surplus replica. Proven lists other servers whose
+// replicas have shown the chunk's root in this term. Invalid: fewer of these replicas than
+// Settings.Replicas are GOOD and on live servers.
 type EraseReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
@@ -188,80 +193,84 @@ type EraseReplica struct {
 	Proven []lcfs.ServerID
 }
 
-// FreeOrphan frees an inode without names, at most FreeStep rows at a time: Result.More says to
-// repeat it. Success also if the inode is gone or has a name again. That nobody holds it open
-// is for the leader to know.
+// FreeOrphan frees an inode without names, at most FreeStep rows at a time; repeat it while
+// Result.More is set. It also succeeds if the inode is gone or has a name again. The leader must
+// make sure that no mount holds the inode open.
 type FreeOrphan struct{ Ino lcfs.Ino }
 
 // FreeStep is the greatest number of rows that one FreeOrphan frees.
 const FreeStep = 4000
 
-// FreeOrphans is FreeOrphan for many that have next to nothing: a program that removes millions of
-// files leaves as many. Result.More says to repeat it: it ends early after FreeStep rows.
+// FreeOrphans frees many small orphans in one command, because a program that removes millions of
+// files leaves millions of orphans. It stops after FreeStep rows; repeat it while Result.More is
+// set.
 type FreeOrphans struct{ Inos []lcfs.Ino }
 
-// Compare is the Mark of a leader of the first release. It changes nothing.
+// CompareChecksum carries the checksum of a leader of the first release. It changes nothing.
 type CompareChecksum struct{ StateChecksum }
 
-// Understood says that all masters know the commands up to a kind, as they do from then on.
+// RaiseCommandLevel records that all masters support a cluster version. The version never falls.
 type RaiseCommandLevel struct{ Newest uint8 }
 
-// Sleep notes that a session is silent, and what it still has: opaque here, nil if it is back.
-// Success also if it has ended.
+// PutSleepNote stores the leases, locks and open files of a silent session. The state does not
+// interpret Has; nil deletes the note. The command also succeeds if the session has ended.
 type PutSleepNote struct {
 	SID lcfs.SessionID
 	Has []byte
 }
 
-// Visit notes where a member of the volume has mounted it last. Without At it deletes the note.
+// LastMount records where a member of the volume has mounted it last. If At is 0, the command
+// deletes the record.
 type LastMount struct {
-	MemberKey  [32]byte // his key in the keyring
+	MemberKey  [32]byte // the member's key in the keyring
 	Client     string   // name in the certificate
 	Host       string
-	MountPoint string // mount point
+	MountPoint string
 	At         int64
 }
 
-// PutSecrets replaces what the masters keep sealed.
+// PutSecrets replaces the masters' sealed secrets.
 type PutSecrets struct{ Secrets []byte }
 
-// TakeSnapshot keeps the volume as it is now. Exist: there is one of this name. Limit: there are
-// MaxSnapshots. Invalid: the name cannot be one in a directory.
+// TakeSnapshot takes a snapshot of the volume. Exist: a snapshot has this name. Limit: there are
+// MaxSnapshots already. Invalid: Name is not a valid file name.
 type TakeSnapshot struct {
 	Name      string
 	Scheduled bool
 }
 
-// DropSnapshot ends a snapshot: nobody reads it any more. Success also if it is not there.
+// DropSnapshot makes a snapshot unreadable; FreeSnapshot then frees it. DropSnapshot also succeeds
+// if the snapshot does not exist.
 type DropSnapshot struct{ Number uint64 }
 
-// FreeSnapshot frees what only a snapshot has that was dropped, in steps: Result.More says to
-// repeat it. Success also if it is gone; Invalid if it was not dropped.
+// FreeSnapshot frees the rows that only a dropped snapshot needs, in steps; repeat it while
+// Result.More is set. It also succeeds if the snapshot is gone. Invalid: the snapshot is not
+// dropped.
 type FreeSnapshot struct{ Number uint64 }
 
 // SetSchedule replaces the schedule of snapshots.
 type SetSchedule struct{ Schedule }
 
-// SetOption changes a setting of the cluster that Settings does not have. An empty Value makes it
-// what it is by default.
+// SetOption changes a cluster setting that is not in Settings. An empty Value restores the default.
 type SetOption struct{ Name, Value string }
 
-// Note keeps events, whose numbers it gives them, what people know with them, and a sample if At is
-// there.
+// RecordEvents numbers and stores events. It also stores the values that the events report (Told),
+// and Sample if Sample.At is set.
 type RecordEvents struct {
 	Events []Event
 	Told   []Told
 	Sample Sample
 }
 
-// Sweep goes on with what concerns too many rows for one command: indexes that an older version did
-// not make, and chunks whose server has died, come back or left. Result.More says to repeat it.
+// Sweep does one step of the work that touches too many rows for one command. It builds the indexes
+// that the first release did not have, and updates the chunks of a server that has died, come back
+// or left. Repeat it while Result.More is set.
 type Sweep struct{}
 
 // Result is the answer to one command.
 type Result struct {
 	Kind   lcfs.Kind // 0: success
-	Text   string    // why, if refused
+	Text   string    // the reason for a refusal
 	Index  uint64    // of the log entry that took effect
 	Inodes []lcfs.Ino
 	Chunk  lcfs.ChunkID
@@ -271,8 +280,8 @@ type Result struct {
 	More   bool
 }
 
-// Encode makes the log entry for a command, at a time in nanoseconds since 1970: the leader's
-// clock, from which the state takes all its times. Kind Limit if it is longer than lcfs.MaxCommand.
+// Encode returns the log entry for a command. now is the leader's clock in nanoseconds since 1970;
+// the state takes all its times from there. Kind Limit: the command is longer than lcfs.MaxCommand.
 func Encode(now int64, cmd Command) ([]byte, error) {
 	// room for all but a commit's rows, so that the slice grows once
 	b := encode(make([]byte, 0, 256), &entry{Time: now, Cmd: cmd})
@@ -282,7 +291,7 @@ func Encode(now int64, cmd Command) ([]byte, error) {
 	return b, nil
 }
 
-// commandSlack is what a command may have beside the mount's own bytes.
+// commandSlack is the room for the bytes that the leader adds to a mount's command.
 const commandSlack = 4 << 10
 
 // Err returns the refusal as an error, or nil.
@@ -301,13 +310,16 @@ type text string
 
 func (t text) Error() string { return string(t) }
 
-// Restored follows on the return to an earlier state, of which others may have seen more. Numbers
-// go on far above those that may have been given since, under a new Incarnation; Exist if it is not
-// higher than the old one. All sessions end. Whatever the servers have that this state does not
-// know, or knows shorter, is kept: no order to erase survives, a chunk that was OPEN goes on with
-// what was committed of it, in replicas that are to be made anew, and without that it is forgotten.
+// BeginIncarnation starts a new incarnation after the masters have gone back to an earlier state,
+// while mounts and chunkservers may have seen a later one. Chunk ids and inode numbers continue far
+// above any that the later state may have used. All sessions end. Exist: Incarnation is not higher
+// than the current one.
+//
+// The chunkservers keep the data that this state does not know: the command deletes all erase
+// orders. An OPEN chunk is closed at its committed length, and repair rebuilds its replicas. If no
+// extent refers to that chunk, the state forgets it.
 type BeginIncarnation struct {
 	Incarnation uint16
 	Term        uint64  // leaders of the new incarnation have at least this one
-	Keyring     Keyring // Serial 0: it stays
+	Keyring     Keyring // Serial 0: keep the current keyring
 }

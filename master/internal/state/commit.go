@@ -8,8 +8,7 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// commit applies a meta.Commit in two steps, each whole or not at all: the chunks, and then the
-// rows.
+// commit applies a meta.Commit in two atomic steps: first the chunks, then the rows.
 func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 	c := b.parsed
 	if c == nil {
@@ -38,7 +37,7 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 		for i := range changes {
 			v.countLinks(&changes[i], k.Held)
 		}
-		t.m.lately.note(c)
+		t.m.recent.note(c)
 		return &Result{}
 	})
 }
@@ -78,7 +77,7 @@ func refusal(r *meta.Refusal) *Result {
 	return &Result{Kind: r.Kind, Text: r.Text, Inodes: r.Inodes, Chunk: r.Chunk}
 }
 
-// lost returns the refusal of what names bytes of a chunk that is gone or about to go.
+// lost returns the refusal of a command that refers to a deleted or DOOMED chunk.
 func lost(id lcfs.ChunkID) *Result {
 	return &Result{Kind: lcfs.ChunkClosed, Text: "its bytes are gone", Chunk: id}
 }

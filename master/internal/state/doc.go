@@ -1,60 +1,73 @@
-// Package state is what the masters agree on: names, inodes, extents, chunks, replicas, sessions,
-// servers. A Machine takes commands from the log (consensus.Machine) and answers questions about
-// the present state (View).
+// Package state is the replicated state machine of the masters: names, inodes, extents, chunks,
+// replicas, sessions and servers. A Machine applies commands from the log (consensus.Machine), and
+// a View reads the current state.
 //
-// It decides by the command and its own rows alone: time, random values and the choice of servers
-// come with the command, so that every master reaches the same state. It knows no key: what it
-// checks of a volume is structure and versions (package meta says which). A refused command changes
-// nothing, but for the chunks of a Commit, which stand by themselves. What it cannot apply, an
-// unknown command or a broken disk, stops the process.
+// The result of a command depends only on the command and the rows. Time, random values and the
+// choice of servers come with the command, so every master reaches the same state. The state has no
+// encryption key: it checks only the structure and the versions of a volume's rows (see package
+// meta). A refused command changes nothing, except that the chunks of a Commit take effect on their
+// own. An unknown command or a failed disk stops the process. The cluster version (version.go)
+// keeps commands out of the log until all masters know them.
 //
-// Rows are sorted keys and values (keys.go; docs/FORMATS.md has them byte by byte), in two places.
-// A command changes the overlay, in memory; every second or 20,000 rows a goroutine moves the
-// overlay into bbolt in one synced transaction, together with the index of the last command that is
-// in it. So a restart replays the log from there, and bbolt's own promise is the only one that is
-// leaned on. Each transaction gets its room on the disk first (room.go). The overlay is a list of
-// generations: the newest grows, those before it are frozen and on their way to the store, or to a
-// snapshot. Reads look through all of them first.
+// # Overlay and store
 //
-// If the file was closed in order, or only the process has died, a master serves as soon as it
-// knows which pages are free and that the tree above the rows is whole; it looks at the rows
-// meanwhile (closed.go). After a power cut they come first (check.go). A damaged state is made anew
-// from the log.
+// Rows are sorted keys with values (keys.go; docs/FORMATS.md has the bytes). A command changes the
+// overlay in memory. Every second or 20,000 rows, a goroutine moves the overlay into the store
+// (package boltstore) in one synced transaction, together with the index of the last command. A
+// restart replays the log from that index, so only bbolt's transactions have to survive a crash.
+//
+// The overlay is a list of generations. The newest generation grows; the older ones are frozen
+// while the store or a raft snapshot receives them. A read searches all generations before the
+// store.
+//
+// After an orderly stop, or if only the process has died, Open checks the tree above the rows and
+// the master serves at once; a goroutine verifies the rows meanwhile (intact.go). After a power
+// cut, Open verifies all rows first. The master rebuilds a damaged state from the log.
 //
 // # Snapshots
 //
-// A snapshot is a number. Before a row of the volume changes for the first time after one was
-// taken, the row is put aside for it (tAside), and noted beside its key (tNotes); for a row that is
-// new, that there was none. So a snapshot S reads a key's first row that was put aside for S or a
-// later one, or if there is none the present row. Taking one writes one row, whatever the size of
-// the volume, and what does not change is there once.
+// A snapshot is a number. Before a row of the volume changes for the first time after a snapshot,
+// the state saves the old row for that snapshot (tOldRow) and adds the snapshot to the key's notes
+// (tNotes). For a new key, the old row says that there was no row. Snapshot S reads a key's first
+// old row that was saved for S or a later snapshot, or else the current row. So taking a snapshot
+// writes one row, whatever the size of the volume, and unchanged rows exist once.
 //
-// An inode without a name cannot be found, so what belongs to it (extents, say) is put aside for
-// the last snapshot at which it had one, and not at all if it never did. What is made and removed
-// between two snapshots leaves nothing.
+// An inode without a name cannot be found. Its rows (extents, say) are therefore saved for the last
+// snapshot at which the inode had a name, and not at all if there is no such snapshot. A file that
+// is created and removed between two snapshots leaves no rows.
 //
-// A snapshot that is dropped cannot be read from then on. What was put aside for it passes, in
-// steps, to the one before, unless that has a row of its own or no use for it.
+// A dropped snapshot is unreadable at once. Its old rows pass in steps to the previous snapshot,
+// unless that snapshot has its own row for the key or cannot reach the row.
 //
-// A chunk lives as long as extents name it, those of files (Live) or those put aside (Kept). What
-// only snapshots keep of it is at most Kept, and at most what no file has of it. The changes of
-// that sum are charged to the newest snapshot, or to the one that is being freed, whose bytes pass
-// on with its rows: so the bytes of all snapshots are what they cost together.
+// A chunk lives as long as extents refer to it: extents of files (Live) or of snapshots (Kept). The
+// bytes that only snapshots keep in a chunk are at most Kept, and at most the bytes that no file
+// uses. Changes of that sum are charged to the newest snapshot, or to the snapshot that is being
+// freed, whose bytes pass on with its rows. So the bytes of all snapshots add up to their total
+// cost.
 //
-// Files: a command goes through codec_command.go, machine.go, fetch.go, apply.go, and then mount.go
-// (sessions, exactly once), commit.go and volume.go (a volume's changes; package meta has the
-// rules), snapshots.go, replica.go (servers and replicas), orphan.go, restored.go. Its rows go
-// through writer.go into overlay.go and store.go; reader.go and view.go read them. What lately.go
-// remembers of commits is no part of the state.
+// # Files and layers
 //
-// What applies commands has five layers. Each embeds the one before and knows nothing of the next:
-// reader; writer, which changes rows and takes them back; chunkSet (chunk.go), the life of a chunk
-// and all that follows from a change of its row; history (history.go), through which alone rows of
-// the volume change; tx, the commands.
+// A command passes codec_command.go, machine.go, fetch.go and apply.go. It then reaches one of
+// sessioncommand.go (sessions, exactly once), commit.go and volume.go (changes of the volume;
+// package meta has the rules), snapshots.go, replica.go (servers and replicas), sweep.go (work in
+// steps), events.go, orphan.go and incarnation.go. Its rows go through writer.go into overlay.go and
+// the store; reader.go and view.go read them. The caches in recentwindows.go, sums.go and
+// written.go are not replicated.
 //
-// Locks: Machine.writing before Machine.mu. Commands are applied one at a time under mu; a
-// View holds it shared, and so sees whole commands. Neither waits for the disk with mu
-// held, but for Restore, and Apply waits (without mu) while the overlay is too old or too
-// large. One goroutine runs from Open to Close; each Restore adds one that closes the old
-// file once no snapshot reads it, and one may look at the rows. boltStore.writing comes last.
+// Five layers apply commands. Each layer embeds the previous one and knows nothing of the next:
+//
+//  1. reader looks rows up.
+//  2. writer changes rows and undoes changes.
+//  3. chunkSet (chunk.go) runs the life cycle of chunks and updates the rows that depend on them.
+//  4. history (history.go) makes every change to a row of the volume, and saves the old rows.
+//  5. tx runs the commands.
+//
+// # Goroutines and locks
+//
+// Lock Machine.writing before Machine.mu; the store's own lock comes last. Apply holds mu for one
+// command at a time. A View holds mu shared, and so sees whole commands. Only Restore waits for a
+// write to the disk with mu held. Apply waits without mu while the overlay is too old or too large.
+//
+// One goroutine writes the overlay from Open to Close, and a second one may verify the rows. Each
+// Restore adds a goroutine that closes the old file once no raft snapshot reads it.
 package state

@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	// MaxEvents is how many events are kept: each new one takes the place of the oldest.
+	// MaxEvents is the number of events that the state keeps. A new event replaces the oldest.
 	MaxEvents = 10_000
-	// SampleEvery is the time for which there is one sample.
+	// SampleEvery is the time that one sample covers.
 	SampleEvery = time.Minute
-	// MaxSamples is how many are kept: those of a day.
+	// MaxSamples is the number of samples that the state keeps: one day's worth.
 	MaxSamples = int64(24 * time.Hour / SampleEvery)
 )
 
-// Event is something that happened to the cluster, or that it did, for people.
+// Event is an entry in the cluster's history, for operators to read.
 type Event struct {
 	Number uint64 // from 1 on, without a gap
 	At     int64
-	Kind   string // a short name that stays, as "server-dead"
-	// what it is about, both may be empty
+	Kind   string // a short, stable name such as "server-dead"
+	// Server and Object name the subject of the event. Both may be empty.
 	Server lcfs.ServerID
 	Object string // a disk, a mount, a snapshot
 	Text   string // a sentence
@@ -37,8 +37,8 @@ func (e *Event) fields(c *codec) {
 	str(c, &e.Text)
 }
 
-// Sample is what the cluster did in one minute, and how full it was. What each number means is the
-// leader's business: later versions append some.
+// Sample records the cluster's activity and fill level for one minute. Package events defines the
+// Values; later releases may append more.
 type Sample struct {
 	At     int64
 	Values []uint64
@@ -49,8 +49,8 @@ func (s *Sample) fields(c *codec) {
 	list(c, &s.Values, func(v *uint64) { u64(c, v) })
 }
 
-// Told is how something was when an event last told people of it. So the next leader tells them of
-// what has changed since, and of nothing twice.
+// Told is the value that the last event about a subject reported. With it, the next leader reports
+// every later change, and reports nothing twice.
 type Told struct{ Subject, Value string }
 
 func (t *Told) fields(c *codec) {
@@ -64,8 +64,8 @@ func sampleKey(at int64) []byte {
 	return be.AppendUint32(key(tSample), uint32(at/int64(SampleEvery)%MaxSamples))
 }
 
-// note keeps events and a sample.
-func (t *tx) note(k *RecordEvents) *Result {
+// recordEvents stores events, their Told values and a sample.
+func (t *tx) recordEvents(k *RecordEvents) *Result {
 	if len(k.Events) > 0 {
 		last := t.lastEvent()
 		for _, e := range k.Events {
@@ -95,7 +95,7 @@ func (r *reader) lastEvent() uint64 {
 	return 0
 }
 
-// Events returns those with greater numbers than after, the oldest first, at most limit.
+// Events returns at most limit events with numbers above after, oldest first.
 func Events(v *View, after uint64, limit int) (events []Event) {
 	last := v.r.lastEvent()
 	if last > MaxEvents {
@@ -113,7 +113,7 @@ func Events(v *View, after uint64, limit int) (events []Event) {
 // LastEvent returns the number of the newest event, 0 if there is none.
 func LastEvent(v *View) uint64 { return v.r.lastEvent() }
 
-// AllTold returns the values by their subjects.
+// AllTold returns the Told values by subject.
 func AllTold(v *View) map[string]string {
 	values := map[string]string{}
 	for _, t := range all(v.r, key(tTold), parse[Told]) {
@@ -122,13 +122,13 @@ func AllTold(v *View) map[string]string {
 	return values
 }
 
-// ToldOf returns the value of one subject, or "".
+// ToldOf returns the Told value of one subject, or "".
 func ToldOf(v *View, subject string) string {
 	t, _ := row(v.r, key(tTold, []byte(subject)), parse[Told])
 	return t.Value
 }
 
-// Samples returns those taken since then, the oldest first.
+// Samples returns the samples taken at since or later, oldest first.
 func Samples(v *View, since time.Time) []Sample {
 	samples := slices.DeleteFunc(all(v.r, key(tSample), parse[Sample]),
 		func(s Sample) bool { return s.At < since.UnixNano() })
@@ -136,8 +136,7 @@ func Samples(v *View, since time.Time) []Sample {
 	return samples
 }
 
-// setOption sets a setting of the cluster that has come since the first version, or with an empty
-// value makes it what it is by default.
+// setOption stores an option. An empty value deletes the row, which restores the default.
 func (t *tx) setOption(k *SetOption) *Result {
 	if k.Name == "" || len(k.Name) > maxText || len(k.Value) > maxText {
 		return refuse(lcfs.Invalid, "not an option")
@@ -150,7 +149,7 @@ func (t *tx) setOption(k *SetOption) *Result {
 	return &Result{}
 }
 
-// Option returns what SetOption has set, or "".
+// Option returns the value that SetOption has stored under a name, or "".
 func Option(v *View, name string) string {
 	o, _ := row(v.r, key(tOption, []byte(name)), parse[SetOption])
 	return o.Value

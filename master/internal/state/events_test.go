@@ -62,7 +62,7 @@ func TestSamples(t *testing.T) {
 	})
 }
 
-// TestTold: what people know of something is there until it is forgotten.
+// TestTold checks that the state keeps a Told value until an empty one deletes it.
 func TestTold(t *testing.T) {
 	m, index := formatted(t)
 	defer m.Close()

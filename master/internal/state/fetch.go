@@ -5,12 +5,11 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Of a state that is larger than memory, a part lies on the disk alone. Commands read their rows
-// one after another under Machine.mu, so that all wait while the disk brings them. Hence the rows
-// that a batch will read are read before, many at once, without the lock: then they are in memory.
-// Nothing depends on it.
+// If the state is larger than memory, some rows are only on disk. Commands read their rows one by
+// one under Machine.mu, so a cache miss would block all readers. Apply therefore prefetches the
+// rows of a batch in parallel and without the lock. Prefetching affects only speed.
 
-// fetch reads the rows that commands will need.
+// fetch prefetches the rows that the commands will read.
 func (m *Machine) fetch(entries []readEntry) {
 	m.fetchAll(func() (keys [][]byte) {
 		for i := range entries {
@@ -20,7 +19,7 @@ func (m *Machine) fetch(entries []readEntry) {
 	})
 }
 
-// appendPast appends the keys at which a change of rows looks for what snapshots have of them.
+// appendPast appends the keys of the notes and old rows that a change of these rows reads.
 func (m *Machine) appendPast(keys [][]byte) [][]byte {
 	m.mu.RLock()
 	latest := m.sys.Latest
@@ -30,13 +29,13 @@ func (m *Machine) appendPast(keys [][]byte) [][]byte {
 	}
 	for _, key := range keys {
 		if ofVolume(key) {
-			keys = append(keys, notesKey(key), asideKey(latest, key))
+			keys = append(keys, notesKey(key), oldRowKey(latest, key))
 		}
 	}
 	return keys
 }
 
-// Fetch does the same for inodes that a mount wants: many that lie far apart.
+// Fetch prefetches the records of inodes that may lie far apart in the store.
 func (m *Machine) Fetch(inos []lcfs.Ino) {
 	m.fetchAll(func() [][]byte {
 		keys := make([][]byte, len(inos))
@@ -47,7 +46,7 @@ func (m *Machine) Fetch(inos []lcfs.Ino) {
 	})
 }
 
-// fetchAll reads rows unless all of the store should be in memory.
+// fetchAll prefetches rows, unless the whole store fits into memory.
 func (m *Machine) fetchAll(rows func() [][]byte) {
 	m.mu.RLock()
 	s := m.store
@@ -58,7 +57,7 @@ func (m *Machine) fetchAll(rows func() [][]byte) {
 	s.prefetchPages(rows())
 }
 
-// appendReads appends the keys of the rows that a command will read, as far as it says so itself.
+// appendReads appends the keys of the rows that a command names.
 func appendReads(keys [][]byte, cmd Command) [][]byte {
 	chunk := func(id lcfs.ChunkID) { keys = append(keys, chunkKey(id)) }
 	switch k := cmd.(type) {

@@ -183,7 +183,7 @@ func TestBring(t *testing.T) {
 		t.Errorf("%d of %d rows were found, on %d pages", found, len(keys)/2, len(leaves))
 	}
 	s.prefetchPages(keys[:2])
-	if !s.lately.has(leaves[0]) || s.lately.has(leaves[1]) {
+	if !s.recent.has(leaves[0]) || s.recent.has(leaves[1]) {
 		t.Error("what was brought is not remembered, or other pages are")
 	}
 }

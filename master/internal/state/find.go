@@ -6,13 +6,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// InClass returns the chunks of a class that are larger than after. See Indexed.
+// InClass returns the chunks of a class above after. The result is complete once Indexed is true.
 func InClass(v *View, k Class, after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tClass, []byte{byte(k)}), classKey(k, after+1), limit)
 }
 
-// Uses returns windows of files that have some of their bytes in a chunk: those behind a window.
-// See Indexed.
+// WindowsUsingChunk returns the windows of files that have bytes in a chunk, starting behind after.
+// The result is complete once Indexed is true.
 func WindowsUsingChunk(v *View, id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
@@ -29,8 +29,8 @@ type Window struct {
 	Index uint32
 }
 
-// HeldRanges returns what a server has, range by range, those behind after. Ranges of which it has
-// nothing are missing. See HeldRangesKnown.
+// HeldRanges returns a server's HeldRange for each range above after in which it has replicas. The
+// result is complete once HeldRangesKnown is true.
 func HeldRanges(v *View, s lcfs.ServerID, after uint64, limit int) (ranges []HeldRange) {
 	v.r.scan(onServer(tRangeSum, s), nextKey(rangeKey(s, after)), func(k, val []byte) bool {
 		if len(ranges) < min(limit, MaxList) {
@@ -43,7 +43,7 @@ func HeldRanges(v *View, s lcfs.ServerID, after uint64, limit int) (ranges []Hel
 	return ranges
 }
 
-// HeldRangesKnown reports whether HeldRanges and InClass have all.
+// HeldRangesKnown reports whether HeldRanges and InClass cover all chunks.
 func HeldRangesKnown(v *View) bool {
 	return v.r.m.sys.format >= indexedSys && v.r.m.sys.Indexed == math.MaxUint64
 }
@@ -51,6 +51,6 @@ func HeldRangesKnown(v *View) bool {
 // Indexed reports whether all chunks and extents have their rows in the indexes.
 func Indexed(v *View) bool { return HeldRangesKnown(v) && v.r.m.sys.UsesTo == allExtents }
 
-// Sweeping reports whether there is something for Sweep to do now: while the disk has no room, no
-// indexes are made, as all their rows would have to stay in memory.
-func Sweeping(v *View) bool { return v.r.m.sys.Turns > 0 || v.r.sweeping() && !v.r.m.Full() }
+// Sweeping reports whether Sweep has work to do now. Building indexes pauses while the disk is
+// full, because all their rows would have to stay in memory.
+func Sweeping(v *View) bool { return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.Full() }

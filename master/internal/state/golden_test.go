@@ -56,7 +56,7 @@ func TestGolden(t *testing.T) {
 		&ServerTransition{Server: "cs1", At: 1, Was: true, Left: true},
 		&HeldRange{Good: 1, Other: 2, Sum: 3},
 		&entry{Time: 1, Cmd: &FreeOrphans{Inos: []lcfs.Ino{2, 3}}},
-		&sys{Applied: 1, format: indexedSys, Indexed: 2, UsesTo: meta.ExtentKey{Ino: 3, Off: 4}, Turns: 5},
+		&sys{Applied: 1, format: indexedSys, Indexed: 2, UsesTo: meta.ExtentKey{Ino: 3, Off: 4}, Transitions: 5},
 	} {
 		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
 	}

@@ -114,10 +114,10 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprintf("ended %c", key[1])
 	case tSleep:
 		return fmt.Sprintf("asleep %c has=%s", key[1], parsed(key, val, parse[PutSleepNote]).Has)
-	case tVisit:
+	case tLastMount:
 		v := parsed(key, val, parse[LastMount])
 		return fmt.Sprintf("visit %c %s %s:%s at=%d", v.MemberKey[0], v.Client, v.Host, v.MountPoint, v.At)
-	case tNewest:
+	case tClusterVersion:
 		return fmt.Sprint("understood ", val[1])
 	case tResult:
 		r := parsed(key, val, parse[recorded])

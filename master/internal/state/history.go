@@ -8,11 +8,10 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// history changes the rows of the volume, those of package meta, and keeps for snapshots what they
-// were.
+// history changes the rows of the volume (package meta), and saves their old values for snapshots.
 type history struct {
 	chunkSet
-	// the newest snapshot that can use what belongs to an inode, as found by the present command
+	// caches newestSnapshotWithName for the current command
 	users map[lcfs.Ino]uint64
 }
 
@@ -22,7 +21,7 @@ func newHistory(m *Machine) history {
 		users: map[lcfs.Ino]uint64{}}
 }
 
-// replace puts a row of the volume in the place of the one before, or with gone removes that.
+// replace overwrites a row of the volume. The value gone deletes the row.
 func (h *history) replace(key, val []byte) {
 	if h.m.sys.Snapshots == 0 {
 		h.put(key, val)
@@ -38,8 +37,8 @@ func (h *history) replace(key, val []byte) {
 	}
 }
 
-// keep puts a row aside for the newest snapshot, which has no row of its own for the key yet. It
-// returns the key's notes.
+// keep saves a key's current row for the newest snapshot that can reach it, unless that snapshot
+// has an old row already. It returns the key's notes.
 func (h *history) keep(latest uint64, key []byte, notes []uint64) []uint64 {
 	user := latest
 	if table(key[0]) != meta.Inodes {
@@ -55,7 +54,7 @@ func (h *history) keep(latest uint64, key []byte, notes []uint64) []uint64 {
 	}
 	old := h.get(key)
 	if table(key[0]) == meta.Inodes && old != nil && !isNamed(key, old) {
-		old = nil // nobody finds it there
+		old = nil // an inode without a name cannot be found in the snapshot
 	}
 	h.saveOldRow(user, key, old)
 	notes = append(notes, user)
@@ -71,8 +70,9 @@ func newest(notes []uint64) uint64 {
 	return notes[len(notes)-1]
 }
 
-// user returns the newest snapshot, from s backwards, at which an inode had a name, or 0. Others
-// have no use for what belongs to it. At the last before a name went, the inode's row changed.
+// newestSnapshotWithName returns the newest snapshot up to s at which an inode had a name, or 0.
+// Later snapshots cannot reach the inode's rows. Removing the last name changes the inode's record,
+// so the snapshot before the removal is in the record's notes.
 func (h *history) newestSnapshotWithName(s uint64, ino lcfs.Ino) uint64 {
 	key := meta.Inodes.Key(ino)
 	notes := h.notes(key)
@@ -80,24 +80,23 @@ func (h *history) newestSnapshotWithName(s uint64, ino lcfs.Ino) uint64 {
 		return s
 	}
 	for _, n := range slices.Backward(notes) {
-		if n < s && !isNothing(h.get(asideKey(n, key))) {
+		if n < s && !isNothing(h.get(oldRowKey(n, key))) {
 			return n
 		}
 	}
 	return 0
 }
 
-// aside writes what a snapshot has for a key, nil for nothing.
+// saveOldRow stores a snapshot's row for a key. A nil val says that the key had no row.
 func (h *history) saveOldRow(s uint64, key, val []byte) {
 	if val == nil {
 		val = present
 	}
-	h.put(asideKey(s, key), val)
+	h.put(oldRowKey(s, key), val)
 	h.keptBytes(key, val, 1)
 }
 
-// keptBytes adds an extent that a snapshot has to what its chunk is kept for, or with by = -1 takes
-// it away.
+// keptBytes adds an old extent to its chunk's Kept; by = -1 subtracts the extent.
 func (h *history) keptBytes(key, val []byte, by int64) {
 	if table(key[0]) != meta.Extents || isNothing(val) {
 		return
@@ -110,11 +109,12 @@ func (h *history) keptBytes(key, val []byte, by int64) {
 
 func isNamed(key, row []byte) bool { return parsed(key, row, meta.ParseInode).Nlink > 0 }
 
-// settle writes the notes of a key after a change. That the last snapshots had no row is forgotten
-// if there is none now: so what does not live from one snapshot to the next leaves nothing.
+// settle writes the notes of a key after a change. If the key has no row now, settle deletes the
+// trailing old rows that say "no row". So a row that comes and goes between two snapshots leaves
+// nothing behind.
 func (h *history) settle(key []byte, notes []uint64) {
 	for ; len(notes) > 0; notes = notes[:len(notes)-1] {
-		last := asideKey(notes[len(notes)-1], key)
+		last := oldRowKey(notes[len(notes)-1], key)
 		if !isNothing(h.get(last)) || h.get(key) != nil {
 			break
 		}
@@ -123,7 +123,7 @@ func (h *history) settle(key []byte, notes []uint64) {
 	h.putNotes(key, notes)
 }
 
-// putNotes writes which snapshots have a row of their own for a key.
+// putNotes stores the list of snapshots that have an old row for a key.
 func (h *history) putNotes(key []byte, notes []uint64) {
 	row := notesKey(key)
 	if len(notes) == 0 {
@@ -137,10 +137,10 @@ func (h *history) putNotes(key []byte, notes []uint64) {
 	h.put(row, val)
 }
 
-// free lets the snapshot before s, or nobody, have what was put aside for s. It reports whether
-// anything is left of it after limit rows.
+// free passes at most limit old rows of snapshot s on to the previous snapshot, before, and deletes
+// those that no older snapshot needs. It reports whether s has more old rows.
 func (h *history) free(s, before uint64, limit int) (more bool) {
-	prefix := idKey(tAside, s)
+	prefix := idKey(tOldRow, s)
 	type row struct{ key, val []byte }
 	var rows []row
 	h.scan(prefix, nil, func(key, val []byte) bool {
@@ -156,10 +156,10 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 		if heir != 0 && table(r.key[0]) != meta.Inodes {
 			heir = h.newestSnapshotWithName(heir, inodeIn(r.key))
 		}
-		h.del(asideKey(s, r.key))
+		h.del(oldRowKey(s, r.key))
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {
 			notes[at] = heir
-			h.put(asideKey(heir, r.key), r.val)
+			h.put(oldRowKey(heir, r.key), r.val)
 		} else {
 			notes = slices.Delete(notes, at, at+1)
 			h.keptBytes(r.key, r.val, -1)
@@ -169,7 +169,7 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 	return more
 }
 
-// ofVolume reports whether a key is one of package meta.
+// ofVolume reports whether a key is in a table of package meta.
 func ofVolume(key []byte) bool {
 	switch table(key[0]) {
 	case meta.Inodes, meta.Dentries, meta.Extents, meta.Windows, meta.Xattrs:
@@ -178,21 +178,21 @@ func ofVolume(key []byte) bool {
 	return false
 }
 
-// inodeIn returns the inode to which a row of the volume belongs; a name is its directory's.
+// inodeIn returns the inode that owns a row of the volume. A directory owns its names.
 func inodeIn(key []byte) lcfs.Ino { return lcfs.Ino(be.Uint64(key[5:])) }
 
-func asideKey(s uint64, key []byte) []byte {
-	return append(be.AppendUint64(append(make([]byte, 0, 9+len(key)), byte(tAside)), s), key...)
+func oldRowKey(s uint64, key []byte) []byte {
+	return append(be.AppendUint64(append(make([]byte, 0, 9+len(key)), byte(tOldRow)), s), key...)
 }
 
 func notesKey(key []byte) []byte {
 	return append(append(make([]byte, 0, 1+len(key)), byte(tNotes)), key...)
 }
 
-// isNothing reports whether a row that was put aside says that there was none.
+// isNothing reports whether an old row says that the key had no row.
 func isNothing(val []byte) bool { return bytes.Equal(val, present) }
 
-// notes returns the snapshots that have a row of their own for a key, ascending.
+// notes returns the snapshots that have an old row for a key, in ascending order.
 func (r *reader) notes(key []byte) (list []uint64) {
 	val := r.get(notesKey(key))
 	if val == nil {
@@ -205,14 +205,14 @@ func (r *reader) notes(key []byte) (list []uint64) {
 	return list
 }
 
-// at returns a row of the volume as a snapshot has it, or nil.
+// at returns a row of the volume as of a snapshot, or nil.
 func (r *reader) at(s uint64, key []byte) []byte { return r.noted(s, key, r.notes(key)) }
 
-// noted is at for who knows the key's notes.
+// noted is at for a caller that has the key's notes.
 func (r *reader) noted(s uint64, key []byte, notes []uint64) []byte {
 	for _, n := range notes {
 		if n >= s {
-			if val := r.now(asideKey(n, key)); !isNothing(val) {
+			if val := r.now(oldRowKey(n, key)); !isNothing(val) {
 				return val
 			}
 			return nil
@@ -221,16 +221,15 @@ func (r *reader) noted(s uint64, key []byte, notes []uint64) []byte {
 	return r.now(key)
 }
 
-// changedSince lists inodes of which something was put aside for the snapshots from..to-1, or
-// with to = 0 for all from that one on. It looks at MaxList rows behind after at most; next is
-// where to go on, nil at the end.
+// changedSince lists the inodes with old rows for the snapshots from..to-1; to = 0 means no upper
+// limit. It examines at most MaxList rows behind after. Continue at next, which is nil at the end.
 func (r *reader) changedSince(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte) {
-	begin := idKey(tAside, from)
+	begin := idKey(tOldRow, from)
 	if len(after) > 0 {
-		begin = nextKey(key(tAside, after))
+		begin = nextKey(key(tOldRow, after))
 	}
 	looked := 0
-	r.scan(key(tAside), begin, func(key, _ []byte) bool {
+	r.scan(key(tOldRow), begin, func(key, _ []byte) bool {
 		if to != 0 && be.Uint64(key[1:]) >= to {
 			next = nil
 			return false
@@ -251,10 +250,9 @@ func (r *reader) changedSince(from, to uint64, after []byte) (inos []lcfs.Ino, n
 	return inos, next
 }
 
-const asidePage = 1024 // changed rows that a scan of a snapshot takes at a time
+const oldRowPage = 1024 // changed rows that a scan of a snapshot takes at a time
 
-// scanAt is scan for the rows of the volume as a snapshot has them: those that were changed since
-// take the places of those that stand.
+// scanAt scans the rows of the volume as of a snapshot: old rows replace the current ones.
 func (r *reader) scanAt(s uint64, prefix, from []byte, f func(key, val []byte) bool) {
 	if bytes.Compare(from, prefix) < 0 {
 		from = prefix
@@ -271,12 +269,12 @@ func (r *reader) scanAt(s uint64, prefix, from []byte, f func(key, val []byte) b
 	}
 }
 
-// scanPage is scanAt up to the next asidePage rows that were changed since. f may see none of them:
-// those that came later are not in the snapshot. Go on behind last; nil: nothing follows.
+// scanPage is scanAt up to the next oldRowPage changed keys. f may see no row at all, because newer
+// rows are not in the snapshot. Continue behind last, which is nil at the end.
 func (r *reader) scanPage(s uint64, prefix, from []byte, f func(key, val []byte) bool) (last []byte) {
 	changed, last := r.changed(prefix, from)
 	goOn := true
-	before := func(key []byte) { // calls f for those that come before key; nil: for all
+	before := func(key []byte) { // calls f for the changed keys below key; nil: for all
 		for goOn && len(changed) > 0 && (key == nil || bytes.Compare(changed[0], key) < 0) {
 			if val := r.at(s, changed[0]); val != nil {
 				goOn = f(changed[0], val)
@@ -300,10 +298,10 @@ func (r *reader) scanPage(s uint64, prefix, from []byte, f func(key, val []byte)
 	return last
 }
 
-// changed returns the next keys with notes, and the last of them if there are others behind it.
+// changed returns the next keys that have notes. If more follow, last is the last key returned.
 func (r *reader) changed(prefix, from []byte) (keys [][]byte, last []byte) {
 	r.scanNow(notesKey(prefix), notesKey(from), func(key, _ []byte) bool {
-		if len(keys) == asidePage {
+		if len(keys) == oldRowPage {
 			last = keys[len(keys)-1]
 			return false
 		}

@@ -5,18 +5,19 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Class is a reason to look at a chunk. A chunk is in the class of its number of live replicas, 0
-// to lcfs.MaxReplicas, and may be in others.
+// Class is a key in the index by which the leader finds chunks that need work. Every chunk that is
+// not DOOMED is in the class of its number of live replicas, 0 to lcfs.MaxReplicas. A chunk may
+// also be in the classes below.
 type Class uint8
 
-// The classes that are no number of replicas.
+// The classes that are not a number of replicas.
 const (
 	ClassUneven     Class = 32 + iota // a replica is being copied or is stale
-	ClassHalfDead                     // half of its bytes are nobody's, and worth the work
-	ClassPartlyDead                   // a tenth of them
+	ClassHalfDead                     // at least half of the chunk, and WorthIt bytes, are garbage
+	ClassPartlyDead                   // the same for a tenth of the chunk, but less than half
 )
 
-// WorthIt is the least number of dead bytes for which a chunk is in a class.
+// WorthIt is the least garbage, in bytes, that puts a chunk into ClassHalfDead or ClassPartlyDead.
 const WorthIt = 1 << 20
 
 // indexed reports whether the chunk has its rows in the indexes of this file.
@@ -24,7 +25,7 @@ func (cs *chunkSet) indexed(id lcfs.ChunkID) bool {
 	return cs.m.sys.format >= indexedSys && id <= cs.m.sys.Indexed
 }
 
-// dead returns the class of a chunk by its dead bytes, or 0.
+// dead returns the class of a chunk by its share of garbage, or 0.
 func (c *Chunk) dead() Class {
 	if c.State != ChunkClosed || c.Synced < c.Length {
 		return 0
@@ -40,7 +41,7 @@ func (c *Chunk) dead() Class {
 	return 0
 }
 
-// Dead returns how many bytes of the chunk nobody needs.
+// Dead returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
 func (c *Chunk) Dead() int64 { return int64(c.Length) - c.Live - c.Kept }
 
 func (c *Chunk) uneven() bool {
@@ -59,7 +60,7 @@ func classKey(k Class, id lcfs.ChunkID) []byte {
 	return be.AppendUint64(key(tClass, []byte{byte(k)}), uint64(id))
 }
 
-// classify updates the classes that follow from the chunk alone.
+// classify updates the chunk's class of garbage.
 func (cs *chunkSet) classify(old, c *Chunk) {
 	if was, is := old.dead(), c.dead(); was != is {
 		if was != 0 {
@@ -71,8 +72,8 @@ func (cs *chunkSet) classify(old, c *Chunk) {
 	}
 }
 
-// countLive adds a chunk to the total of those with as many live replicas, and to their class, or
-// with by = -1 takes it away.
+// countLive adds a chunk to the counter and the class for its number of live replicas. by = -1
+// removes the chunk from both.
 func (cs *chunkSet) countLive(c *Chunk, by int) {
 	if c.State == 0 || c.State == ChunkDoomed {
 		return
@@ -85,13 +86,13 @@ func (cs *chunkSet) countLive(c *Chunk, by int) {
 	}
 }
 
-// HeldRange is what a server has of the chunks of a range of ids (meta.RangeOf), as far as the
-// masters know.
+// HeldRange summarizes the replicas that the state expects on one server, for one range of chunk
+// ids (meta.RangeOf).
 type HeldRange struct {
 	Range uint64
-	Good  uint32 // replicas that are GOOD, of closed chunks
-	Other uint32 // all others
-	Sum   uint64 // of those that are GOOD, see meta.ReplicaSum
+	Good  uint32 // GOOD replicas of closed chunks
+	Other uint32 // all other replicas
+	Sum   uint64 // over the replicas in Good, see meta.ReplicaSum
 }
 
 func (h *HeldRange) fields(c *codec) {
@@ -102,7 +103,7 @@ func (h *HeldRange) fields(c *codec) {
 
 func rangeKey(s lcfs.ServerID, r uint64) []byte { return be.AppendUint64(onServer(tRangeSum, s), r) }
 
-// hold adds a chunk's replica to what its server has, or with by = -1 takes it away.
+// hold adds a replica to its server's HeldRange and tOpenOn. by = -1 removes the replica.
 func (cs *chunkSet) hold(c *Chunk, r *Replica, by int) {
 	k := rangeKey(r.Server, meta.RangeOf(c.ID))
 	h, _ := row(&cs.reader, k, parse[HeldRange])
@@ -122,7 +123,7 @@ func (cs *chunkSet) hold(c *Chunk, r *Replica, by int) {
 	}
 }
 
-// reindexHeld does so for the replicas that a command has changed.
+// reindexHeld calls hold for the replicas that a command has changed.
 func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 	same := old.State == c.State
 	for i := range old.Replicas {
@@ -140,7 +141,7 @@ func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
 }
 
-// indexChunk writes the rows of a chunk that has none yet.
+// indexChunk writes the index rows of a chunk that has none yet.
 func (cs *chunkSet) indexChunk(c *Chunk) {
 	none := &Chunk{ID: c.ID}
 	cs.reindexHeld(none, c)
@@ -151,13 +152,13 @@ func (cs *chunkSet) indexChunk(c *Chunk) {
 	}
 }
 
-// usesKey is the key of a window of a file under the chunk that has some of its bytes.
+// usesKey returns the key that says that a window of a file has bytes in a chunk.
 func usesKey(chunk lcfs.ChunkID, ino lcfs.Ino, window uint32) []byte {
 	return be.AppendUint32(be.AppendUint64(idKey(tUses, uint64(chunk)), uint64(ino)), window)
 }
 
-// noteUse counts an extent among those that a window of a file has in a chunk, or with by = -1
-// takes it away. key is the extent's.
+// noteUse counts an extent, given by its key, among its window's extents in a chunk. by = -1
+// removes the extent from the count.
 func (cs *chunkSet) noteUse(key []byte, chunk lcfs.ChunkID, by int) {
 	sys := &cs.m.sys
 	at := meta.ExtentKey{Ino: lcfs.Ino(lastID(key[:len(key)-8])), Off: int64(lastID(key))}

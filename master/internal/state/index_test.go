@@ -26,7 +26,7 @@ func (x *indexRows) add(key, val []byte) {
 	switch table(key[0]) {
 	case tClass, tUses, tRangeSum, tOpenOn:
 		x.have[string(key)] = fmt.Sprintf("%x", val)
-	case tTurn:
+	case tTransition:
 		u := parsed(key, val, parse[ServerTransition])
 		x.turns[u.Server] = u
 	case meta.Extents:
@@ -107,7 +107,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 			}
 		}
 	}
-	if int(x.sys.Turns) != len(x.turns) {
-		t.Errorf("%d servers whose change is being told, %d counted", len(x.turns), x.sys.Turns)
+	if int(x.sys.Transitions) != len(x.turns) {
+		t.Errorf("%d servers whose change is being told, %d counted", len(x.turns), x.sys.Transitions)
 	}
 }

@@ -19,21 +19,25 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// A state that was closed in order, and whose file nobody has touched since, is served before its
-// rows are looked at: they are meanwhile, as long as that takes. So is one that its process left
-// open, if all rows had been looked at and the machine has run on: what was written is in the
-// kernel's memory, if not on the disk. Any other, as after a power cut, is read first, and so is
-// one whose process died before it had looked at all: it may have died of what it read.
+// The intact mark is a file beside state.db that lets a master serve before it has verified all
+// rows; a goroutine verifies them meanwhile. The mark is valid in two cases:
 //
-// Until all rows have been looked at, a damaged one may be believed. That is what a process risks
-// anyway that reads pages anew which had no room in memory, and it ends in the same way: the master
-// stops, whereby it hands the lead on, and its next start makes the state anew from the log. One
-// field of a leaf is read only then: the number of its further pages.
+//   - The state was closed in order, and the file has not changed since.
+//   - The process died after it had verified all rows, and the machine has not rebooted. All writes
+//     are then in the page cache or on disk.
+//
+// Otherwise Open verifies all rows first: after a power cut, for example, or if the process died
+// before it had verified them, because a damaged row may have killed it.
+//
+// Until the verification ends, the master may trust a damaged row. A running master takes the same
+// risk whenever it reads an evicted page again, and the outcome is the same: the master stops,
+// another master leads, and the next start rebuilds the state from the log. The goroutine does not
+// check a leaf's count of overflow pages; only the full check in Open does.
 
-const wholeSuffix = ".closed"
+const intactSuffix = ".closed"
 
-// stamp says which file is at path, and when it was changed last, or if it is open, since when the
-// machine runs.
+// stamp returns the content of an intact mark: the file's inode number, with its size and ctime if
+// the file is closed, or with the kernel's boot id if it is open.
 func stamp(path string, open bool) ([]byte, error) {
 	var s syscall.Stat_t
 	if err := syscall.Stat(path, &s); err != nil {
@@ -46,24 +50,22 @@ func stamp(path string, open bool) ([]byte, error) {
 	return fmt.Appendf(nil, "%d %d %d.%09d\n", s.Ino, s.Size, s.Ctim.Sec, s.Ctim.Nsec), nil
 }
 
-// noteWhole notes that all in the file is as it was written, and that it has been closed in order
-// or is open.
+// writeIntactMark records that the file is undamaged, and whether it is open or closed in order.
 func writeIntactMark(path string, open bool) error {
 	s, err := stamp(path, open)
 	if err != nil {
 		return err
 	}
-	return disk.Replace(path+wholeSuffix, s)
+	return disk.Replace(path+intactSuffix, s)
 }
 
-// wasWhole reports whether the file is still as noteWhole has seen it, and removes the note for
-// good.
-func wasWhole(path string) (bool, error) {
-	note, err := os.ReadFile(path + wholeSuffix)
+// takeIntactMark reports whether the file has a valid intact mark, and removes the mark durably.
+func takeIntactMark(path string) (bool, error) {
+	note, err := os.ReadFile(path + intactSuffix)
 	if errors.Is(err, os.ErrNotExist) {
 		return false, nil
 	}
-	if err := forgetWhole(path); err != nil {
+	if err := removeIntactMark(path); err != nil {
 		return false, err
 	}
 	closed, _ := stamp(path, false)
@@ -71,8 +73,8 @@ func wasWhole(path string) (bool, error) {
 	return err == nil && (string(note) == string(closed) || string(note) == string(open)), nil
 }
 
-func forgetWhole(path string) error {
-	if err := os.Remove(path + wholeSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
+func removeIntactMark(path string) error {
+	if err := os.Remove(path + intactSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	return disk.SyncDir(filepath.Dir(path))
@@ -159,15 +161,15 @@ func sumFrom(tx *bbolt.Tx, from []byte, limit int, each func(key []byte)) (sum u
 	return sum, bytes.Clone(key)
 }
 
-const lookRows = 4096
+const verifyStep = 4096
 
-// look looks at all rows while the state is used, for a twentieth of the time at most, and notes
-// that they are whole.
-func (m *Machine) look(s *boltStore) {
+// verifyRows verifies all rows while the state is in use, and then writes the intact mark. It works
+// for at most a twentieth of the time.
+func (m *Machine) verifyRows(s *boltStore) {
 	for {
 		from := time.Now()
-		more, err := s.look(lookRows)
-		if errors.Is(err, bolterrors.ErrDatabaseNotOpen) { // Restore has replaced it
+		more, err := s.look(verifyStep)
+		if errors.Is(err, bolterrors.ErrDatabaseNotOpen) { // Restore has replaced the store
 			return
 		}
 		if err != nil {
@@ -175,7 +177,7 @@ func (m *Machine) look(s *boltStore) {
 			m.fatal(lcfs.Errorf("check state", lcfs.Corrupt, "%w; the next start makes it anew from the log", err))
 		}
 		if !more {
-			m.noteWhole(true)
+			m.markIntact(true)
 			return
 		}
 		select {
@@ -186,7 +188,7 @@ func (m *Machine) look(s *boltStore) {
 	}
 }
 
-func (m *Machine) noteWhole(open bool) {
+func (m *Machine) markIntact(open bool) {
 	if err := writeIntactMark(filepath.Join(m.cfg.Dir, fileName), open); err != nil { // such as a full disk
 		m.cfg.Log.Warn("the next start reads all of the state first", "err", err)
 	}

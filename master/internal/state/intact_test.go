@@ -239,7 +239,7 @@ func TestDeadProcess(t *testing.T) {
 	}
 	whole := func(when string, want bool) {
 		t.Helper()
-		if got, err := wasWhole(path); got != want || err != nil {
+		if got, err := takeIntactMark(path); got != want || err != nil {
 			t.Errorf("%s: whole %v, %v", when, got, err)
 		}
 	}
@@ -253,7 +253,7 @@ func TestDeadProcess(t *testing.T) {
 	whole("died after it had looked at all", true)
 	m = openTest(t, m.cfg.Dir)
 	die()
-	scribble(t, path+wholeSuffix, func(b []byte) { b[len(b)-2] ^= 1 })
+	scribble(t, path+intactSuffix, func(b []byte) { b[len(b)-2] ^= 1 })
 	whole("the machine was started again", false)
 	m = openTest(t, m.cfg.Dir)
 	m.cfg.Fatal = func(error) { runtime.Goexit() }

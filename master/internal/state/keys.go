@@ -5,55 +5,55 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// table is the first byte of a key. The tables of names, inodes and what they contain are those of
-// package meta. docs/FORMATS.md has every key and value.
+// table is the first byte of a key. Package meta defines the tables of the volume's rows.
+// docs/FORMATS.md describes every key and value.
 type table = meta.Table
 
 const (
-	tSys     table = 'S' // → sys
-	tCluster table = 'C' // → Cluster
-	tOrphan  table = 'o' // volume, ino → Orphan
-	tKeyring table = 'k' // volume → Keyring
-	tChunk   table = 'c' // chunk → Chunk
-	tRedo    table = 'r' // chunk, offset → version, bytes
-	tOpen    table = 'p' // session, chunk: it is OPEN
-	tUnfin   table = 'u' // chunk: CLOSED with a WRITING replica
-	tHeld    table = 'h' // server, 0, chunk: has a replica there, in any state
-	tErase   table = 'E' // server, 0, chunk → Erase
-	tServer  table = 's' // server → Server
-	tTurn    table = 'Y' // server → Turn, while it has not been told to all its chunks
-	tSession table = 'm' // session → Session
-	tEnded   table = 'M' // session → time at which it ended
-	tSleep   table = 'z' // session → Sleep, while it is silent
-	tVisit   table = 'v' // member key → Visit, the last
-	tResult  table = 'q' // session, seq → recorded
-	tRange   table = 'n' // inode number / RangeUnit → session that may create them
-	tToken   table = 't' // hash → Token
-	// → greatest kind of command that all masters know, if it is not kindRestored
-	tNewest table = 'N'
-	// → term of the first leader in this incarnation, if it is not the first one
+	tSys        table = 'S' // → sys
+	tCluster    table = 'C' // → Cluster
+	tOrphan     table = 'o' // volume, ino → Orphan
+	tKeyring    table = 'k' // volume → Keyring
+	tChunk      table = 'c' // chunk → Chunk
+	tRedo       table = 'r' // chunk, offset → version, bytes
+	tOpen       table = 'p' // session, chunk: the chunk is OPEN
+	tUnfin      table = 'u' // chunk: CLOSED with a WRITING replica
+	tHeld       table = 'h' // server, 0, chunk: the chunk has a replica there, in any state
+	tErase      table = 'E' // server, 0, chunk → EraseOrder
+	tServer     table = 's' // server → Server
+	tTransition table = 'Y' // server → ServerTransition
+	tSession    table = 'm' // session → Session
+	tEnded      table = 'M' // session → number: when the session ended
+	tSleep      table = 'z' // session → PutSleepNote
+	tLastMount  table = 'v' // member key → LastMount
+	tResult     table = 'q' // session, seq → recorded
+	tRange      table = 'n' // inode number / RangeUnit → session that may create them
+	tToken      table = 't' // hash → Token
+	// → RaiseClusterVersion; no row: Release1
+	tClusterVersion table = 'N'
+	// → number: term of the first leader of this incarnation; no row in the first incarnation
 	tBegan table = 'B'
 
 	// See index.go.
-	tClass    table = 'K' // class, chunk: it is in that class
+	tClass    table = 'K' // class, chunk: the chunk is in that class
 	tUses     table = 'f' // chunk, inode, window → version, number of extents in that chunk
 	tRangeSum table = 'R' // server, 0, range of chunk ids → HeldRange
-	tOpenOn   table = 'y' // server, 0, chunk: it is OPEN and has a replica there
+	tOpenOn   table = 'y' // server, 0, chunk: the chunk is OPEN and has a replica there
 
-	// Of snapshots: see history.go.
+	// Snapshots: see history.go.
 	tSnapshot table = 'P' // number → Snapshot
-	tAside    table = 'A' // snapshot, key of the volume → the row that it had, or present
-	tNotes    table = 'a' // key of the volume → version, numbers of snapshots with a row in tAside
-	tSchedule table = 'H' // → Schedule, if it was changed
+	tOldRow   table = 'A' // snapshot, key of the volume → its old row, or present
+	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
+	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
 	tEvent     table = 'L' // number % MaxEvents → Event
-	tLastEvent table = 'l' // → number of the last
+	tLastEvent table = 'l' // → number of the newest event
 	tSample    table = 'D' // minute of the day → Sample
 	tTold      table = 'T' // subject → Told
 	tOption    table = 'O' // name → SetOption
 )
 
-// present is the value of a row that says everything with its key.
+// present is the value of a row whose key is its whole content.
 var present = []byte{version}
 
 // key joins a table's letter and big-endian fields.
@@ -75,8 +75,8 @@ func openKey(s lcfs.SessionID, id lcfs.ChunkID) []byte {
 	return be.AppendUint64(key(tOpen, s[:]), uint64(id))
 }
 
-// onServer returns the prefix of a server's rows in tHeld or tErase; names have no zero byte, so
-// none is the start of another.
+// onServer returns the prefix of a server's rows in a table. Server ids have no zero byte, so no
+// prefix begins with another one.
 func onServer(t table, s lcfs.ServerID) []byte { return key(t, []byte(s), []byte{0}) }
 
 func serverChunkKey(t table, s lcfs.ServerID, id lcfs.ChunkID) []byte {

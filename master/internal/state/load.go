@@ -8,12 +8,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Loader puts rows that no log entry has made, for tests and tools that need a large state soon:
-// see package statetest. What follows from a row (indexes, totals) it writes as commands do.
+// Loader writes rows without log entries, for tests and tools that need a large state quickly
+// (package statetest). It updates indexes and totals as commands do.
 type Loader struct{ t *tx }
 
-// Load calls f as View does; now is the time for what it puts, which should be some thousand rows
-// at most. No log entry and no older snapshot has them, so masters made from these differ.
+// Load calls f with a Loader, under the same rules as View. f should write a few thousand rows at
+// most; now is their time. The log and older raft snapshots lack these rows, so a master that is
+// built from them gets a different state.
 func (m *Machine) Load(now int64, f func(l *Loader)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -30,8 +31,8 @@ func (l *Loader) Do(cmd Command) *Result {
 	return l.t.apply(l.t.m.sys.Applied, entry{Time: l.t.now, Cmd: cmd})
 }
 
-// Chunk opens a chunk for a session and has f say what has become of it. It returns its id, or
-// panics if the chunk cannot be opened.
+// Chunk opens a chunk for a session, lets f change its row, and returns its id. It panics if the
+// chunk cannot be opened.
 func (l *Loader) Chunk(sid lcfs.SessionID, open *OpenChunk, f func(c *Chunk)) lcfs.ChunkID {
 	r := l.t.applyOrUndo(func() *Result {
 		r := l.t.openChunk(sid, open)
@@ -51,9 +52,9 @@ func (l *Loader) NewRange(sid lcfs.SessionID, count uint32) *Result {
 	return l.t.applyOrUndo(func() *Result { return l.t.newRange(sid, count) })
 }
 
-// LoadFiles adds the rows of new inodes: far more than Load could, as they come in order and go
-// straight into a new file. fill calls put for each and stops after an error. A row with the key of
-// an old one takes its place.
+// LoadFiles adds the rows of new inodes. It writes them straight into a new file, and so takes far
+// more rows than Load. fill calls put for each row in key order, and stops after an error. A new
+// row replaces an old row with the same key.
 func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) error) error) error {
 	m.Load(0, func(l *Loader) { l.t.counters().Inodes += inodes })
 	if err := m.flush(); err != nil {

@@ -19,13 +19,13 @@ import (
 
 // Config configures a Machine.
 type Config struct {
-	Dir string // exists; the state's file is Dir/state.db
+	Dir string // must exist; the state's file is Dir/state.db
 	Log *slog.Logger
-	// Fatal ends the process with err as the reason. The state calls it when it cannot go on
-	// without a difference to the other masters: a command of a newer lcfs, a disk that failed.
-	// nil, or a return from it, is a panic.
+	// Fatal ends the process with err as the reason. The state calls Fatal when going on would make
+	// it differ from the other masters: at a command of a newer lcfs, or when the disk fails. If
+	// Fatal is nil or returns, the state panics.
 	Fatal func(err error)
-	Fault *fault.Set // points: state.checkpoint, and state.checkpointed behind it; state.restore
+	Fault *fault.Set // points: state.checkpoint, state.checkpointed, state.restore
 }
 
 const (
@@ -34,15 +34,14 @@ const (
 	damagedSuffix = ".damaged"
 
 	flushEvery = time.Second
-	// of a generation, which then is frozen: each is one transaction of the store, and that has in
-	// memory all pages that it changes
+	// A generation is frozen at this many rows or bytes. It becomes one transaction of the store,
+	// which holds all changed pages in memory.
 	flushRows = 20_000
 	flushSize = 32 << 20
 	maxAge    = 30 * time.Second // of the overlay's oldest row; then Apply waits
 )
 
-// sys is what the state has besides its rows. It is written as the row tSys whenever the overlay
-// moves to the store.
+// sys holds the state's totals and positions. Each frozen generation stores them as the row tSys.
 type sys struct {
 	Applied   uint64
 	NextRange uint64 // number of the next inode range
@@ -52,19 +51,19 @@ type sys struct {
 	Counters  Counters
 	format    uint8 // version of the row
 
-	// In snapshotSys and later ones.
-	Latest    uint64 // the newest snapshot that stays; 0: none
-	Snapshots uint64 // the greatest number that one has had
+	// From format snapshotSys on.
+	Latest    uint64 // the newest snapshot that is not dropped; 0: none
+	Snapshots uint64 // the greatest snapshot number so far
 	Kept      int64  // bytes in chunks that only snapshots have
 
-	// In indexedSys.
-	Indexed lcfs.ChunkID   // chunks up to this one are in the indexes of index.go
-	UsesTo  meta.ExtentKey // extents up to this one are among the uses of their chunks
-	Turns   uint64         // rows in tTurn
+	// From format indexedSys on.
+	Indexed     lcfs.ChunkID   // chunks up to this one are in the indexes of index.go
+	UsesTo      meta.ExtentKey // extents up to this one are counted in tUses
+	Transitions uint64         // rows in tTransition
 }
 
-// Mark is the sum over all changes of rows as of a log entry. The state has one taken every
-// markEvery entries, for masters of the first release.
+// StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
+// markEvery entries, because masters of the first release compare them.
 type StateChecksum struct{ Index, Sum uint64 }
 
 const markEvery = 4096
@@ -92,16 +91,17 @@ func (s *sys) fields(c *codec) {
 		u64(c, &s.Indexed)
 		u64(c, &s.UsesTo.Ino)
 		u64(c, &s.UsesTo.Off)
-		u64(c, &s.Turns)
+		u64(c, &s.Transitions)
 	}
 }
 
-// Versions of the row. Masters that do not know what the state has would leave that as it is, also
-// while they lead; so they must not even begin with it.
+// Formats of the row tSys after the first. An older master would leave rows that it does not know
+// unchanged, also while it leads; the format keeps it from opening such a state. Released masters
+// leave all four formats behind, and a replay of the log passes through them (docs/FORMATS.md).
 const (
-	newerSys    = 2 // there is a row tNewest
-	snapshotSys = 3 // there is, or was, a snapshot
-	indexedSys  = 4 // there are the indexes of index.go, or they are being made
+	versionedSys = 2 // the row tClusterVersion exists
+	snapshotSys  = 3 // a snapshot exists or has existed
+	indexedSys   = 4 // the indexes of index.go exist or are being built
 )
 
 func (s *sys) encode() []byte {
@@ -119,20 +119,20 @@ func parseSys(b []byte) (s sys, err error) {
 	return s, err
 }
 
-// Machine is the state. All methods are safe for concurrent use, but Apply, Snapshot and
-// Restore exclude one another.
+// Machine is the state machine. Its methods are safe for concurrent use, but calls of Apply,
+// Snapshot and Restore must not overlap.
 type Machine struct {
 	cfg     Config
 	running sync.WaitGroup
 	stop    chan struct{}
 	wake    chan struct{} // the overlay is full
-	noRoom  atomic.Bool   // for what is in the overlay, on the store's disk
-	damaged atomic.Bool   // the store, as look has found
+	noRoom  atomic.Bool   // the store's disk has no room for the overlay
+	damaged atomic.Bool   // verifyRows has found damage in the store
 	tx      *tx           // of Apply
-	// what View.Servers returned last, nil if rows of servers have changed since; set under mu
+	// caches the result of View.Servers; nil after a server's row has changed; set under mu
 	servers atomic.Pointer[[]Server]
 
-	writing sync.Mutex // held while store is written or replaced; before mu
+	writing sync.Mutex // held while store is written or replaced; lock it before mu
 
 	mu      sync.RWMutex
 	flushed *sync.Cond // on mu: flushes has risen
@@ -142,25 +142,25 @@ type Machine struct {
 	flushes int           // guarded by mu
 	sys     sys           // guarded by mu
 	kept    uint64        // guarded by mu: Applied as of the last frozen generation or the store
-	lately  recentWindows // guarded by mu
+	recent  recentWindows // guarded by mu
 	sums    sums          // guarded by mu
 	written written       // guarded by mu
 }
 
 var _ consensus.Machine = (*Machine)(nil)
 
-// Open reads the state in cfg.Dir, or makes an empty one, also in the place of one that is damaged:
-// the log and its snapshots have all that was in it. Close it.
+// Open opens the state in cfg.Dir, or creates an empty one. It also replaces a damaged state by an
+// empty one, which the log and its snapshots fill again. The caller must call Close.
 func Open(cfg Config) (*Machine, error) {
 	path := filepath.Join(cfg.Dir, fileName)
 	if err := os.Remove(path + newSuffix); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, lcfs.E("open state", lcfs.Other, err)
 	}
-	whole, err := wasWhole(path)
+	intact, err := takeIntactMark(path)
 	if err != nil {
 		return nil, lcfs.E("open state", lcfs.Other, err)
 	}
-	s, err := openWhole(path, !whole)
+	s, err := openWhole(path, !intact)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
 		cfg.Log.Warn("the state is damaged and is made anew from the log", "file", path, "kept", path+damagedSuffix,
 			"err", err)
@@ -178,18 +178,18 @@ func Open(cfg Config) (*Machine, error) {
 		return nil, errors.Join(err, s.close())
 	}
 	m.running.Go(m.write)
-	if whole {
-		m.running.Go(func() { m.look(s) })
+	if intact {
+		m.running.Go(func() { m.verifyRows(s) })
 	} else {
-		m.noteWhole(true)
+		m.markIntact(true)
 	}
 	return m, nil
 }
 
-// Remove removes the state in dir, which nobody has open.
+// Remove deletes the state in dir. The state must not be open.
 func Remove(dir string) error {
 	path := filepath.Join(dir, fileName)
-	for _, name := range []string{path + wholeSuffix, path} {
+	for _, name := range []string{path + intactSuffix, path} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return lcfs.E("remove state", lcfs.Other, err)
 		}
@@ -219,16 +219,16 @@ func (m *Machine) use(s store) error {
 	return nil
 }
 
-// Close writes what is not yet in the store and closes it. No other call may be under way or
+// Close writes the overlay to the store and closes the store. No other call may be under way or
 // follow.
 func (m *Machine) Close() error {
 	close(m.stop)
 	m.running.Wait()
 	err := errors.Join(m.flush(), m.store.close())
 	if err != nil || m.damaged.Load() {
-		return errors.Join(err, forgetWhole(filepath.Join(m.cfg.Dir, fileName)))
+		return errors.Join(err, removeIntactMark(filepath.Join(m.cfg.Dir, fileName)))
 	}
-	m.noteWhole(false)
+	m.markIntact(false)
 	return nil
 }
 
@@ -239,8 +239,7 @@ func (m *Machine) Applied() uint64 {
 	return m.sys.Applied
 }
 
-// View calls f with the state as it is now. f must be quick, must not wait for
-// anything, and must not call View.
+// View calls f with the current state. f must be quick, must not block, and must not call View.
 func (m *Machine) View(f func(v *View)) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -290,7 +289,7 @@ func (m *Machine) applyOne(index uint64, e *readEntry) any {
 	return r
 }
 
-// flushSoon wakes write if there is much to write.
+// flushSoon freezes the newest generation if it is full, and wakes write.
 func (m *Machine) flushSoon() {
 	if g := m.gens[len(m.gens)-1]; len(g.nodes) >= flushRows || g.size >= flushSize {
 		m.freeze()
@@ -301,12 +300,12 @@ func (m *Machine) flushSoon() {
 	}
 }
 
-// Full reports whether the disk has no room for what was applied last. Commands that free
-// something should still come.
+// Full reports whether the disk has no room for the latest changes. The leader should still propose
+// commands that free space.
 func (m *Machine) Full() bool { return m.noRoom.Load() }
 
-// overlayLimit returns how many rows, and bytes of values, the overlay may have for a process with
-// so much memory; then Apply waits. A row takes some 250 bytes beside its value.
+// overlayLimit returns the number of rows and the bytes of values at which Apply waits, for a
+// process with this much memory. A row takes about 250 bytes beside its value.
 func overlayLimit(memory int64) (rows, size int) {
 	return int(min(400_000, max(2*flushRows, memory>>13))), int(min(256<<20, max(flushSize, memory>>4)))
 }
@@ -329,7 +328,7 @@ func (m *Machine) wait() {
 }
 
 func (m *Machine) fatal(err error) {
-	if ferr := forgetWhole(filepath.Join(m.cfg.Dir, fileName)); ferr != nil {
+	if ferr := removeIntactMark(filepath.Join(m.cfg.Dir, fileName)); ferr != nil {
 		err = errors.Join(err, ferr)
 	}
 	if m.cfg.Fatal != nil {
@@ -338,7 +337,7 @@ func (m *Machine) fatal(err error) {
 	panic(err)
 }
 
-// write moves the overlay into the store, again and again, until Close.
+// write flushes the overlay every second, and whenever a generation is full, until Close.
 func (m *Machine) write() {
 	tick := time.NewTicker(flushEvery)
 	defer tick.Stop()
@@ -366,22 +365,23 @@ func isFull(err error) bool {
 	return errors.As(err, &write) && lcfs.KindOf(write) == lcfs.NoSpace
 }
 
-// freeze begins a new generation, so that those before it can be read without mu. Needs mu.
+// freeze begins a new generation and returns the older ones, which can now be read without mu. The
+// caller holds mu.
 func (m *Machine) freeze() []*generation {
 	g := m.gens[len(m.gens)-1]
 	if m.sys.Applied != m.kept {
 		m.kept = m.sys.Applied
 		g.node(key(tSys)).val = m.sys.encode()
 		m.gens = append(m.gens[:len(m.gens):len(m.gens)], newGeneration())
-	} else { // there is nothing in it
+	} else { // the generation is empty
 		g.since = time.Now()
 	}
 	return m.gens[:len(m.gens)-1]
 }
 
-// flush writes the overlay, as it is now, to the store. What was frozen before goes
-// first: while the store cannot be written, the overlay gets no further generation before the last
-// is full, as reads have to search all.
+// flush writes the current overlay to the store. It writes the frozen generations before it freezes
+// another one: reads search all generations, so a store that refuses writes must not cause a new
+// generation every second.
 func (m *Machine) flush() error {
 	m.writing.Lock()
 	defer m.writing.Unlock()
@@ -394,8 +394,7 @@ func (m *Machine) flush() error {
 	return m.writeFrozen()
 }
 
-// writeFrozen moves the generations that are frozen by now to the store, one after another. writing
-// is held.
+// writeFrozen moves the frozen generations to the store, one by one. The caller holds writing.
 func (m *Machine) writeFrozen() error {
 	m.mu.Lock()
 	full, s := m.gens[:len(m.gens)-1], m.store

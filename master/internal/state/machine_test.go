@@ -197,7 +197,7 @@ func TestFullDisk(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	w.m.View(func(v *View) {
-		if v.r.m.sys.Turns == 0 && Sweeping(v) {
+		if v.r.m.sys.Transitions == 0 && Sweeping(v) {
 			t.Error("indexes are made, for which there is no room")
 		}
 	})

@@ -5,7 +5,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// freeOrphan deletes what an inode without names contains, and the inode last.
+// freeOrphan deletes the rows of an inode without names, and its record last.
 func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 	orphan := tOrphan.Key(ino)
 	if t.get(orphan) == nil {

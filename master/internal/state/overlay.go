@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// generation is a sorted set of rows that are newer than the store's. One goroutine changes it
-// while nobody reads; once frozen it is never changed.
+// generation is a sorted set of rows that are newer than the store's. Changes exclude all readers.
+// A frozen generation never changes.
 type generation struct {
 	nodes  map[string]*node // all, for gets
 	head   node             // of the skip list, for scans
@@ -18,13 +18,13 @@ type generation struct {
 
 const maxHeight = 16
 
-// node is a row. val nil: not in this generation (a change that was taken back); empty:
-// deleted; rows are never empty.
+// node is a row of a generation. A nil val means that the change was undone, so older generations
+// decide. An empty val means that the row is deleted; real rows are never empty.
 type node struct {
 	key  string
 	val  []byte
 	next []*node
-	one  [1]*node // next of most
+	one  [1]*node // backs next for the many nodes of height 1
 }
 
 // gone is the value of a deleted row.
@@ -60,8 +60,8 @@ func (g *generation) node(key []byte) *node {
 	return n
 }
 
-// below returns the last node with a smaller key, or the head, and in path, if wanted, the one on
-// each level.
+// below returns the last node with a smaller key, or the head. If path is not nil, below stores
+// that node of each level there.
 func (g *generation) below(key []byte, path *[maxHeight]*node) *node {
 	n := &g.head
 	for i := g.height - 1; i >= 0; i-- {
@@ -78,7 +78,7 @@ func (g *generation) below(key []byte, path *[maxHeight]*node) *node {
 // seek returns the first node whose key is not smaller, or nil.
 func (g *generation) seek(key []byte) *node { return g.below(key, nil).next[0] }
 
-// keys returns those of a frozen generation.
+// keys returns the keys of a frozen generation.
 func (g *generation) keys() [][]byte {
 	keys := make([][]byte, 0, len(g.nodes))
 	for n := g.head.next[0]; n != nil; n = n.next[0] {

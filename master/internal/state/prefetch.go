@@ -28,9 +28,9 @@ func (s *boltStore) prefetchPages(keys [][]byte) {
 		each((len(leaves)+leavesInRow-1)/leavesInRow, readers, func(i int) {
 			var b [1]byte
 			for _, id := range leaves[i*leavesInRow : min((i+1)*leavesInRow, len(leaves))] {
-				if !s.lately.has(id) {
+				if !s.recent.has(id) {
 					_, _ = s.file.ReadAt(b[:], int64(id)*int64(s.page))
-					s.lately.add(id)
+					s.recent.add(id)
 				}
 			}
 		})

@@ -8,13 +8,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// reader looks rows up, in the overlay first and in the store behind it. For one
-// goroutine, under Machine.mu.
+// reader looks rows up, first in the overlay and then in the store. One goroutine uses it, under
+// Machine.mu.
 type reader struct {
 	m    *Machine
 	past uint64    // a snapshot that rows of the volume are read from; 0: the present
 	base storeView // opened when first needed
-	// m.flushes when base was opened: later ones may have dropped generations that it lacks
+	// m.flushes when base was opened. A later flush drops generations whose rows base lacks.
 	own int
 }
 
@@ -38,7 +38,7 @@ func (r *reader) release() {
 	}
 }
 
-// get returns a row's value or nil. It may be kept, never changed.
+// get returns a row's value, or nil. The caller may keep the value, but must not change it.
 func (r *reader) get(key []byte) []byte {
 	if r.past != 0 && ofVolume(key) {
 		return r.at(r.past, key)
@@ -58,9 +58,9 @@ func (r *reader) now(key []byte) []byte {
 	return bytes.Clone(r.store().get(key))
 }
 
-// scan calls f for each row whose key begins with prefix, from key from on (nil: the first), in
-// order, until f returns false. The key is valid during the call, the value may be kept. f may
-// change rows, but none behind the one it got.
+// scan calls f in order for each row whose key begins with prefix, starting at from (nil: the
+// first), until f returns false. The key is valid only during the call; f may keep the value. f may
+// change rows, but none behind the current one.
 func (r *reader) scan(prefix, from []byte, f func(key, val []byte) bool) {
 	if r.past != 0 && ofVolume(prefix) {
 		r.scanAt(r.past, prefix, from, f)
@@ -84,7 +84,8 @@ func (r *reader) scanNow(prefix, from []byte, f func(key, val []byte) bool) {
 	})
 }
 
-// merge calls f for each row of gens (the last is the newest) over base. stored: val is base's.
+// merge calls f for each row of gens (newest last) laid over base. stored tells f that val is
+// memory of base.
 func merge(gens []*generation, base storeView, from []byte, f func(key, val []byte, stored bool) bool) {
 	nodes := make([]*node, len(gens))
 	for i, g := range gens {
@@ -134,8 +135,8 @@ func nodesAt(nodes []*node, key []byte) (val []byte) {
 	return val
 }
 
-// last returns the row with the largest key in [from, below), or nil. fresh: there can be none
-// but of the present command.
+// last returns the row with the largest key in [from, below), or nil. fresh says that only the
+// current command can have written such rows.
 func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
 	gens := r.m.gens
 	if fresh {
@@ -163,7 +164,7 @@ func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
 	}
 }
 
-// corrupt ends the process: a row of the state makes no sense.
+// corrupt panics because a row of the state is malformed.
 func corrupt(key []byte, err error) {
 	panic(fmt.Sprintf("state row %q: %v", key, err))
 }
@@ -193,7 +194,7 @@ func row[T any](r *reader, key []byte, parse func([]byte) (T, error)) (v T, ok b
 	return parsed(key, val, parse), true
 }
 
-// rows reads at most limit rows, and MaxList; more tells whether others follow.
+// rows reads at most min(limit, MaxList) rows. more reports whether further rows follow.
 func rows[T any](r *reader, prefix, from []byte, limit int, parse func([]byte) (T, error)) (out []T, more bool) {
 	limit = min(limit, MaxList)
 	r.scan(prefix, from, func(key, val []byte) bool {
@@ -232,10 +233,10 @@ func (r *reader) server(id lcfs.ServerID) (Server, bool) {
 
 // newest returns the greatest kind of command that all masters know.
 func (r *reader) newest() uint8 {
-	if row := r.get(key(tNewest)); row != nil {
+	if row := r.get(key(tClusterVersion)); row != nil {
 		return row[1]
 	}
-	return uint8(kindRestored)
+	return uint8(kindBeginIncarnation)
 }
 
 func (r *reader) cluster() (Cluster, bool) { return row(r, key(tCluster), parse[Cluster]) }

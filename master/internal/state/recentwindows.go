@@ -7,18 +7,18 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// lately has which windows of files were changed last, so that a mount that knows a large file need
-// not read the records of all its windows again. It is no part of the state: masters have different
-// ones, a start empties it, and it forgets. Whoever uses it checks what he gets against the digest
-// in the inode's record, and reads everything where something is missing.
+// recentWindows remembers which windows of files changed recently, so that a mount that has cached
+// a large file need not read all its window records again. This cache is not replicated: it differs
+// between masters, starts empty and evicts entries. The mount checks the result against the digest
+// in the inode's record, and reads all windows if some are missing.
 type recentWindows struct {
-	// by inode, in the order of versions: new ones go to the first map, and once that has
-	// maxLately the second is dropped
+	// The changes by inode, in the order of versions. New changes go to the first map. Once that
+	// has maxRecent changes, it replaces the second map.
 	files [2]map[lcfs.Ino][]windowChange
 	n     int // in the first
 }
 
-const maxLately = 1 << 16
+const maxRecent = 1 << 16
 
 type windowChange struct {
 	v     uint64 // of the inode, with this change
@@ -30,7 +30,7 @@ func (l *recentWindows) note(c *meta.Commit) {
 	if len(c.Windows) == 0 {
 		return
 	}
-	if l.n >= maxLately || l.files[0] == nil {
+	if l.n >= maxRecent || l.files[0] == nil {
 		l.files[0], l.files[1], l.n = map[lcfs.Ino][]windowChange{}, l.files[0], 0
 	}
 	versions := make(map[lcfs.Ino]uint64, len(c.Inodes))
@@ -43,7 +43,7 @@ func (l *recentWindows) note(c *meta.Commit) {
 	l.n += len(c.Windows)
 }
 
-// since returns windows of a file, from one on, that were changed after a version of it, in order.
+// since returns, in order, the windows of a file from index from on that changed after version v.
 func (l *recentWindows) since(ino lcfs.Ino, v uint64, from uint32) (list []uint32) {
 	for _, file := range l.files {
 		for _, c := range slices.Backward(file[ino]) {
@@ -59,7 +59,7 @@ func (l *recentWindows) since(ino lcfs.Ino, v uint64, from uint32) (list []uint3
 	return slices.Compact(list)
 }
 
-// windows returns the records of those windows that since returns, at most MaxList.
+// windows returns the records of at most MaxList of the windows that since lists.
 func (l *recentWindows) windows(v *View, ino lcfs.Ino, since uint64, from uint32) (windows []meta.Window) {
 	list := l.since(ino, since, from)
 	for _, i := range list[:min(len(list), MaxList)] {

@@ -56,13 +56,13 @@ func TestChangedWindows(t *testing.T) {
 			t.Errorf("after version %d from window %d: %v, want %v", c.v, c.from, got, c.want)
 		}
 	}
-	for range 3 * maxLately / 2000 { // it forgets, and what it has does not grow
+	for range 3 * maxRecent / 2000 { // it forgets, and what it has does not grow
 		commit(slices.Repeat([]uint32{8}, 2000)...)
 	}
 	if got := ask(1, 1); !slices.Equal(got, []uint32{8}) {
 		t.Errorf("later: %v", got)
 	}
-	if n := len(m.lately.files[0][n.Ino]) + len(m.lately.files[1][n.Ino]); n > 2*maxLately+2*lcfs.MaxCommandRows {
+	if n := len(m.recent.files[0][n.Ino]) + len(m.recent.files[1][n.Ino]); n > 2*maxRecent+2*lcfs.MaxCommandRows {
 		t.Errorf("%d changes are remembered", n)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func (t *tx) finalized(k *ReportReplica) *Result {
+func (t *tx) reportReplica(k *ReportReplica) *Result {
 	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
 	switch {
 	case r == nil || r.State == ReplicaErasing:
@@ -22,14 +22,14 @@ func (t *tx) finalized(k *ReportReplica) *Result {
 	return &Result{}
 }
 
-func (t *tx) erased(k *ConfirmErase) *Result {
+func (t *tx) confirmErase(k *ConfirmErase) *Result {
 	if c, r := t.placed(k.Chunk, k.Server, k.Epoch); r != nil && r.State == ReplicaErasing {
 		t.forget(c, k.Server)
 	}
 	return &Result{}
 }
 
-func (t *tx) place(k *AddReplica) *Result {
+func (t *tx) addReplica(k *AddReplica) *Result {
 	c := t.load(k.Chunk)
 	if c == nil || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no closed chunk")
@@ -60,7 +60,7 @@ func (t *tx) markStale(k *MarkStale) *Result {
 	return &Result{}
 }
 
-func (t *tx) trim(k *EraseReplica) *Result {
+func (t *tx) eraseReplica(k *EraseReplica) *Result {
 	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
 	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no such replica of a closed chunk")
@@ -94,9 +94,9 @@ func (t *tx) putServer(s *Server) *Result {
 	}
 	was, is := old.State == ServerAlive, s.State == ServerAlive
 	switch {
-	case was == is && s.State != ServerLeft, s.Role != lcfs.RoleChunkserver: // nothing follows for chunks
+	case was == is && s.State != ServerLeft, s.Role != lcfs.RoleChunkserver: // no chunk changes
 	case t.m.sys.format >= indexedSys:
-		sweeper{t}.turn(s, was)
+		sweeper{t}.beginTransition(s, was)
 	default:
 		t.recount(s, was, is)
 	}
@@ -118,8 +118,8 @@ func (cs *chunkSet) closeOn(s lcfs.ServerID) {
 	}
 }
 
-// recount does what Turn does in one step, as it was before there were indexes. The old state is
-// still in the server's row.
+// recount does the work of a ServerTransition in one step, for a state without the indexes. The
+// server's row still has the old state.
 func (t *tx) recount(s *Server, was, is bool) {
 	n := t.counters()
 	for _, k := range t.keys(onServer(tHeld, s.ID), math.MaxInt) {
@@ -137,7 +137,7 @@ func (t *tx) recount(s *Server, was, is bool) {
 		if s.State == ServerLeft {
 			t.forget(t.load(c.ID), s.ID)
 		} else if c.writing() {
-			t.load(c.ID) // may be whole on all live ones now
+			t.load(c.ID) // all live replicas may be GOOD now
 		}
 	}
 }

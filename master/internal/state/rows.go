@@ -7,12 +7,12 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Settings are what an administrator may change. Older masters read this layout, so another setting
-// is a command and a row of its own: see CONTRIBUTING.md.
+// Settings are the cluster settings of the first release. Older masters read this layout, so it
+// cannot grow: see "A setting of the cluster" in CONTRIBUTING.md.
 type Settings struct {
-	Replicas    uint8 // wanted for each chunk
-	MinReplicas uint8 // fewest with which a chunk may be opened
-	EraseAfter  int64 // nanoseconds between the end of a chunk and the order to erase it
+	Replicas    uint8 // number of replicas that each chunk should have
+	MinReplicas uint8 // fewest replicas with which a chunk may be opened
+	EraseAfter  int64 // nanoseconds for which an EraseOrder waits
 }
 
 func (s *Settings) fields(c *codec) {
@@ -21,7 +21,7 @@ func (s *Settings) fields(c *codec) {
 	u64(c, &s.EraseAfter)
 }
 
-// Cluster is what the first command has set, and what follows from it.
+// Cluster is the row with the cluster's identity, secrets and settings. Init creates it.
 type Cluster struct {
 	CID         lcfs.ClusterID
 	Incarnation uint16 // upper bits of chunk ids and epochs
@@ -36,16 +36,16 @@ func (s *Cluster) fields(c *codec) {
 	s.Settings.fields(c)
 }
 
-// ServerState is what the log says about a server. Suspicion is not in it: only the leader has
-// that.
+// ServerState is the state of a server according to the log. Only the leader knows whether a server
+// is suspected.
 type ServerState uint8
 
-// The states. Their numbers are on disk.
+// The states of a server. Their numbers are on disk.
 const (
 	ServerEnrolled ServerState = iota // has not served yet
 	ServerAlive
 	ServerDead
-	ServerLeft // for good: what it held is gone
+	ServerLeft // final: its replicas are gone
 )
 
 func (s ServerState) String() string {
@@ -80,11 +80,11 @@ func (s *Server) fields(c *codec) {
 // Session is one session of a mount.
 type Session struct {
 	SID        lcfs.SessionID
-	Client     string // who, from the certificate
+	Client     string // name in the mount's certificate
 	Host       string
-	MountPoint string // mount point
+	MountPoint string
 	Began      int64  // nanoseconds since 1970, as all times here
-	Acked      uint64 // results of commands up to this one are dropped
+	Acked      uint64 // the state has dropped the results up to this Seq
 }
 
 // Place returns HOST:PATH, where the volume is mounted.
@@ -99,7 +99,7 @@ func (s *Session) fields(c *codec) {
 	str(c, &s.MountPoint)
 }
 
-// Token is a join token that has been made. Tokens are dropped once they are used or have expired.
+// Token is a join token. The state deletes a token that is used or has expired.
 type Token struct {
 	Hash   [32]byte
 	Role   lcfs.Role
@@ -112,7 +112,7 @@ func (t *Token) fields(c *codec) {
 	u64(c, &t.Expiry)
 }
 
-// Keyring is the volume's keyring, opaque here.
+// Keyring is the volume's keyring. The state does not interpret Data.
 type Keyring struct {
 	Serial uint64
 	Data   []byte
@@ -155,18 +155,19 @@ type Replica struct {
 // Chunk is the row of a chunk. Between Synced and Length the masters hold the bytes as redo.
 type Chunk struct {
 	ID lcfs.ChunkID
-	// as in the chunk's file: id, key domain and epoch, suite, salt, volume (package seal)
+	// Header is the same as in the chunk's file: id, key domain and epoch, suite, salt, volume
+	// (package seal).
 	Header   [lcfs.ChunkHeaderSize]byte
-	Session  lcfs.SessionID // its only writer
+	Session  lcfs.SessionID // the chunk's only writer
 	State    ChunkState
-	Length   uint32 // L: metadata may name bytes below it; 0 until the first commit
+	Length   uint32 // L: extents may refer to bytes below L; 0 until the first commit
 	Synced   uint32 // S: all live replicas have synced [0, S)
 	Root     lcfs.Hash
 	MAC      [16]byte
-	Live     int64 // bytes of files that extents map to it
-	Changed  int64 // when it was opened or last closed
+	Live     int64 // bytes that extents of files refer to
+	Changed  int64 // when the chunk was opened, closed or doomed
 	Replicas []Replica
-	Kept     int64 // bytes that extents of snapshots map to it, those that were put aside
+	Kept     int64 // bytes that the old extents of snapshots refer to
 }
 
 func (k *Chunk) fields(c *codec) {
@@ -200,7 +201,7 @@ func (k *Chunk) Replica(s lcfs.ServerID) *Replica {
 	return nil
 }
 
-// Erase orders a server to erase a replica.
+// EraseOrder is a row that orders a server to erase a replica.
 type EraseOrder struct {
 	Server lcfs.ServerID
 	Chunk  lcfs.ChunkID
@@ -221,7 +222,9 @@ func (e *EraseOrder) fields(c *codec) {
 type Orphan struct {
 	Ino   lcfs.Ino
 	Since int64
-	Held  lcfs.SessionID // had it open when the name went; zero: nobody, or that session has ended
+	// Held is the session that had the inode open when its last name was removed. It is zero if
+	// there was none, or if that session has ended.
+	Held lcfs.SessionID
 }
 
 func (o *Orphan) fields(c *codec) {
@@ -230,11 +233,12 @@ func (o *Orphan) fields(c *codec) {
 	c.fixed(o.Held[:])
 }
 
-// Counters are kept with each command, so that no question about them reads rows.
+// Counters are totals that every command keeps up to date, so that reading them scans no rows.
 type Counters struct {
 	Inodes  uint64 // orphans included
 	Orphans uint64
-	// that are not DOOMED, by number of live replicas; the last also has those with more
+	// Chunks counts the chunks that are not DOOMED by their number of live replicas. The last
+	// element includes chunks with more.
 	Chunks   [lcfs.MaxReplicas + 1]uint64
 	Live     int64 // bytes of files in chunks
 	Redo     int64 // bytes of redo held
@@ -264,8 +268,8 @@ func (n *Counters) fields(c *codec) {
 	u64(c, &n.Sessions)
 }
 
-const keptText = 256 // bytes of a machine's description of itself that are kept
+const keptText = 256 // bytes that Text keeps
 
-// Text returns what rows keep of a text from elsewhere: not too much, and what protobuf can send
-// on.
+// Text prepares a text from another machine for a row. It cuts the text to keptText bytes and
+// removes invalid UTF-8, which protobuf cannot send.
 func Text(s string) string { return strings.ToValidUTF8(s[:min(len(s), keptText)], "") }

@@ -8,7 +8,7 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// nanoseconds after which a mount of an ended session is no longer expected
+// forgetEnded is how long the state remembers an ended session, in nanoseconds.
 const forgetEnded = 24 * 60 * 60 * 1e9
 
 func (t *tx) beginSession(s *Session) *Result {
@@ -41,14 +41,14 @@ func (t *tx) endSession(sid lcfs.SessionID) *Result {
 	}
 	t.delAll(t.keys(key(tResult, sid[:]), math.MaxInt))
 	t.del(key(tSession, sid[:]))
-	t.sleep(&PutSleepNote{SID: sid})
+	t.putSleepNote(&PutSleepNote{SID: sid})
 	t.put(key(tEnded, sid[:]), be.AppendUint64([]byte{version}, uint64(t.now)))
 	t.counters().Sessions--
 	return &Result{}
 }
 
-// sleep notes what a silent session has, or deletes the note.
-func (t *tx) sleep(k *PutSleepNote) *Result {
+// putSleepNote stores or deletes the note of a silent session.
+func (t *tx) putSleepNote(k *PutSleepNote) *Result {
 	switch row := key(tSleep, k.SID[:]); {
 	case len(k.Has) > 0 && t.get(key(tSession, k.SID[:])) != nil:
 		t.putRecord(row, k)
@@ -58,8 +58,8 @@ func (t *tx) sleep(k *PutSleepNote) *Result {
 	return &Result{}
 }
 
-func (t *tx) visit(k *LastMount) *Result {
-	switch row := key(tVisit, k.MemberKey[:]); {
+func (t *tx) putLastMount(k *LastMount) *Result {
+	switch row := key(tLastMount, k.MemberKey[:]); {
 	case k.At != 0:
 		t.putRecord(row, k)
 	case t.get(row) != nil:
@@ -79,8 +79,8 @@ func (r *recorded) fields(c *codec) {
 	r.Result.fields(c)
 }
 
-// mount applies a session's command, once.
-func (t *tx) mount(k *SessionCommand) *Result {
+// sessionCommand applies a session's command exactly once.
+func (t *tx) sessionCommand(k *SessionCommand) *Result {
 	s, ok := row(&t.reader, key(tSession, k.SID[:]), parse[Session])
 	if !ok {
 		return refuse(lcfs.Fenced, "")

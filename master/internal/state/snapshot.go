@@ -16,13 +16,13 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// A snapshot is snapshotMagic, a version byte, and a zstd stream of all rows in order: u16 length
-// of the key, u32 length of the value, both. A zero u16 ends them; the BLAKE3-256 of the
-// uncompressed stream up to and with it follows.
+// A raft snapshot of the state is snapshotMagic, a version byte, and a zstd stream of all rows in
+// order. Each row is the key's length u16, the value's length u32, the key and the value. A zero
+// u16 ends the rows. The BLAKE3-256 of the uncompressed stream up to here follows.
 const (
 	snapshotMagic   = "LCFSSNAP"
 	snapshotVersion = 1
-	maxRow          = 1 << 20 // bytes of a value that is believed
+	maxRow          = 1 << 20
 )
 
 type stateSnapshot struct {
@@ -30,8 +30,8 @@ type stateSnapshot struct {
 	base storeView
 }
 
-// Snapshot captures the state in an instant: what the overlay has is frozen, and the store gives a
-// view.
+// Snapshot captures the current state without copying it: it freezes the overlay and opens a view
+// of the store.
 func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +65,7 @@ func (s *stateSnapshot) write(w io.Writer) error {
 	merge(s.gens, s.base, nil, func(key, val []byte, _ bool) bool {
 		binary.BigEndian.PutUint16(head[:], uint16(len(key)))
 		binary.BigEndian.PutUint32(head[2:], uint32(len(val)))
-		out.Write(head[:]) // an error stays until Flush
+		out.Write(head[:]) // Flush returns the error
 		out.Write(key)
 		_, err := out.Write(val)
 		return err == nil
@@ -80,8 +80,8 @@ func (s *stateSnapshot) write(w io.Writer) error {
 	return z.Close()
 }
 
-// Restore replaces the state by a snapshot's. The new state is made beside the old
-// one, which stands until then.
+// Restore replaces the state with the content of a raft snapshot. It builds the new file beside the
+// old one, so the old state stays valid until the new one is complete.
 func (m *Machine) Restore(r io.Reader) error {
 	path := filepath.Join(m.cfg.Dir, fileName)
 	if err := os.Remove(path + newSuffix); err != nil && !os.IsNotExist(err) {
@@ -95,11 +95,11 @@ func (m *Machine) Restore(r io.Reader) error {
 	if err := m.swap(); err != nil {
 		return err
 	}
-	m.noteWhole(true)
+	m.markIntact(true)
 	return nil
 }
 
-// swap lets the new file take the place of the store and the overlay. writing is held.
+// swap replaces the store and the overlay with the new file. The caller holds writing.
 func (m *Machine) swap() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,7 +115,7 @@ func (m *Machine) swap() error {
 	if err != nil {
 		return lcfs.E("restore state", lcfs.Other, err)
 	}
-	m.running.Go(func() { // a snapshot may still be reading it
+	m.running.Go(func() { // a raft snapshot may still be reading the old store
 		if err := old.close(); err != nil {
 			m.cfg.Log.Warn("close the replaced state", "err", err)
 		}
@@ -123,7 +123,7 @@ func (m *Machine) swap() error {
 	return nil
 }
 
-// replace puts the new file in the place of the old one, for good, and opens it.
+// replace renames the new file over the old one, syncs the directory, and opens the file.
 func replace(path string) (store, error) {
 	if err := os.Rename(path+newSuffix, path); err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func replace(path string) (store, error) {
 	return openBolt(path)
 }
 
-// fillStore makes a synced store of a snapshot.
+// fillStore builds a synced store from a raft snapshot.
 func fillStore(path string, r io.Reader) error {
 	rows, err := openSnapshot(r)
 	if err != nil {
@@ -160,7 +160,7 @@ func fillStore(path string, r io.Reader) error {
 	}
 }
 
-// snapshotReader checks and takes apart what snapshot.write made.
+// snapshotReader parses and verifies the output of stateSnapshot.write.
 type snapshotReader struct {
 	z    *zstd.Decoder
 	in   *bufio.Reader
@@ -188,7 +188,8 @@ func openSnapshot(r io.Reader) (*snapshotReader, error) {
 	return &snapshotReader{z: z, in: bufio.NewReaderSize(z, 256<<10), sum: blake3.New(32, nil)}, nil
 }
 
-// next returns a row, in memory of its own. No key: that was all, and the checksum is right.
+// next returns the next row in fresh memory. A nil key means that the stream has ended and its
+// checksum is right.
 func (s *snapshotReader) next() (key, val []byte, err error) {
 	const op = "read snapshot"
 	n, err := s.read(2)

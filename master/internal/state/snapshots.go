@@ -8,27 +8,28 @@ import (
 )
 
 const (
-	// MaxSnapshots is how many there can be.
+	// MaxSnapshots is the greatest number of snapshots at one time.
 	MaxSnapshots = 500
-	// SnapshotSlots is how many numbers of snapshots a mount can tell apart: no two that are there
-	// have the same remainder.
+	// SnapshotSlots is the number of snapshots that a mount can tell apart. No two existing
+	// snapshots have the same Number modulo SnapshotSlots.
 	SnapshotSlots = 65533
 
 	freeStep = 1000 // rows that one FreeSnapshot frees
 
-	// numbers of snapshots in each incarnation: mounts may remember some that were taken after the
-	// backup from which the cluster was restored. The slots go on half way round.
+	// Each incarnation has its own range of this many snapshot numbers, because mounts may remember
+	// snapshots that are newer than the restored backup. The next range begins half way round the
+	// slots.
 	numbers = 1 << 31
 )
 
-// Snapshot is the volume as it was at some moment.
+// Snapshot is the row of a snapshot: the read-only state of the volume at one moment.
 type Snapshot struct {
-	Number    uint64 // rises
+	Number    uint64 // rises with each snapshot
 	Name      string
 	Taken     int64
-	Scheduled bool  // it goes by itself
-	Going     bool  // it has been dropped, and what only it had is being freed
-	Bytes     int64 // in chunks that are kept for it, and not for one before it
+	Scheduled bool  // the schedule took it and will drop it
+	Going     bool  // it is dropped, and its rows are being freed
+	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
 }
 
 func (s *Snapshot) fields(c *codec) {
@@ -40,14 +41,14 @@ func (s *Snapshot) fields(c *codec) {
 	u64(c, &s.Bytes)
 }
 
-// Schedule says how many snapshots are kept that are taken by themselves: the last of so many
-// hours, days and weeks. All 0: none are taken.
+// Schedule says for how many hours, days and weeks the leader keeps a scheduled snapshot each. If
+// all three are 0, the leader takes none.
 type Schedule struct {
 	Hourly, Daily, Weekly uint32
-	Dir                   string // name of the directory that has them, in every directory
+	Dir                   string // name of the directory that shows the snapshots in every directory
 }
 
-// DefaultSchedule is that of a cluster where nobody has changed it.
+// DefaultSchedule applies until SetSchedule replaces it.
 var DefaultSchedule = Schedule{Hourly: 24, Daily: 7, Weekly: 4, Dir: ".snapshots"}
 
 func (s *Schedule) fields(c *codec) {
@@ -57,7 +58,6 @@ func (s *Schedule) fields(c *codec) {
 	str(c, &s.Dir)
 }
 
-// schedule returns how snapshots are taken.
 func (r *reader) schedule() Schedule {
 	if s, ok := row(r, key(tSchedule), parse[Schedule]); ok {
 		return s
@@ -65,7 +65,7 @@ func (r *reader) schedule() Schedule {
 	return DefaultSchedule
 }
 
-// snapshots returns all, the oldest first, also those that are going.
+// snapshots returns all snapshots, oldest first, including dropped ones.
 func (r *reader) snapshots() []Snapshot { return all(r, key(tSnapshot), parse[Snapshot]) }
 
 func (r *reader) snapshot(n uint64) (Snapshot, bool) {
@@ -97,7 +97,7 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	return &Result{}
 }
 
-// validSnapshot reports whether a directory can have this name.
+// validSnapshot reports whether name is a valid file name.
 func validSnapshot(name string) bool {
 	return name != "" && len(name) <= lcfs.MaxName && name != "." && name != ".." && utf8.ValidString(name) &&
 		!strings.ContainsAny(name, "/\x00")
@@ -151,8 +151,8 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 	return &Result{}
 }
 
-// charge notes for which snapshot more bytes are kept than before, or fewer: for the newest, or the
-// one that is being freed. So the bytes of all add up to what there is only for snapshots.
+// charge adds a change of the bytes that only snapshots keep to one snapshot: the one that is being
+// freed, or else the newest. So the Bytes of all snapshots add up to sys.Kept.
 func (t *tx) charge(bytes int64) {
 	if bytes == 0 {
 		return

@@ -86,7 +86,7 @@ func (f *files) group(count int) (g group) {
 	return g
 }
 
-// What is done with files.
+// The operations on files.
 const (
 	create = iota
 	overwrite

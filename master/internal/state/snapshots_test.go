@@ -18,7 +18,7 @@ type pastRows struct {
 	kept      map[lcfs.ChunkID]int64 // bytes that extents put aside map to each chunk
 	only      int64                  // what all chunks are kept for, for snapshots alone
 	snapshots map[uint64]Snapshot
-	aside     map[string]bool // a row of tAside, by key and snapshot
+	aside     map[string]bool // a row of tOldRow, by key and snapshot
 	noted     map[string]bool // the same, as the notes say
 	needless  map[string]bool // keys of which the last snapshot has had no row, and that have none now
 }
@@ -33,7 +33,7 @@ func (p *pastRows) add(key, val []byte) {
 	case tSnapshot:
 		s := parsed(key, val, parse[Snapshot])
 		p.snapshots[s.Number] = s
-	case tAside:
+	case tOldRow:
 		of := key[9:]
 		p.aside[fmt.Sprintf("%q@%d", of, be.Uint64(key[1:]))] = !isNothing(val)
 		if table(of[0]) == meta.Extents && !isNothing(val) {
@@ -112,7 +112,7 @@ func TestSnapshots(t *testing.T) {
 			checkState(t, w.m)
 			checkNames(t, w.m, w.content())
 			allRows(w.m, func(key, _ []byte) {
-				if t0 := table(key[0]); t0 == tSnapshot || t0 == tAside || t0 == tNotes {
+				if t0 := table(key[0]); t0 == tSnapshot || t0 == tOldRow || t0 == tNotes {
 					t.Errorf("%q is left", key)
 				}
 			})

@@ -2,8 +2,8 @@ package state
 
 import "sort"
 
-// sums has the sum over the state behind each of the newest commands, so that masters can compare
-// theirs as of an entry that all of them have applied.
+// sums holds the checksum of the state after each recent command. Masters compare their checksums
+// at an entry that all of them have applied.
 type sums struct {
 	marks []StateChecksum // a ring once it is full; the oldest is at next
 	next  int
@@ -20,7 +20,7 @@ func (s *sums) note(m StateChecksum) {
 	s.next = (s.next + 1) % len(s.marks)
 }
 
-// before returns the newest with an index up to that one.
+// before returns the newest checksum at or before a log index.
 func (s *sums) before(index uint64) (m StateChecksum, known bool) {
 	at := func(i int) *StateChecksum { return &s.marks[(s.next+i)%len(s.marks)] }
 	n := sort.Search(len(s.marks), func(i int) bool { return at(i).Index > index })

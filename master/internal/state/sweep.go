@@ -7,19 +7,19 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// What concerns very many rows is done by many commands, so that others come between them. Each
-// Sweep takes the next sweepStep rows of the first thing that is to be done; how far that has come
-// is in the state.
+// Work on very many rows is split into Sweep commands, so that other commands can run in between.
+// Each Sweep handles the next sweepStep rows of the first unfinished task. The state records the
+// progress.
 const sweepStep = 500
 
-// Turn is a chunkserver that has died, come back or left, while the chunks that it has are being
-// told: those up to At have been.
+// ServerTransition tracks a chunkserver that has died, come back or left, while the state updates
+// the chunks with a replica there. The chunks up to At are up to date.
 type ServerTransition struct {
 	Server lcfs.ServerID
 	At     lcfs.ChunkID
-	Was    bool // it counts as alive for the chunks behind At
-	Is     bool // the same for the others
-	Left   bool // its replicas are forgotten
+	Was    bool // the server counts as alive for the chunks above At
+	Is     bool // the server counts as alive for the chunks up to At
+	Left   bool // the sweep removes the server's replicas
 }
 
 func (u *ServerTransition) fields(c *codec) {
@@ -30,18 +30,18 @@ func (u *ServerTransition) fields(c *codec) {
 	c.flag(&u.Left)
 }
 
-func turnKey(s lcfs.ServerID) []byte { return key(tTurn, []byte(s)) }
+func transitionKey(s lcfs.ServerID) []byte { return key(tTransition, []byte(s)) }
 
-// sweeper is the part of tx that does so.
+// sweeper is the part of tx that applies Sweep.
 type sweeper struct{ *tx }
 
-// sweep does the next step. Result.More says that there is another one.
+// sweep does the next step. Result.More reports whether work remains.
 func (t sweeper) sweep() *Result {
 	sys := &t.m.sys
 	switch {
-	case sys.Turns > 0:
-		turn, _ := row(&t.reader, t.keys(key(tTurn), 1)[0], parse[ServerTransition])
-		t.turnSome(&turn)
+	case sys.Transitions > 0:
+		u, _ := row(&t.reader, t.keys(key(tTransition), 1)[0], parse[ServerTransition])
+		t.continueTransition(&u)
 	case sys.format < indexedSys:
 		sys.format = indexedSys
 	case sys.Indexed != math.MaxUint64:
@@ -54,10 +54,10 @@ func (t sweeper) sweep() *Result {
 
 func (r *reader) sweeping() bool {
 	sys := &r.m.sys
-	return sys.format < indexedSys || sys.Indexed != math.MaxUint64 || sys.UsesTo != allExtents || sys.Turns > 0
+	return sys.format < indexedSys || sys.Indexed != math.MaxUint64 || sys.UsesTo != allExtents || sys.Transitions > 0
 }
 
-// allExtents is behind the last extent that there can be.
+// allExtents is greater than the key of any extent.
 var allExtents = meta.ExtentKey{Ino: math.MaxUint64, Off: math.MaxInt64}
 
 func (t sweeper) indexChunks() {
@@ -97,17 +97,18 @@ func (t sweeper) rest(prefix, from []byte) (keys [][]byte) {
 	return keys
 }
 
-// turn has what follows from a server's new state take effect in steps. If there are steps of an
-// earlier change to come, those come first, and then turnSome finds that there is more to do.
-func (t sweeper) turn(s *Server, was bool) {
-	if t.get(turnKey(s.ID)) == nil {
-		t.m.sys.Turns++
-		t.putTurn(&ServerTransition{Server: s.ID, Was: was, Is: s.State == ServerAlive, Left: s.State == ServerLeft})
+// beginTransition starts to update a server's chunks for its new state. If an earlier transition is
+// under way, continueTransition finishes that first and then starts the next one.
+func (t sweeper) beginTransition(s *Server, was bool) {
+	if t.get(transitionKey(s.ID)) == nil {
+		t.m.sys.Transitions++
+		t.putTransition(&ServerTransition{Server: s.ID, Was: was, Is: s.State == ServerAlive,
+			Left: s.State == ServerLeft})
 	}
 }
 
-// turnSome tells the next chunks that a server has of its new state.
-func (t sweeper) turnSome(u *ServerTransition) {
+// continueTransition updates the next chunks with a replica on the server.
+func (t sweeper) continueTransition(u *ServerTransition) {
 	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
 	by := 0
 	if u.Was != u.Is {
@@ -120,33 +121,33 @@ func (t sweeper) turnSome(u *ServerTransition) {
 		if r := c.Replica(u.Server); by != 0 && r.has() && c.State != ChunkDoomed {
 			t.moveLive(&c, by)
 		}
-		if u.At = c.ID; u.Left || c.writing() { // one that is being written may be whole on all live ones now
+		if u.At = c.ID; u.Left || c.writing() { // all live replicas may be GOOD now
 			t.loaded[c.ID] = &c
 		}
 		if u.Left {
 			t.forget(&c, u.Server)
 		}
 	}
-	t.putTurn(u)
+	t.putTransition(u)
 	if len(keys) == t.page {
 		return
 	}
 	s, _ := t.server(u.Server)
-	t.del(turnKey(u.Server))
-	t.m.sys.Turns--
+	t.del(transitionKey(u.Server))
+	t.m.sys.Transitions--
 	if is := s.State == ServerAlive; is != u.Is || s.State == ServerLeft && !u.Left {
-		t.turn(&s, u.Is)
+		t.beginTransition(&s, u.Is)
 	}
 	clear(t.lives)
 }
 
-// Expected returns the totals as they will be once all chunks have been told which servers have
-// died or left: those who wait until every chunk has its replicas would otherwise wait too little.
-// It takes such a chunk for one of those with the most live replicas, and leaves out the range of
-// ids that is being told.
+// Expected returns the totals as they will be after the transitions of all dead and departed
+// servers. Without it, a caller that waits for all chunks to have their replicas would stop too
+// early. The result is an estimate: it assumes that the affected chunks have the most live
+// replicas, and it ignores the range of ids that a transition is in.
 func Expected(v *View) Counters {
 	n := v.Counters()
-	for _, u := range all(v.r, key(tTurn), parse[ServerTransition]) {
+	for _, u := range all(v.r, key(tTransition), parse[ServerTransition]) {
 		if s, _ := v.Server(u.Server); s.State == ServerAlive {
 			continue
 		}
@@ -168,12 +169,13 @@ func Expected(v *View) Counters {
 	return n
 }
 
-func (t sweeper) putTurn(u *ServerTransition) {
-	t.putRecord(turnKey(u.Server), u)
+func (t sweeper) putTransition(u *ServerTransition) {
+	t.putRecord(transitionKey(u.Server), u)
 	clear(t.lives)
 }
 
-// moveLive gives a chunk one live replica more, or with by = -1 one less.
+// moveLive moves a chunk to the counter and class with one more live replica, or with by = -1 one
+// fewer.
 func (t sweeper) moveLive(c *Chunk, by int) {
 	writing, good := t.live(c)
 	was, is := min(writing+good, lcfs.MaxReplicas), min(writing+good+by, lcfs.MaxReplicas)
@@ -192,11 +194,11 @@ func (t sweeper) moveLive(c *Chunk, by int) {
 func (cs *chunkSet) alive(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
 	u := cs.lives[id]
 	if u == nil {
-		turn := ServerTransition{}
-		if cs.m.sys.Turns > 0 {
-			turn, _ = row(&cs.reader, turnKey(id), parse[ServerTransition])
+		u = &ServerTransition{}
+		if cs.m.sys.Transitions > 0 {
+			*u, _ = row(&cs.reader, transitionKey(id), parse[ServerTransition])
 		}
-		if u = &turn; u.Server == "" {
+		if u.Server == "" {
 			s, _ := cs.server(id)
 			u.Was = s.State == ServerAlive
 		}

@@ -191,7 +191,7 @@ func TestNewChunkOnServerThatIsBack(t *testing.T) {
 	}
 }
 
-// TestClassesOfDeadBytes: chunks are found by what nobody needs of them.
+// TestClassesOfDeadBytes checks that chunks are found by their share of garbage.
 func TestClassesOfDeadBytes(t *testing.T) {
 	t.Parallel()
 	m, _ := chunksOn(t, 3)

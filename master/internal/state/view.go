@@ -7,34 +7,34 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// View reads one moment of the state. It is valid inside the function that got it, for one
-// goroutine, and no command is applied meanwhile: read little, about MaxList rows. What it
-// returns may be kept, but byte strings in it never changed. A row that does not exist
-// gives ok = false or nothing.
+// View reads the state at one moment. A View is valid for one goroutine, inside the function that
+// received it. No command is applied meanwhile, so read at most about MaxList rows. The caller may
+// keep the results, but must not change their byte strings. A missing row gives ok = false or an
+// empty result.
 type View struct{ r *reader }
 
-// At returns a view of the volume as it was at a snapshot: inodes, names, extents, windows and
-// attributes. All else is as it is. ok = false: it is not there.
+// At returns a view of the volume at a snapshot: inodes, names, extents, windows and attributes.
+// All other rows are current. ok is false if the snapshot does not exist or is dropped.
 func (v *View) At(snapshot uint64) (past *View, ok bool) {
 	s, ok := v.r.snapshot(snapshot)
 	if !ok || s.Going {
 		return nil, false
 	}
-	v.r.store() // which is released with v
+	v.r.store() // open the store's view now, so that v releases it
 	r := *v.r
 	r.past = snapshot
 	return &View{&r}, true
 }
 
-// MaxList is the greatest number of rows that one listing returns, but for those that give all
-// servers, sessions or tokens.
+// MaxList is the greatest number of rows that one listing returns. Listings of all servers,
+// sessions or tokens have no limit.
 const MaxList = 4096
 
-// Cluster returns the row of the cluster, which there is from Init on.
+// Cluster returns the cluster's row, which exists after Init.
 func (v *View) Cluster() (c Cluster, ok bool) { return v.r.cluster() }
 
-// Began returns the term of the first leader of the present incarnation; 0: the cluster was never
-// restored.
+// Began returns the term of the first leader of the current incarnation, or 0 if the cluster was
+// never restored.
 func (v *View) Began() (term uint64) {
 	if row := v.r.get(key(tBegan)); row != nil {
 		term = lastID(row)
@@ -48,7 +48,7 @@ func (v *View) Applied() uint64 { return v.r.m.sys.Applied }
 // Counters returns the totals.
 func (v *View) Counters() Counters { return v.r.m.sys.Counters }
 
-// Answered reports whether the answer to a command of a session is kept.
+// Answered reports whether the state holds the result of a session's command.
 func (v *View) Answered(sid lcfs.SessionID, seq uint64) bool {
 	return v.r.get(resultKey(sid, seq)) != nil
 }
@@ -58,9 +58,9 @@ func (v *View) Inode(ino lcfs.Ino) (meta.Inode, bool) {
 	return row(v.r, meta.Inodes.Key(ino), meta.ParseInode)
 }
 
-// Older returns inodes behind after whose records are sealed under an epoch of the volume's key
-// before this one, in order, at most limit. It looks at MaxList records at most; next is the
-// last of them, 0 at the end.
+// InodesBeforeEpoch returns, in order, at most limit inodes above after whose records are sealed
+// with a key epoch older than epoch. It examines at most MaxList records. next is the last inode
+// examined, or 0 at the end.
 func (v *View) InodesBeforeEpoch(epoch uint32, after lcfs.Ino, limit int) (inos []lcfs.Ino, next lcfs.Ino, looked int) {
 	v.r.scan(meta.Inodes.All(), meta.Inodes.Key(after+1), func(k, val []byte) bool {
 		if looked == MaxList || len(inos) == limit {
@@ -83,9 +83,9 @@ func (v *View) Dentry(parent lcfs.Ino, name []byte) (meta.Dentry, bool) {
 	return row(v.r, meta.DentryKey(parent, name), meta.ParseDentry)
 }
 
-// List returns the names of a directory that are larger than after (nil: from the first), in order,
-// at most limit. Others may follow behind last, unless that is nil. At a snapshot it passes by some
-// names at most that were made since, and so may return fewer, or none.
+// List returns, in order, at most limit names of a directory that are greater than after (nil: from
+// the first). If last is not nil, more names may follow it. At a snapshot, List skips only a
+// limited number of newer names per call, so it may return fewer names than limit, or none.
 func (v *View) List(parent lcfs.Ino, after []byte, limit int) (names []meta.Dentry, last []byte) {
 	prefix := meta.Dentries.Key(parent)
 	from := prefix
@@ -108,8 +108,8 @@ func (v *View) List(parent lcfs.Ino, after []byte, limit int) (names []meta.Dent
 	return names, last
 }
 
-// Extents returns the extents of one window of a file, from file offset from on, in order.
-// more: go on behind the last.
+// Extents returns the extents of one window of a file in order, from file offset from on. more
+// reports that further extents follow the last one.
 func (v *View) Extents(ino lcfs.Ino, window uint32, from int64) (extents []meta.Extent, more bool) {
 	start := int64(window) * lcfs.WindowSize
 	prefix := meta.Extents.Key(ino)
@@ -125,8 +125,8 @@ func (v *View) Extents(ino lcfs.Ino, window uint32, from int64) (extents []meta.
 	return extents, more
 }
 
-// EachExtent calls f for the next extents of all files from a place on, at most
-// MaxList. more: go on at next.
+// EachExtent calls f for at most MaxList extents of all files, starting at from. If more is true,
+// continue at next.
 func (v *View) EachExtent(from meta.ExtentKey, f func(ino lcfs.Ino, off int64, chunk lcfs.ChunkID)) (
 	next meta.ExtentKey, more bool) {
 	n := 0
@@ -141,16 +141,17 @@ func (v *View) EachExtent(from meta.ExtentKey, f func(ino lcfs.Ino, off int64, c
 	return next, more
 }
 
-// Window returns the record of a file's window, from index 1 on.
+// Window returns the record of a file's window. Window 0 has no record.
 func (v *View) Window(ino lcfs.Ino, index uint32) (meta.Window, bool) {
 	return row(v.r, meta.WindowKey(ino, index), meta.ParseWindow)
 }
 
-// Windows returns window records of a file, from index from on, in order, at most MaxList: all, or
-// those that were changed after a version of its inode, of which some may be missing (lately.go).
+// Windows returns at most MaxList window records of a file in order, from index from on. If version
+// is not 0, it returns only the windows that changed after this version of the inode, and may miss
+// some (recentwindows.go).
 func (v *View) Windows(ino lcfs.Ino, version uint64, from uint32) []meta.Window {
 	if version > 0 {
-		return v.r.m.lately.windows(v, ino, version, from)
+		return v.r.m.recent.windows(v, ino, version, from)
 	}
 	windows, _ := rows(v.r, meta.Windows.Key(ino), meta.WindowKey(ino, from), MaxList, meta.ParseWindow)
 	return windows
@@ -165,8 +166,8 @@ func (v *View) Xattrs(ino lcfs.Ino) []meta.Xattr {
 // Chunk returns a chunk's row.
 func (v *View) Chunk(id lcfs.ChunkID) (Chunk, bool) { return v.r.chunk(id) }
 
-// Redo returns the sealed bytes [off, off+length) of a chunk as far as the masters hold them: from
-// redoOff, which is not below off, without a gap. Nothing held: no bytes.
+// Redo returns the part of the sealed bytes [off, off+length) of a chunk that the masters hold. The
+// part begins at redoOff, which is not below off, and has no gap. It may be empty.
 func (v *View) Redo(id lcfs.ChunkID, off, length uint32) (redoOff uint32, redo []byte) {
 	end := uint64(off) + uint64(length)
 	v.r.scan(idKey(tRedo, uint64(id)), nil, func(k, val []byte) bool {
@@ -184,14 +185,14 @@ func (v *View) Redo(id lcfs.ChunkID, off, length uint32) (redoOff uint32, redo [
 	return redoOff, redo
 }
 
-// OpenChunks returns OPEN chunks, in order of their sessions and ids: those behind the
-// chunk after of a session.
+// OpenChunks returns OPEN chunks in the order of their sessions and ids, starting behind chunk
+// after of session sid.
 func (v *View) OpenChunks(sid lcfs.SessionID, after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tOpen), openKey(sid, after+1), limit)
 }
 
-// Unfinalized returns CLOSED chunks larger than after that have a WRITING replica: what the
-// leader orders to finalize.
+// Unfinalized returns CLOSED chunks above after that have a WRITING replica. The leader orders
+// their servers to finalize them.
 func (v *View) Unfinalized(after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tUnfin), idKey(tUnfin, uint64(after)+1), limit)
 }
@@ -240,8 +241,8 @@ func (v *View) Orphans(after lcfs.Ino, limit int) []Orphan {
 // Server returns one server.
 func (v *View) Server(id lcfs.ServerID) (Server, bool) { return v.r.server(id) }
 
-// Servers returns all servers, in order of their ids. All who ask get the same slice: it must never
-// be changed. The rows are read only after one has changed.
+// Servers returns all servers in the order of their ids. The slice is cached until a server's row
+// changes, and all callers share it: do not change it.
 func (v *View) Servers() []Server {
 	known := &v.r.m.servers
 	if known.Load() == nil {
@@ -251,17 +252,17 @@ func (v *View) Servers() []Server {
 	return *known.Load()
 }
 
-// Session returns a session that lives.
+// Session returns a live session.
 func (v *View) Session(sid lcfs.SessionID) (Session, bool) {
 	return row(v.r, key(tSession, sid[:]), parse[Session])
 }
 
-// Sessions returns all sessions that live.
+// Sessions returns all live sessions.
 func (v *View) Sessions() []Session {
 	return all(v.r, key(tSession), parse[Session])
 }
 
-// Ended returns the sessions that have ended since then.
+// Ended returns the sessions that have ended at since or later.
 func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
 	v.r.scan(key(tEnded), nil, func(key, val []byte) bool {
 		if int64(be.Uint64(val[1:])) >= since.UnixNano() {
@@ -272,19 +273,19 @@ func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
 	return sessions
 }
 
-// Asleep returns what each silent session had, as far as that was noted.
+// Asleep returns the notes of all silent sessions.
 func (v *View) Asleep() []PutSleepNote {
 	return all(v.r, key(tSleep), parse[PutSleepNote])
 }
 
 // Visits returns where each member has mounted the volume last.
 func (v *View) Visits() []LastMount {
-	return all(v.r, key(tVisit), parse[LastMount])
+	return all(v.r, key(tLastMount), parse[LastMount])
 }
 
 // Visit returns where a member has mounted the volume last.
 func (v *View) Visit(member [32]byte) (LastMount, bool) {
-	return row(v.r, key(tVisit, member[:]), parse[LastMount])
+	return row(v.r, key(tLastMount, member[:]), parse[LastMount])
 }
 
 // Understood reports whether all masters know a command.
@@ -293,14 +294,13 @@ func (v *View) SupportsCommand(cmd Command) bool { return v.r.newest() >= uint8(
 // Understands returns the greatest kind of command that all masters know, as far as the log says.
 func (v *View) CommandLevel() uint8 { return v.r.newest() }
 
-// Snapshots returns all snapshots, the oldest first, also those that have been dropped and are
-// being freed.
+// Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
 func (v *View) Snapshots() []Snapshot { return v.r.snapshots() }
 
-// Changed lists inodes that differ between two snapshots, or with to = 0 between one and now:
-// themselves, or what belongs to them. Some may be the same again, or come twice. It looks at
-// MaxList changes behind after at most; next is where to go on, nil at the end. ok = false:
-// one of the two is not there.
+// Changed lists the inodes whose records or other rows differ between two snapshots; to = 0 means
+// the current state. The list may have duplicates, and inodes that have changed back. One call
+// examines at most MaxList changes behind after; continue at next, which is nil at the end. ok is
+// false if one of the snapshots does not exist.
 func (v *View) Changed(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte, ok bool) {
 	if _, ok = v.At(from); ok && to != 0 {
 		_, ok = v.At(to)
@@ -311,7 +311,7 @@ func (v *View) Changed(from, to uint64, after []byte) (inos []lcfs.Ino, next []b
 	return inos, next, ok
 }
 
-// Schedule returns how snapshots are taken.
+// Schedule returns the schedule of snapshots.
 func (v *View) Schedule() Schedule { return v.r.schedule() }
 
 // Tokens returns the join tokens that are neither used nor dropped; some may have expired.
@@ -319,5 +319,5 @@ func (v *View) Tokens() []Token {
 	return all(v.r, key(tToken), parse[Token])
 }
 
-// Keyring returns the volume's keyring; ok = false: it is not formatted yet.
+// Keyring returns the volume's keyring. ok is false until the volume is formatted.
 func (v *View) Keyring() (Keyring, bool) { return row(v.r, tKeyring.All(), parse[Keyring]) }

@@ -25,7 +25,7 @@ func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
 	v.replace(key, v.encoded(row))
 }
 
-// Delete removes a row. If it is an extent, that was the last for which Use was called.
+// Delete removes a row. Before deleting an extent, the caller must call Use for that extent.
 func (v volume) Delete(key []byte) {
 	if table(key[0]) == meta.Extents {
 		v.noteUse(key, v.used, -1)
@@ -42,7 +42,7 @@ func (v volume) Last(from, below []byte, fresh bool) (key, row []byte) {
 // Empty reports whether no key begins with prefix.
 func (v volume) Empty(prefix []byte) bool { return len(v.keys(prefix, 1)) == 0 }
 
-// MayCreate reports whether the session may make an inode of this number.
+// MayCreate reports whether the session may create an inode with this number.
 func (v volume) MayCreate(ino lcfs.Ino) bool {
 	if ino == lcfs.RootIno {
 		return v.get(tKeyring.All()) != nil
@@ -51,7 +51,7 @@ func (v volume) MayCreate(ino lcfs.Ino) bool {
 	return owner != nil && bytes.Equal(owner[1:], v.sid[:])
 }
 
-// Use adds an extent to the live bytes of its chunk, or with by = -1 takes it away.
+// Use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent.
 func (v volume) Use(e *meta.Extent, by int64) (length uint32, ok bool) {
 	c := v.use(e, by)
 	if c == nil {
@@ -60,8 +60,8 @@ func (v volume) Use(e *meta.Extent, by int64) (length uint32, ok bool) {
 	return c.Length, c.State != ChunkDoomed
 }
 
-// countLinks counts a new inode, and keeps the row of one that has lost its last name. held are the
-// inodes that the session has open, sorted.
+// countLinks counts a new inode, and adds or deletes the Orphan row of an inode that has lost its
+// last name or gained one. held lists the inodes that the session has open, sorted.
 func (v volume) countLinks(n *meta.Change, held []lcfs.Ino) {
 	if n.Old.V == 0 {
 		v.counters().Inodes++

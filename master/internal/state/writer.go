@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// writer changes rows and totals. Rows go straight into the newest generation; revert takes them
-// back. For one goroutine, with Machine.mu held.
+// writer changes rows and totals. It writes rows straight into the newest generation, and revert
+// undoes that. One goroutine uses it, with Machine.mu held.
 type writer struct {
 	reader
 	undo []change // of rows, since the log entry began
@@ -38,7 +38,7 @@ func (w *writer) putRecord(key []byte, r record) {
 	w.put(key, bytes.Clone(w.buf))
 }
 
-// encoded returns a row of package meta.
+// encoded returns the bytes of a row of package meta.
 func (w *writer) encoded(r interface{ Append(dst []byte) []byte }) []byte {
 	w.buf = r.Append(w.buf[:0])
 	return bytes.Clone(w.buf)
@@ -61,8 +61,7 @@ func (w *writer) flag(key []byte, was, is bool) {
 	}
 }
 
-// revert takes back all changes of rows but the first n, and sets the rest of the state to what it
-// was then.
+// revert undoes all changes of rows after the first n, and resets the totals to before.
 func (w *writer) revert(n int, before sys) {
 	for _, c := range slices.Backward(w.undo[n:]) {
 		c.n.val = c.val

@@ -2,9 +2,9 @@ package state
 
 import "lcfs/pkg/lcfs"
 
-// written counts what commits have added to the replicas on each server since this master started.
-// It is no part of the state. A chunkserver tells only now and then how much room it has: what it
-// has taken since has to be known, too.
+// written counts the bytes that commits have added to the replicas on each server since this master
+// started. It is not replicated. A chunkserver reports its free space only now and then, so the
+// leader also needs the bytes written since the last report.
 type written map[lcfs.ServerID]int64
 
 func (w *written) note(c *Chunk, bytes uint32) {
@@ -16,6 +16,6 @@ func (w *written) note(c *Chunk, bytes uint32) {
 	}
 }
 
-// Written returns how many bytes commits have added to the replicas on a server, since some moment
-// before: only the difference between two answers means something.
+// Written returns a running count of the bytes that commits have added to the replicas on a server.
+// Only the difference between two results has a meaning.
 func (v *View) Written(id lcfs.ServerID) int64 { return v.r.m.written[id] }

@@ -12,8 +12,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// tree is what Fill makes: a directory with directories, which have the files. It gives its rows in
-// the order of their keys, so what is in one depends on its inode's number alone.
+// tree is the directory tree that Fill creates: a top directory with subdirectories, which hold the
+// files. It writes its rows in key order, so each row depends only on its inode's number.
 type tree struct {
 	*filler
 	first lcfs.Ino // the top; the directories follow, and then the files
@@ -46,7 +46,7 @@ func (f *filler) files() error {
 	})
 }
 
-// A directory and a file are counted from 0.
+// dir and file return the inode numbers of the i-th directory and file, counted from 0.
 func (t *tree) dir(i int) lcfs.Ino  { return t.first + 1 + lcfs.Ino(i) }
 func (t *tree) file(i int) lcfs.Ino { return t.first + 1 + lcfs.Ino(t.dirs+i) }
 
@@ -55,7 +55,7 @@ func (t *tree) row(key []byte, r interface{ Append(dst []byte) []byte }) error {
 	return t.put(key, t.buf)
 }
 
-// random fills b with what depends on an inode's number.
+// random fills b with bytes that depend only on ino and kind.
 func random(ino lcfs.Ino, kind uint64, b []byte) []byte {
 	rnd := rand.NewPCG(uint64(ino), kind)
 	for i := 0; i < len(b); i += 8 {
@@ -146,7 +146,7 @@ func (t *tree) inodes() error {
 	return nil
 }
 
-// inode puts an inode, and fills in what all have.
+// inode fills in the common fields of an inode and writes its row.
 func (t *tree) inode(n *meta.Inode) error {
 	n.FID, n.E, n.V, n.SID, n.Seq = fidOf(n.Ino), 1, 1, t.sid, uint64(n.Ino)
 	n.Mode |= 0o644
@@ -160,7 +160,7 @@ func (t *tree) inode(n *meta.Inode) error {
 	return t.row(meta.Inodes.Key(n.Ino), n)
 }
 
-// pieces calls f for all extents, one in each window of a file.
+// eachPiece calls f for all extents. A file has one extent in each window.
 func (t *tree) eachPiece(f func(file lcfs.Ino, window int, e *meta.Extent) error) error {
 	if t.Chunks == 0 {
 		return nil

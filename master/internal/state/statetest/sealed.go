@@ -9,7 +9,7 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// underRoot puts the tree into the root directory, whose record it leaves in t.root.
+// underRoot links the tree into the root directory, and stores the root's record in t.root.
 func (t *tree) underRoot() error {
 	var ok bool
 	t.View(func(v *state.View) { t.root, ok = v.Inode(lcfs.RootIno) })
@@ -28,7 +28,7 @@ func (t *tree) underRoot() error {
 	return t.row(meta.DentryKey(lcfs.RootIno, top.Name), &top)
 }
 
-// name seals a name of a directory.
+// name seals a name in a directory, and adds it to the directory's digest.
 func (t *tree) name(d *meta.Dentry, dir lcfs.FID, name string) (err error) {
 	if d.Name, err = t.Keys.SealName(dir, name); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (t *tree) name(d *meta.Dentry, dir lcfs.FID, name string) (err error) {
 	return nil
 }
 
-// rootInode puts the root directory's new record in the place of the old one.
+// rootInode replaces the root directory's record.
 func (t *tree) rootInode() error {
 	n := &t.root
 	n.V, n.SID, n.Seq = n.V+1, t.sid, uint64(n.Ino)

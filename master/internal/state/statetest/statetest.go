@@ -9,30 +9,30 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// Size says what Fill adds to a state.
+// Size lists the amounts that Fill adds to a state.
 type Size struct {
-	Servers  int // chunkservers, which live: Server names them
+	Servers  int // live chunkservers; Server returns their ids
 	Sessions int
 	Files    int // at least one for 1,024 chunks
-	// files in each directory; 0: 1,000
+	// PerDirectory is the number of files in each directory; 0 means 1,000.
 	PerDirectory int
-	// closed and full; each lies on Replicas chunkservers that live, or if 0 on as many as are set.
-	// Without chunks the files are empty.
+	// Chunks is the number of closed, full chunks. Each has replicas on Replicas live chunkservers;
+	// 0 means the cluster's setting. Without chunks, the files are empty.
 	Chunks   int
 	Replicas int
-	// What seals the files, so that mounts can use them, in the directory "made" of the root
-	// directory. nil: names and authenticators are random bytes, which only masters take.
-	// Chunks are never sealed.
+	// Keys seals the files, so that mounts can use them in the directory "made" below the root. If
+	// Keys is nil, names and authenticators are random bytes, which only masters accept. Chunks are
+	// never sealed.
 	Keys *seal.Keys
 }
 
 // Server returns the id of the i-th chunkserver, counted from 0.
 func Server(i int) lcfs.ServerID { return lcfs.ServerID(fmt.Sprintf("made-%05d", i)) }
 
-// Time is when all was made, in nanoseconds since 1970.
+// Time is the timestamp of everything that Fill creates, in nanoseconds since 1970.
 const Time = 1_700_000_000_000_000_000
 
-// Fill adds to a state in which there is a cluster. No log entry may be applied meanwhile.
+// Fill adds rows to a state that has a cluster. No log entry may be applied meanwhile.
 func Fill(m *state.Machine, size Size) error {
 	f := &filler{Machine: m, Size: size, rnd: rand.NewChaCha8([32]byte{1})}
 	if size.Replicas == 0 {
@@ -57,8 +57,8 @@ type filler struct {
 	*state.Machine
 	Size
 	rnd *rand.ChaCha8
-	sid lcfs.SessionID // has made everything
-	// the others follow
+	sid lcfs.SessionID // the session that creates everything
+	// the other chunks have the following ids
 	firstChunk lcfs.ChunkID
 }
 
@@ -89,7 +89,7 @@ func (f *filler) servers() error {
 	})
 }
 
-// sessions begins one more than was asked for, which makes the files.
+// sessions begins the requested sessions, and one more that creates the files.
 func (f *filler) sessions() error {
 	return f.do(f.Sessions+1, func(i int) state.Command {
 		s := state.Session{Client: fmt.Sprintf("made-%d", i), Host: fmt.Sprintf("host-%d", i), MountPoint: "/mnt"}
@@ -105,13 +105,13 @@ func (f *filler) end() error {
 
 func (f *filler) random(b []byte) { _, _ = f.rnd.Read(b) }
 
-// pieces is the number of extents: each file has one at least, and each chunk.
+// pieces returns the number of extents. Each file and each chunk has at least one.
 func (f *filler) pieces() int { return max(f.Files, f.Chunks) }
 
 // firstOf returns the first of all pieces that belongs to the i-th of n files or chunks.
 func (f *filler) firstOf(i, n int) int { return (i*f.pieces() + n - 1) / n }
 
-// piece returns how long pieces are, in a file and in a chunk.
+// piece returns the length of a piece in a file and in a chunk.
 func (f *filler) piece() (plain, sealed uint32) {
 	plain = uint32(lcfs.WindowSize / max(1, (f.pieces()+f.Chunks-1)/f.Chunks))
 	return plain, plain + (plain+lcfs.BlockSize-1)/lcfs.BlockSize*lcfs.BlockOverhead
@@ -147,7 +147,7 @@ func (f *filler) chunks() error {
 	return nil
 }
 
-// chunk makes the i-th chunk. Each server has some with each other one.
+// chunk creates the i-th chunk. Over all chunks, every server shares some with every other server.
 func (f *filler) chunk(l *state.Loader, i int, on []lcfs.ServerID) lcfs.ChunkID {
 	open := &state.OpenChunk{E: 1, Suite: seal.SuiteAES256GCM}
 	f.random(open.Salt[:])

@@ -6,10 +6,10 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// skipped is how many chunk ids and inode numbers may have been given since the backup.
+// skipped bounds the chunk ids and inode numbers that the masters may have used since the backup.
 const skipped = 1 << 32
 
-func (t *tx) restored(k *BeginIncarnation) *Result {
+func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	cluster, _ := t.cluster()
 	if k.Incarnation <= cluster.Incarnation {
 		return refuse(lcfs.Exist, "that incarnation has been")
@@ -33,15 +33,16 @@ func (t *tx) restored(k *BeginIncarnation) *Result {
 	for _, row := range t.keys(key(tSession), math.MaxInt) {
 		t.endSession(lcfs.SessionID(row[1:]))
 	}
-	t.delAll(t.keys(key(tToken), math.MaxInt)) // some have been used
+	t.delAll(t.keys(key(tToken), math.MaxInt)) // some may have been used since the backup
 	if k.Keyring.Serial > 0 {
 		t.putRecord(tKeyring.All(), &k.Keyring)
 	}
 	return &Result{}
 }
 
-// reopened closes a chunk that has probably grown since. Its replicas are not truncated: they get
-// an epoch that no server has, so that no order reaches what is there, and are made anew from it.
+// reopened closes a chunk that has probably grown since the backup. Its replicas must not be
+// truncated, so they become STALE with an epoch that no server has. No order then reaches the
+// stored files, and repair rebuilds the replicas from them.
 func (t *tx) reopened(c *Chunk) {
 	t.close(c)
 	if c.Live == 0 && c.Kept == 0 {
