@@ -40,7 +40,7 @@ var layers = []struct {
 var soleImporters = map[string][]string{
 	"github.com/hanwen/go-fuse": {"fs/internal/fusefs", "test/nullfs", "test/lossfs", "test/conformance"},
 	"github.com/hashicorp/raft": {"master/internal/consensus"},
-	"go.etcd.io/bbolt":          {"master/internal/state"},
+	"go.etcd.io/bbolt":          {"master/internal/state/boltstore"},
 	"github.com/hashicorp/serf": {"pkg/member"},
 	"filippo.io/age":            {"pkg/keys"},
 	"google.golang.org/grpc":    {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session"},
@@ -91,8 +91,8 @@ func TestCheckImports(t *testing.T) {
 		{"subpackage of a library", []pkg{{ImportPath: "lcfs/fs",
 			Imports: []string{"github.com/hanwen/go-fuse/v2/fuse"}}},
 			"lcfs/fs must not import github.com/hanwen/go-fuse/v2/fuse"},
-		{"allowed importer", []pkg{{ImportPath: "lcfs/master/internal/state", Imports: []string{"go.etcd.io/bbolt"}}},
-			""},
+		{"allowed importer", []pkg{{ImportPath: "lcfs/master/internal/state/boltstore",
+			Imports: []string{"go.etcd.io/bbolt"}}}, ""},
 		{"unknown folder", []pkg{{ImportPath: "lcfs/pkg/util"}}, "lcfs/pkg/util belongs to no layer"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

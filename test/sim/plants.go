@@ -92,7 +92,7 @@ var plants = []plant{
 		"if o.SID != sid {", "if !PLANTED && o.SID != sid {"},
 	{"a mount keeps its leases on locks over a hello", "fs/internal/ops/lock.go",
 		"for file := range h.uses {", "for file := range h.uses { if PLANTED { break }"},
-	{"the state is not synced", state + "store.go",
+	{"the state is not synced", state + "boltstore/store.go",
 		"FreelistType:    bbolt.FreelistMapType,", "FreelistType: bbolt.FreelistMapType, NoSync: PLANTED,"},
 	{"a master votes before it has asked the others", consensus + "arrival.go",
 		"if majority && time.Since(since) >= wait*n.cfg.Heartbeat {",

@@ -51,10 +51,10 @@ func (m *Machine) fetchAll(rows func() [][]byte) {
 	m.mu.RLock()
 	s := m.store
 	m.mu.RUnlock()
-	if !s.cold() {
+	if s.Size() <= memory()/2 {
 		return
 	}
-	s.prefetchPages(rows())
+	s.PrefetchPages(rows())
 }
 
 // appendReads appends the keys of the rows that a command names.

@@ -1,13 +1,11 @@
 package state
 
 import (
-	"bytes"
-	"os"
-	"path/filepath"
-	"slices"
+	"math"
 	"sync"
 	"testing"
 
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -19,35 +17,35 @@ type coldStore struct {
 	locked  map[string]bool // guarded by mu: keys that were not fetched
 }
 
-func (s *coldStore) cold() bool { return true }
+func (s *coldStore) Size() int64 { return math.MaxInt64 }
 
-func (s *coldStore) read() (storeView, error) {
-	v, err := s.store.read()
+func (s *coldStore) Read() (boltstore.View, error) {
+	v, err := s.store.Read()
 	return &coldView{v, s}, err
 }
 
 type coldView struct {
-	storeView
+	boltstore.View
 	s *coldStore
 }
 
-func (s *coldStore) prefetchPages(keys [][]byte) {
+func (s *coldStore) PrefetchPages(keys [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, key := range keys {
 		s.fetched++
 		s.locked[string(key)] = false
 	}
-	s.store.prefetchPages(keys)
+	s.store.PrefetchPages(keys)
 }
 
-func (v *coldView) get(key []byte) []byte {
+func (v *coldView) Get(key []byte) []byte {
 	v.s.mu.Lock()
 	defer v.s.mu.Unlock()
 	if _, fetched := v.s.locked[string(key)]; !fetched {
 		v.s.locked[string(key)] = true
 	}
-	return v.storeView.get(key)
+	return v.View.Get(key)
 }
 
 // TestFetch counts the rows that commands have to wait for while all others wait for them: few,
@@ -132,58 +130,5 @@ func TestFetchWritten(t *testing.T) {
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// TestBring looks for rows, and for keys between them, in a store whose pages have three levels:
-// bring reads just the pages that have them.
-func TestBring(t *testing.T) {
-	s, err := openBolt(filepath.Join(t.TempDir(), fileName))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
-	var keys [][]byte
-	err = s.write(func(b batch) error {
-		for i := range uint64(20_000) {
-			keys = append(keys, idKey(tChunk, 2*i), idKey(tChunk, 2*i+1))
-			if err := b.put(keys[2*i], make([]byte, 100)); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	tx, err := s.db.Begin(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = tx.Rollback() }()
-	f, err := os.Open(s.db.Path())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	pages, err := readTree(f, false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	found := 0
-	leaves := s.leaves(tx, keys)
-	for _, id := range leaves {
-		for _, key := range pages.load(id, pageLeaf).keys(nil, nil) {
-			if _, ok := slices.BinarySearchFunc(keys, key, bytes.Compare); ok {
-				found++
-			}
-		}
-	}
-	if found != len(keys)/2 || len(s.leaves(tx, keys[7:8])) != 1 {
-		t.Errorf("%d of %d rows were found, on %d pages", found, len(keys)/2, len(leaves))
-	}
-	s.prefetchPages(keys[:2])
-	if !s.recent.has(leaves[0]) || s.recent.has(leaves[1]) {
-		t.Error("what was brought is not remembered, or other pages are")
 	}
 }

@@ -1,20 +1,14 @@
 package state
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime/debug"
 	"syscall"
 	"time"
-	"unsafe"
 
-	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
-	"golang.org/x/sys/unix"
-
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -80,96 +74,15 @@ func removeIntactMark(path string) error {
 	return disk.SyncDir(filepath.Dir(path))
 }
 
-// look looks at the next rows, at most limit, and in the end at the sum. more is false then, and if
-// it finds damage: kind Corrupt.
-func (s *boltStore) look(limit int) (more bool, err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true)) // the file is mapped
-	err = s.db.View(func(tx *bbolt.Tx) error {               // so that nobody has to wait for the disk
-		return try(func() { sumFrom(tx, s.seen, limit, s.ahead.read) })
-	})
-	if err != nil {
-		return false, lcfs.E("check state", lcfs.Corrupt, err)
-	}
-	s.writing.Lock()
-	defer s.writing.Unlock()
-	err = s.db.View(func(tx *bbolt.Tx) error {
-		return try(func() {
-			sum, next := sumFrom(tx, s.seen, limit, func([]byte) {})
-			s.seen, s.seenSum = next, s.seenSum+sum
-			if more = next != nil; more {
-				return
-			}
-			if s.seenSum != be.Uint64(tx.Bucket(sumName).Get(sumName)) {
-				panic(otherRows)
-			}
-			s.seenSum = 0
-		})
-	})
-	if err != nil {
-		return false, lcfs.E("check state", lcfs.Corrupt, err)
-	}
-	return more, nil
-}
-
-// ahead has the kernel read many pages at once where they follow one another in the file, as most
-// do: bbolt wants it to read each alone, which suits commands.
-type ahead struct {
-	end  uintptr // of what was asked for, in memory
-	size uintptr
-}
-
-const maxAhead = 1 << 20
-
-// begin is told of a row that has been read, before those behind it.
-func (a *ahead) begin(key []byte) { a.next(address(key)) }
-
-func address(key []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(key))) }
-
-// read is told of all rows in order.
-func (a *ahead) read(key []byte) {
-	if at, size := a.next(address(key)); size > 0 {
-		_, _, _ = unix.Syscall(unix.SYS_MADVISE, at, size, unix.MADV_WILLNEED) // it is advice
-	}
-}
-
-// next returns what to ask for now that a row is read; size 0: nothing.
-func (a *ahead) next(row uintptr) (at, size uintptr) {
-	page := uintptr(os.Getpagesize())
-	at = row &^ (page - 1)
-	switch {
-	case at-(a.end-a.size) < a.size:
-		return 0, 0
-	case at-a.end <= a.size:
-		a.size = min(2*a.size, maxAhead)
-	default:
-		a.size = page
-	}
-	a.end = at + a.size
-	return at, a.size
-}
-
-// sumFrom adds up rows from a key on, and calls each before it reads one. next is the one behind
-// them, nil at the end.
-func sumFrom(tx *bbolt.Tx, from []byte, limit int, each func(key []byte)) (sum uint64, next []byte) {
-	c := tx.Bucket(bucketName).Cursor()
-	key, val := c.Seek(from)
-	for ; key != nil && limit > 0; limit-- {
-		each(key)
-		sum += rowSum(key, val)
-		key, val = c.Next()
-	}
-	return sum, bytes.Clone(key)
-}
-
 const verifyStep = 4096
 
 // verifyRows verifies all rows while the state is in use, and then writes the intact mark. It works
 // for at most a twentieth of the time.
-func (m *Machine) verifyRows(s *boltStore) {
+func (m *Machine) verifyRows(s *boltstore.Store) {
 	for {
 		from := time.Now()
-		more, err := s.look(verifyStep)
-		if errors.Is(err, bolterrors.ErrDatabaseNotOpen) { // Restore has replaced the store
+		more, err := s.Verify(verifyStep)
+		if errors.Is(err, boltstore.ErrClosed) { // Restore has replaced the store
 			return
 		}
 		if err != nil {

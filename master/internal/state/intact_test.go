@@ -10,14 +10,15 @@ import (
 	"runtime"
 	"testing"
 
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 )
 
-// TestLook looks at rows while they change, and then at damaged ones.
-func TestLook(t *testing.T) {
+// TestVerify verifies rows while they change, and then damaged ones.
+func TestVerify(t *testing.T) {
 	w := newWorkload(t, 11)
 	defer func() { _ = w.m.Close() }()
-	s := w.m.store.(*boltStore)
+	s := w.m.store.(*boltstore.Store)
 	for more, steps := true, 0; more || steps < 3; steps++ {
 		for range 60 {
 			w.step()
@@ -26,85 +27,17 @@ func TestLook(t *testing.T) {
 			t.Fatal(err)
 		}
 		var err error
-		if more, err = s.look(100); err != nil {
+		if more, err = s.Verify(100); err != nil {
 			t.Fatalf("after %d steps: %v", steps, err)
 		}
 	}
 	scribble(t, filepath.Join(w.m.cfg.Dir, fileName), func(b []byte) { b[bytes.LastIndex(b, []byte("auth"))]++ })
 	var err error
 	for more := true; more; {
-		more, err = s.look(100)
+		more, err = s.Verify(100)
 	}
 	if lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("damage was not found: %v", err)
-	}
-}
-
-// TestLookAhead counts how often the kernel is asked for pages, and for how many.
-func TestLookAhead(t *testing.T) {
-	const pages = 10_000
-	page := uintptr(os.Getpagesize())
-	for _, test := range []struct {
-		name        string
-		step        uintptr // from one leaf to the next, in pages
-		asked, most uintptr
-	}{
-		{"in order", 1, pages/(maxAhead/page) + 10, pages + maxAhead/page},
-		{"with gaps", 2, 2*pages/(maxAhead/page) + 10, 2*pages + maxAhead/page},
-		{"in no order", pages - 7777, pages, pages},
-	} {
-		var a ahead
-		asked, all, place := uintptr(0), uintptr(0), uintptr(0)
-		for range pages {
-			for row := range uintptr(3) {
-				if at, size := a.next((1<<20+place)*page + 16 + row*100); size > 0 {
-					asked, all = asked+1, all+size/page
-					if at != (1<<20+place)*page {
-						t.Fatalf("%s: asked for %#x, where page %d is read", test.name, at, place)
-					}
-				}
-			}
-			if place += test.step; test.step > 2 {
-				place %= pages
-			}
-		}
-		if asked > test.asked || all > test.most {
-			t.Errorf("%s: asked %d times, for %d pages of %d", test.name, asked, all, pages)
-		}
-	}
-}
-
-// TestReadAhead goes through many rows, which lie in order, as for a snapshot.
-func TestReadAhead(t *testing.T) {
-	path := filepath.Join(t.TempDir(), fileName)
-	b, err := newBuilder(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range uint64(10_000) {
-		if err := b.put(be.AppendUint64(nil, i), make([]byte, 100)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := b.finish(); err != nil {
-		t.Fatal(err)
-	}
-	s, err := openBolt(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.close()
-	v, err := s.read()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer v.release()
-	c := v.seek(nil).(*boltCursor)
-	for c.key != nil {
-		c.next()
-	}
-	if pages := c.ahead.size / uintptr(os.Getpagesize()); pages < 64 {
-		t.Errorf("the kernel was asked for %d pages at a time", pages)
 	}
 }
 
@@ -153,14 +86,14 @@ func TestDamageBehind(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, fileName), b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s, err := openWhole(filepath.Join(dir, fileName), false)
+		s, err := boltstore.Open(filepath.Join(dir, fileName), false)
 		if err != nil { // it lies above the rows
 			continue
 		}
 		for more := true; more; {
-			more, err = s.look(100)
+			more, err = s.Verify(100)
 		}
-		if cerr := s.close(); cerr != nil {
+		if cerr := s.Close(); cerr != nil {
 			t.Fatal(cerr)
 		}
 		if err != nil {
@@ -233,7 +166,7 @@ func TestDeadProcess(t *testing.T) {
 	die := func() {
 		close(m.stop)
 		m.running.Wait()
-		if err := m.store.close(); err != nil {
+		if err := m.store.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"path/filepath"
 
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -62,7 +63,7 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	}
 	m.writing.Lock()
 	defer m.writing.Unlock()
-	b, err := newBuilder(filepath.Join(m.cfg.Dir, fileName+newSuffix))
+	b, err := boltstore.NewBuilder(filepath.Join(m.cfg.Dir, fileName+newSuffix))
 	if err != nil {
 		return err
 	}
@@ -71,7 +72,7 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 	oldKey, oldVal, more := old()
 	below := func(next []byte) (err error) { // puts the old rows before next; nil: all
 		for ; err == nil && more && (next == nil || string(oldKey) < string(next)); oldKey, oldVal, more = old() {
-			err = b.put(oldKey, oldVal)
+			err = b.Put(oldKey, oldVal)
 		}
 		return err
 	}
@@ -82,16 +83,16 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 		if more && string(oldKey) == string(key) {
 			oldKey, oldVal, more = old()
 		}
-		return b.put(key, val)
+		return b.Put(key, val)
 	})
 	if err == nil {
 		err = below(nil)
 	}
 	if err != nil {
-		b.abandon()
+		b.Abandon()
 		return err
 	}
-	if err := b.finish(); err != nil {
+	if err := b.Finish(); err != nil {
 		return err
 	}
 	return m.swap()
@@ -99,13 +100,13 @@ func (m *Machine) LoadFiles(inodes uint64, fill func(put func(key, val []byte) e
 
 // stored lists the rows of the store.
 func (m *Machine) stored(yield func(key, val []byte) bool) {
-	v, err := m.store.read()
+	v, err := m.store.Read()
 	if err != nil {
 		panic(err)
 	}
-	defer v.release()
-	for c := v.seek(nil); ; c.next() {
-		if key, val := c.row(); key == nil || !yield(key, val) {
+	defer v.Release()
+	for c := v.Seek(nil); ; c.Next() {
+		if key, val := c.Row(); key == nil || !yield(key, val) {
 			return
 		}
 	}

@@ -2,7 +2,6 @@ package state
 
 import (
 	"errors"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"lcfs/master/internal/consensus"
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -160,12 +160,12 @@ func Open(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, lcfs.E("open state", lcfs.Other, err)
 	}
-	s, err := openWhole(path, !intact)
+	s, err := boltstore.Open(path, !intact)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
 		cfg.Log.Warn("the state is damaged and is made anew from the log", "file", path, "kept", path+damagedSuffix,
 			"err", err)
 		if err = os.Rename(path, path+damagedSuffix); err == nil {
-			s, err = openBolt(path)
+			s, err = boltstore.OpenUnchecked(path)
 		}
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func Open(cfg Config) (*Machine, error) {
 	m.flushed = sync.NewCond(&m.mu)
 	m.tx = &tx{history: newHistory(m), step: freeStep, page: sweepStep}
 	if err := m.use(s); err != nil {
-		return nil, errors.Join(err, s.close())
+		return nil, errors.Join(err, s.Close())
 	}
 	m.running.Go(m.write)
 	if intact {
@@ -199,13 +199,13 @@ func Remove(dir string) error {
 
 // use replaces the store, and drops the overlay.
 func (m *Machine) use(s store) error {
-	v, err := s.read()
+	v, err := s.Read()
 	if err != nil {
 		return lcfs.E("open state", lcfs.IO, err)
 	}
-	defer v.release()
+	defer v.Release()
 	var next sys
-	if row := v.get(key(tSys)); row != nil {
+	if row := v.Get(key(tSys)); row != nil {
 		if next, err = parseSys(row); err != nil {
 			return lcfs.E("open state", lcfs.Other, err)
 		}
@@ -224,7 +224,7 @@ func (m *Machine) use(s store) error {
 func (m *Machine) Close() error {
 	close(m.stop)
 	m.running.Wait()
-	err := errors.Join(m.flush(), m.store.close())
+	err := errors.Join(m.flush(), m.store.Close())
 	if err != nil || m.damaged.Load() {
 		return errors.Join(err, removeIntactMark(filepath.Join(m.cfg.Dir, fileName)))
 	}
@@ -349,20 +349,13 @@ func (m *Machine) write() {
 		case <-m.wake:
 		}
 		err := m.flush()
-		if err != nil && !isFull(err) {
+		if err != nil && !boltstore.IsFull(err) {
 			m.fatal(err)
 		}
 		if full := err != nil; m.noRoom.Swap(full) != full {
 			m.cfg.Log.Warn("disk of the masters' state", "full", full, "err", err)
 		}
 	}
-}
-
-// isFull reports whether the disk had no room for the overlay, which can be tried again; after a
-// failed sync nothing can.
-func isFull(err error) bool {
-	var write *fs.PathError
-	return errors.As(err, &write) && lcfs.KindOf(write) == lcfs.NoSpace
 }
 
 // freeze begins a new generation and returns the older ones, which can now be read without mu. The
@@ -403,7 +396,7 @@ func (m *Machine) writeFrozen() error {
 		m.fetchAll(g.keys)
 		err := m.cfg.Fault.At("state.checkpoint")
 		if err == nil {
-			err = s.write(g.write)
+			err = s.Write(g.write)
 		}
 		if err == nil {
 			err = m.cfg.Fault.At("state.checkpointed")
@@ -421,15 +414,15 @@ func (m *Machine) writeFrozen() error {
 }
 
 // write puts all rows of a frozen generation, in order.
-func (g *generation) write(b batch) error {
+func (g *generation) write(b boltstore.Batch) error {
 	for n := g.head.next[0]; n != nil; n = n.next[0] {
 		var err error
 		switch {
 		case n.val == nil:
 		case len(n.val) == 0:
-			err = b.del([]byte(n.key))
+			err = b.Delete([]byte(n.key))
 		default:
-			err = b.put([]byte(n.key), n.val)
+			err = b.Put([]byte(n.key), n.val)
 		}
 		if err != nil {
 			return err

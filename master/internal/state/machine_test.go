@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lcfs/master/internal/consensus"
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -140,9 +141,9 @@ type busyStore struct {
 	meanwhile func()
 }
 
-func (s *busyStore) write(f func(b batch) error) error {
+func (s *busyStore) Write(f func(b boltstore.Batch) error) error {
 	s.meanwhile()
-	return s.store.write(f)
+	return s.store.Write(f)
 }
 
 func (m *Machine) setStore(s store) {
@@ -203,7 +204,7 @@ func TestFullDisk(t *testing.T) {
 	})
 	for range 10 {
 		w.step()
-		if err := w.m.flush(); !isFull(err) {
+		if err := w.m.flush(); !boltstore.IsFull(err) {
 			t.Fatal(err)
 		}
 	}
@@ -231,7 +232,7 @@ type fullStore struct {
 	tries chan struct{}
 }
 
-func (s fullStore) write(func(b batch) error) error {
+func (s fullStore) Write(func(b boltstore.Batch) error) error {
 	select {
 	case s.tries <- struct{}{}:
 	default:
@@ -385,20 +386,20 @@ type countingStore struct {
 }
 
 type countingView struct {
-	storeView
+	boltstore.View
 	reads *int
 }
 
-func (s countingStore) read() (storeView, error) {
-	v, err := s.store.read()
+func (s countingStore) Read() (boltstore.View, error) {
+	v, err := s.store.Read()
 	return countingView{v, s.reads}, err
 }
 
-func (v countingView) get(key []byte) []byte {
+func (v countingView) Get(key []byte) []byte {
 	if table(key[0]) == meta.Inodes {
 		*v.reads++
 	}
-	return v.storeView.get(key)
+	return v.View.Get(key)
 }
 
 // TestRedoLimits fills a chunk's redo, and then the cluster's.
@@ -534,19 +535,19 @@ type countedStore struct {
 }
 
 type countedBatch struct {
-	batch
+	boltstore.Batch
 	rows int
 }
 
-func (b *countedBatch) put(key, val []byte) error {
+func (b *countedBatch) Put(key, val []byte) error {
 	b.rows++
-	return b.batch.put(key, val)
+	return b.Batch.Put(key, val)
 }
 
-func (s *countedStore) write(f func(b batch) error) error {
+func (s *countedStore) Write(f func(b boltstore.Batch) error) error {
 	<-s.hold
-	return s.store.write(func(b batch) error {
-		counted := &countedBatch{batch: b}
+	return s.store.Write(func(b boltstore.Batch) error {
+		counted := &countedBatch{Batch: b}
 		err := f(counted)
 		s.most = max(s.most, counted.rows)
 		return err

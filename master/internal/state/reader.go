@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -12,18 +13,18 @@ import (
 // Machine.mu.
 type reader struct {
 	m    *Machine
-	past uint64    // a snapshot that rows of the volume are read from; 0: the present
-	base storeView // opened when first needed
+	past uint64         // a snapshot that rows of the volume are read from; 0: the present
+	base boltstore.View // opened when first needed
 	// m.flushes when base was opened. A later flush drops generations whose rows base lacks.
 	own int
 }
 
-func (r *reader) store() storeView {
+func (r *reader) store() boltstore.View {
 	if r.base != nil && r.own == r.m.flushes {
 		return r.base
 	}
 	r.release()
-	base, err := r.m.store.read()
+	base, err := r.m.store.Read()
 	if err != nil {
 		panic(lcfs.E("read state", lcfs.IO, err))
 	}
@@ -33,7 +34,7 @@ func (r *reader) store() storeView {
 
 func (r *reader) release() {
 	if r.base != nil {
-		r.base.release()
+		r.base.Release()
 		r.base = nil
 	}
 }
@@ -55,7 +56,7 @@ func (r *reader) now(key []byte) []byte {
 			return n.val
 		}
 	}
-	return bytes.Clone(r.store().get(key))
+	return bytes.Clone(r.store().Get(key))
 }
 
 // scan calls f in order for each row whose key begins with prefix, starting at from (nil: the
@@ -86,15 +87,15 @@ func (r *reader) scanNow(prefix, from []byte, f func(key, val []byte) bool) {
 
 // merge calls f for each row of gens (newest last) laid over base. stored tells f that val is
 // memory of base.
-func merge(gens []*generation, base storeView, from []byte, f func(key, val []byte, stored bool) bool) {
+func merge(gens []*generation, base boltstore.View, from []byte, f func(key, val []byte, stored bool) bool) {
 	nodes := make([]*node, len(gens))
 	for i, g := range gens {
 		nodes[i] = g.seek(from)
 	}
-	c := base.seek(from)
+	c := base.Seek(from)
 	var key []byte
 	for {
-		stored, val := c.row()
+		stored, val := c.Row()
 		least := -1 // of nodes: the newest with the smallest key
 		for i, n := range nodes {
 			if n != nil && (least < 0 || n.key <= nodes[least].key) {
@@ -105,7 +106,7 @@ func merge(gens []*generation, base storeView, from []byte, f func(key, val []by
 			if stored == nil || !f(stored, val, true) {
 				return
 			}
-			c.next()
+			c.Next()
 			continue
 		}
 		key = append(key[:0], nodes[least].key...)
@@ -114,7 +115,7 @@ func merge(gens []*generation, base storeView, from []byte, f func(key, val []by
 			if over == nil && !f(stored, val, true) {
 				return
 			}
-			c.next()
+			c.Next()
 		}
 		if len(over) > 0 && !f(key, over, false) {
 			return
@@ -145,9 +146,9 @@ func (r *reader) last(from, below []byte, fresh bool) (key, val []byte) {
 	for key = below; ; {
 		var best []byte
 		if !fresh {
-			c := r.store().seek(key)
-			c.prev()
-			best, _ = c.row()
+			c := r.store().Seek(key)
+			c.Prev()
+			best, _ = c.Row()
 		}
 		for _, g := range gens {
 			if n := g.below(key, nil); n.key > string(best) {

@@ -12,6 +12,7 @@ import (
 	"lukechampine.com/blake3"
 
 	"lcfs/master/internal/consensus"
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -22,12 +23,11 @@ import (
 const (
 	snapshotMagic   = "LCFSSNAP"
 	snapshotVersion = 1
-	maxRow          = 1 << 20
 )
 
 type stateSnapshot struct {
 	gens []*generation
-	base storeView
+	base boltstore.View
 }
 
 // Snapshot captures the current state without copying it: it freezes the overlay and opens a view
@@ -35,14 +35,14 @@ type stateSnapshot struct {
 func (m *Machine) Snapshot() (consensus.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	base, err := m.store.read()
+	base, err := m.store.Read()
 	if err != nil {
 		return nil, lcfs.E("snapshot", lcfs.IO, err)
 	}
 	return &stateSnapshot{m.freeze(), base}, nil
 }
 
-func (s *stateSnapshot) Release() { s.base.release() }
+func (s *stateSnapshot) Release() { s.base.Release() }
 
 func (s *stateSnapshot) Stream(w io.Writer) error {
 	if err := s.write(w); err != nil {
@@ -116,7 +116,7 @@ func (m *Machine) swap() error {
 		return lcfs.E("restore state", lcfs.Other, err)
 	}
 	m.running.Go(func() { // a raft snapshot may still be reading the old store
-		if err := old.close(); err != nil {
+		if err := old.Close(); err != nil {
 			m.cfg.Log.Warn("close the replaced state", "err", err)
 		}
 	})
@@ -131,7 +131,7 @@ func replace(path string) (store, error) {
 	if err := disk.SyncDir(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
-	return openBolt(path)
+	return boltstore.OpenUnchecked(path)
 }
 
 // fillStore builds a synced store from a raft snapshot.
@@ -141,20 +141,20 @@ func fillStore(path string, r io.Reader) error {
 		return err
 	}
 	defer rows.z.Close()
-	b, err := newBuilder(path)
+	b, err := boltstore.NewBuilder(path)
 	if err != nil {
 		return err
 	}
 	for {
 		key, val, err := rows.next()
 		if err == nil && key == nil {
-			return b.finish()
+			return b.Finish()
 		}
 		if err == nil {
-			err = b.put(key, val)
+			err = b.Put(key, val)
 		}
 		if err != nil {
-			b.abandon()
+			b.Abandon()
 			return err
 		}
 	}
@@ -201,7 +201,7 @@ func (s *snapshotReader) next() (key, val []byte, err error) {
 			return nil, nil, err
 		}
 		vlen := be.Uint32(n)
-		if vlen == 0 || vlen > maxRow {
+		if vlen == 0 || vlen > boltstore.MaxValue {
 			return nil, nil, lcfs.Errorf(op, lcfs.Corrupt, "a row of %d bytes", vlen)
 		}
 		row, err := s.read(klen + int(vlen))

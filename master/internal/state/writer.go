@@ -2,8 +2,9 @@ package state
 
 import (
 	"bytes"
-	"hash/crc32"
 	"slices"
+
+	"lcfs/master/internal/state/boltstore"
 )
 
 // writer changes rows and totals. It writes rows straight into the newest generation, and revert
@@ -24,7 +25,7 @@ func (w *writer) put(key, val []byte) {
 	g := w.m.gens[len(w.m.gens)-1]
 	n := g.node(key)
 	g.size += len(val)
-	w.m.sys.Sum += rowSum(key, val)
+	w.m.sys.Sum += boltstore.RowSum(key, val)
 	w.undo = append(w.undo, change{n, n.val})
 	n.val = val
 	if table(key[0]) == tServer {
@@ -73,13 +74,3 @@ func (w *writer) revert(n int, before sys) {
 }
 
 func (w *writer) counters() *Counters { return &w.m.sys.Counters }
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// rowSum returns the checksum of a row, by which masters find that their states differ by mistake.
-// Sums of rows can be added in any order.
-func rowSum(key, val []byte) uint64 {
-	sum := uint64(crc32.Checksum(key, castagnoli))<<32 | uint64(crc32.Checksum(val, castagnoli))
-	// an odd number without a pattern: 2^64 divided by the golden ratio
-	return sum * 0x9e3779b97f4a7c15
-}

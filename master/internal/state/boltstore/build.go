@@ -1,24 +1,25 @@
-package state
+package boltstore
 
 import (
 	"errors"
 	"os"
 )
 
-// builder makes a store from rows that come in order: it writes each page once, one after another,
-// which takes a third of the processor time of transactions. For one goroutine.
-type builder struct {
+// Builder creates a store from rows in key order. It writes each page once, sequentially, which
+// takes a third of the processor time of transactions. One goroutine uses it, and ends with Finish
+// or Abandon.
+type Builder struct {
 	f        *os.File
 	pageSize int
-	next     uint64   // page
+	next     uint64   // id of the next page
 	levels   []*level // the leaves first
 	out      []byte   // the last pages before next, not written yet
-	spare    []byte   // those before, which are being written until written says how that went
+	spare    []byte   // the pages before out, in use until their write reports on written
 	written  chan error
 	sum      uint64
 }
 
-// level has the page of it that is being filled.
+// level holds the page that is being filled on one level of the tree.
 type level struct {
 	page
 	first []byte // key
@@ -26,22 +27,22 @@ type level struct {
 
 const buildAhead = 1 << 20 // bytes that are written at once
 
-// newBuilder makes the file, or empties it.
-func newBuilder(path string) (*builder, error) {
+// NewBuilder creates or truncates the file.
+func NewBuilder(path string) (*Builder, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	b := &builder{f: f, pageSize: os.Getpagesize(), levels: []*level{{}}, next: 2,
+	b := &Builder{f: f, pageSize: os.Getpagesize(), levels: []*level{{}}, next: 2,
 		written: make(chan error, 1)}
 	b.written <- nil
 	b.out = make([]byte, 2*b.pageSize, 2*buildAhead) // two headers come last
 	return b, b.write(&page{}, pageFree)
 }
 
-// put adds a row. Its key has to be greater than all before.
-func (b *builder) put(key, val []byte) error {
-	b.sum += rowSum(key, val)
+// Put adds a row. Its key must be greater than all earlier keys.
+func (b *Builder) Put(key, val []byte) error {
+	b.sum += RowSum(key, val)
 	l := b.levels[0]
 	if err := b.room(0, len(key)+len(val)); err != nil {
 		return err
@@ -53,8 +54,8 @@ func (b *builder) put(key, val []byte) error {
 	return nil
 }
 
-// room writes the page of a level if so many bytes more would be too many.
-func (b *builder) room(i, more int) error {
+// room starts a new page on level i if the current one has no room for more bytes.
+func (b *Builder) room(i, more int) error {
 	l := b.levels[i]
 	if l.len() < 2 || l.size()+pageElement+more <= int(fill*float64(b.pageSize)) {
 		return nil
@@ -62,8 +63,8 @@ func (b *builder) room(i, more int) error {
 	return b.turn(i)
 }
 
-// turn writes the page of a level, names it on the next one, and begins another.
-func (b *builder) turn(i int) error {
+// turn writes the page of level i, links it into the level above, and starts a new page.
+func (b *Builder) turn(i int) error {
 	l, id, flags := b.levels[i], b.next, uint16(pageBranch)
 	if i == 0 {
 		flags = pageLeaf
@@ -86,7 +87,7 @@ func (b *builder) turn(i int) error {
 	return nil
 }
 
-func (b *builder) write(p *page, flags uint16) error {
+func (b *Builder) write(p *page, flags uint16) error {
 	from := len(b.out)
 	b.out = p.append(b.out, b.next, flags, b.pageSize)
 	pages := (len(b.out) - from + b.pageSize - 1) / b.pageSize
@@ -98,20 +99,20 @@ func (b *builder) write(p *page, flags uint16) error {
 	return b.flush()
 }
 
-// flush begins to write what has gathered. An error may be that of the time before.
-func (b *builder) flush() error {
+// flush starts to write the collected pages. It returns the error of the previous write.
+func (b *Builder) flush() error {
 	err := <-b.written
 	out, at := b.out, int64(b.next)*int64(b.pageSize)-int64(len(b.out))
 	b.out, b.spare = b.spare[:0], out
-	go func() { // finish and abandon wait for it
+	go func() { // Finish and Abandon wait for it
 		_, err := b.f.WriteAt(out, at)
 		b.written <- err
 	}()
 	return err
 }
 
-// finish writes what is missing, syncs the file, and closes it.
-func (b *builder) finish() error {
+// Finish writes the remaining pages and the headers, syncs the file, and closes it.
+func (b *Builder) Finish() error {
 	root, err := b.top()
 	if err = errors.Join(err, <-b.written); err == nil {
 		err = b.headers(root)
@@ -122,8 +123,8 @@ func (b *builder) finish() error {
 	return errors.Join(err, b.f.Close())
 }
 
-// top writes the pages that are not full, and the one that names the buckets.
-func (b *builder) top() (root uint64, err error) {
+// top writes the last page of each level, and the page that names the buckets.
+func (b *Builder) top() (root uint64, err error) {
 	for i := 0; i+1 < len(b.levels) || b.levels[i].len() > 1 || i == 0; i++ { // turn adds levels
 		if err := b.turn(i); err != nil {
 			return 0, err
@@ -133,12 +134,12 @@ func (b *builder) top() (root uint64, err error) {
 	sum, buckets := &page{}, &page{}
 	sum.row(0, sumName, be.AppendUint64(nil, b.sum))
 	buckets.row(ofBucket, bucketName, native.AppendUint64(native.AppendUint64(nil, rows), 0))
-	buckets.row(ofBucket, sumName, sum.append(make([]byte, 16), 0, pageLeaf, b.pageSize)) // small: lies in there
+	buckets.row(ofBucket, sumName, sum.append(make([]byte, 16), 0, pageLeaf, b.pageSize)) // an inline bucket
 	root = b.next
 	return root, errors.Join(b.write(buckets, pageLeaf), b.flush())
 }
 
-func (b *builder) headers(root uint64) error {
+func (b *Builder) headers(root uint64) error {
 	for tx := range uint64(2) {
 		h := header{pageSize: uint32(b.pageSize), root: root, free: 2, pages: b.next, tx: tx}
 		if _, err := b.f.WriteAt(h.append(nil), int64(tx)*int64(b.pageSize)); err != nil {
@@ -148,8 +149,8 @@ func (b *builder) headers(root uint64) error {
 	return nil
 }
 
-// abandon closes a file that is not needed any more.
-func (b *builder) abandon() {
+// Abandon closes the unfinished file.
+func (b *Builder) Abandon() {
 	<-b.written
 	_ = b.f.Close()
 }

@@ -1,6 +1,7 @@
-package state
+package boltstore
 
 import (
+	"errors"
 	"io/fs"
 
 	"go.etcd.io/bbolt"
@@ -10,25 +11,25 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// After a write that has failed, bbolt reads all pages to find the free ones again: seconds, for
-// millions of rows, in which nothing else is written. A full disk would cause that again and again.
-// So a transaction gets its room before bbolt writes anything.
+// After a failed write, bbolt reads all pages to find the free ones again. With millions of rows,
+// that blocks writes for seconds, and a full disk would cause it again and again. So each
+// transaction reserves its disk space before bbolt writes anything.
 
-const growth = 16 << 20 // bytes by which the file grows, if there is room for so much
+const growth = 16 << 20 // bytes by which the file grows, if the disk has room
 
 // freePages returns how many pages in the file the next transaction can use.
-func (s *boltStore) freePages() (int, error) {
+func (s *Store) freePages() (int, error) {
 	tx, err := s.db.Begin(true)
 	if err != nil {
 		return 0, err
 	}
-	err = tx.Rollback() // counts them
+	err = tx.Rollback() // updates the statistics
 	return s.db.Stats().FreePageN, err
 }
 
-// reserve makes room for a transaction that has all its changes. added is the size of its rows. It
-// fails with ENOSPC, and then nothing has to be found again.
-func (s *boltStore) reserve(tx *bbolt.Tx, free, added int) error {
+// reserve allocates disk space for a transaction that has all its changes. added is the size of the
+// new rows. If reserve fails with ENOSPC, bbolt has written nothing and keeps its free list.
+func (s *Store) reserve(tx *bbolt.Tx, free, added int) error {
 	stats := tx.Stats()
 	pages := int(stats.GetNodeCount()) + int(float64(added)/fill)/s.page + 2
 	s.needs = max(int64(pages)*int64(s.page), 2*s.missed)
@@ -49,18 +50,25 @@ func (s *boltStore) reserve(tx *bbolt.Tx, free, added int) error {
 	return err
 }
 
-// allocate has the file reach up to an offset, with blocks from another one on.
-func (s *boltStore) allocate(from, to int64) error {
+// allocate extends the file to offset to, and allocates the blocks in [from, to).
+func (s *Store) allocate(from, to int64) error {
 	err := unix.EINTR
 	for err == unix.EINTR {
 		err, _ = unix.Fallocate(int(s.file.Fd()), 0, from, to-from).(unix.Errno)
 	}
 	switch err {
-	case unix.EOPNOTSUPP, unix.ENOSYS: // bbolt has to see
+	case unix.EOPNOTSUPP, unix.ENOSYS: // bbolt's own write will show whether there is room
 		return nil
 	case 0:
 		s.reserved = to
 		return s.file.Sync()
 	}
 	return &fs.PathError{Op: "extend", Path: s.file.Name(), Err: err}
+}
+
+// IsFull reports whether a write failed because the disk was full. Such a write can be repeated,
+// unlike a failed sync.
+func IsFull(err error) bool {
+	var write *fs.PathError
+	return errors.As(err, &write) && lcfs.KindOf(write) == lcfs.NoSpace
 }

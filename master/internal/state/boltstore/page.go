@@ -1,7 +1,8 @@
-package state
+package boltstore
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/fnv"
@@ -10,26 +11,33 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// The pages of bbolt, as far as this package reads and writes them itself. A page is an id u64,
-// flags u16, the number of elements u16, that of further pages u32. An element of a branch is the
-// place of its key, counted from the element, u32, the key's length u32, a page u64; one of a leaf
-// flags u32, the same two, the value's length u32. Keys and values follow the elements. Integers
-// are those of the machine.
+// The layout of bbolt's pages, as far as this package uses it. Integers are in the machine's byte
+// order.
+//
+//   - A page begins with its id u64, flags u16, the number of elements u16 and the number of
+//     overflow pages u32. The elements follow, and then the keys and values.
+//   - An element of a branch is the key's offset from the element u32, the key's length u32 and the
+//     child page u64.
+//   - An element of a leaf is flags u32, the key's offset u32, the key's length u32 and the value's
+//     length u32.
 const (
+	magic         = 0xED0CDAED
+	formatVersion = 2
+
 	pageHead    = 16
 	pageElement = 16
 
 	pageBranch = 1
 	pageLeaf   = 2
 	pageMeta   = 4
-	pageFree   = 16 // a list of pages
+	pageFree   = 16 // the free list
 
 	ofBucket = 1 // flag of a leaf's element: the value is the bucket's root u64, and a u64 that is 0
 )
 
 var native = binary.NativeEndian
 
-// page collects the elements of a page that is to be written.
+// page collects the elements of a page for writing.
 type page struct {
 	elements []byte
 	data     []byte // keys and values
@@ -55,7 +63,7 @@ func (p *page) child(key []byte, id uint64) {
 	p.data = append(p.data, key...)
 }
 
-// append appends the page, without what follows the last value.
+// append appends the page to dst, without padding behind the last value.
 func (p *page) append(dst []byte, id uint64, flags uint16, pageSize int) []byte {
 	dst = native.AppendUint64(dst, id)
 	dst = native.AppendUint16(dst, flags)
@@ -73,21 +81,22 @@ func (p *page) append(dst []byte, id uint64, flags uint16, pageSize int) []byte 
 	return dst
 }
 
-// header is what the first two pages have; the one with the greater tx counts.
+// header is the content of pages 0 and 1, bbolt's meta pages. The header with the greater tx is the
+// current one.
 type header struct {
 	pageSize uint32
 	root     uint64 // page that names the buckets
-	free     uint64 // page that lists those without use; ^0: none does
-	pages    uint64 // of the file that have ever been used
+	free     uint64 // page of the free list; ^0: there is no list
+	pages    uint64 // number of pages that have ever been used
 	tx       uint64
 }
 
-// append appends the page: header, magic, version, the fields, a checksum.
+// append appends the header's page to dst: page head, magic, version, the fields and a checksum.
 func (h *header) append(dst []byte) []byte {
 	dst = native.AppendUint64(dst, h.tx%2)
 	dst = native.AppendUint64(dst, pageMeta)
 	from := len(dst)
-	for _, v := range [...]uint32{0xED0CDAED, 2, h.pageSize, 0} {
+	for _, v := range [...]uint32{magic, formatVersion, h.pageSize, 0} {
 		dst = native.AppendUint32(dst, v)
 	}
 	for _, v := range [...]uint64{h.root, 0, h.free, h.pages, h.tx} {
@@ -100,16 +109,21 @@ func (h *header) append(dst []byte) []byte {
 
 const headerSize = pageHead + 4*4 + 6*8
 
-// readHeader returns the one that counts: bbolt writes the two in turn. Kind Corrupt if there is
-// none.
+// readHeader returns the newer of the two valid headers, which bbolt writes in turn. Kind
+// VersionMismatch: both name the same unknown format. Kind Corrupt: neither is valid.
 func readHeader(f *os.File) (newest header, err error) {
 	found := false
+	var versions [2]uint32 // of the headers that have the magic
 	b := make([]byte, headerSize)
 	for i := range int64(2) {
-		// The second is where the first says, or where it would if it is damaged.
-		at := i * int64(max(newest.pageSize, uint32(os.Getpagesize())))
+		// The second header is one page behind the first. If the first is damaged, assume this
+		// machine's page size.
+		at := i * int64(cmp.Or(newest.pageSize, uint32(os.Getpagesize())))
 		if _, err := f.ReadAt(b, at); err != nil {
 			continue
+		}
+		if native.Uint32(b[16:]) == magic {
+			versions[i] = native.Uint32(b[20:])
 		}
 		h := header{pageSize: native.Uint32(b[24:]), root: native.Uint64(b[32:]), free: native.Uint64(b[48:]),
 			pages: native.Uint64(b[56:]), tx: native.Uint64(b[64:])}
@@ -117,18 +131,22 @@ func readHeader(f *os.File) (newest header, err error) {
 			newest, found = h, true
 		}
 	}
+	if v := versions[0]; v == versions[1] && v != 0 && v != formatVersion {
+		return newest, lcfs.Errorf("check state", lcfs.VersionMismatch, "the file has bbolt's format %d, "+
+			"this lcfs knows %d; run the release of lcfs that wrote the file", v, formatVersion)
+	}
 	if !found {
 		return newest, lcfs.Errorf("check state", lcfs.Corrupt, "no header is whole")
 	}
 	return newest, nil
 }
 
-// pageRead is a page from the disk. Its methods panic if it makes no sense.
+// pageRead is a page from the disk. Its methods panic if the page is malformed.
 type pageRead struct {
 	b     []byte
 	flags uint16
 	count int
-	more  uint64 // pages that it goes on in
+	more  uint64 // overflow pages
 }
 
 // bytes reads pages.
@@ -137,11 +155,11 @@ func (t *tree) bytes(id, pages uint64) []byte {
 	if _, err := t.file.ReadAt(b, int64(id)*int64(t.pageSize)); err != nil {
 		panic(err)
 	}
-	t.looks.Add(int64(pages))
+	t.reads.Add(int64(pages))
 	return b
 }
 
-// load reads a page of a kind; 0: a branch or a leaf.
+// load reads a page of the given kind; kind 0 accepts a branch or a leaf.
 func (t *tree) load(id uint64, kind uint16) pageRead {
 	if id < 2 || id >= t.pages {
 		panic(fmt.Sprintf("there is no page %d", id))
@@ -156,7 +174,7 @@ func (t *tree) load(id uint64, kind uint16) pageRead {
 func (t *tree) parse(id uint64, b []byte, kind uint16) pageRead {
 	p := readPage(b)
 	if native.Uint64(b) != id || p.flags != pageBranch && p.flags != pageLeaf || kind != 0 && p.flags != kind ||
-		p.more > 2*maxRow/uint64(t.pageSize)+1 || id+p.more >= t.pages { // no row is that long
+		p.more > 2*MaxValue/uint64(t.pageSize)+1 || id+p.more >= t.pages { // no row is that long
 		panic(fmt.Sprintf("page %d calls itself %d, with flags %d and %d more", id, native.Uint64(b), p.flags, p.more))
 	}
 	return p
@@ -166,7 +184,7 @@ func readPage(b []byte) pageRead {
 	return pageRead{b, native.Uint16(b[8:]), int(native.Uint16(b[10:])), uint64(native.Uint32(b[12:]))}
 }
 
-// within returns the page of a small bucket, which lies in its value.
+// within returns the page of an inline bucket, which is part of the bucket's value.
 func within(val []byte) pageRead {
 	b := val[16:]
 	return pageRead{b: b, flags: native.Uint16(b[8:]), count: int(native.Uint16(b[10:]))}
@@ -174,7 +192,7 @@ func within(val []byte) pageRead {
 
 func (p pageRead) element(i int) []byte { return p.b[pageHead+i*pageElement:] }
 
-// key returns the i-th key, and where its value begins, counted from the page.
+// place returns the i-th key, and the offset of its value in the page.
 func (p pageRead) place(i int) (key []byte, end int) {
 	e, at := p.element(i), pageHead+i*pageElement
 	if p.flags == pageLeaf {
@@ -194,7 +212,8 @@ func (p pageRead) val(i int) []byte {
 	return p.b[at:][:native.Uint32(p.element(i)[12:])]
 }
 
-// keys returns all keys of a page. They have to be in order, from least on and below end; nil: any.
+// keys returns all keys of a page. It panics unless they are in order and in [least, end); nil is
+// no limit.
 func (p pageRead) keys(least, end []byte) [][]byte {
 	keys := make([][]byte, p.count, p.count+1)
 	for i := range keys {

@@ -1,4 +1,4 @@
-package state
+package boltstore
 
 import (
 	"bytes"
@@ -15,30 +15,30 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Bbolt believes whatever the disk gives. So each transaction also keeps the sum over all rows, and
-// before bbolt opens a file its pages are read here: those above the leaves in any case, as they
-// say which pages are free, and the leaves unless the file was closed in order (see closed.go).
+// bbolt has no checksums of its data pages. So each transaction also updates the sum over all rows,
+// and Open reads the pages itself before bbolt sees the file. Open always reads the branches,
+// because they show which pages are free. It reads the leaves only on request.
 
 var sumName = []byte("sum") // of the bucket, and of its only key
 
-// tree is what the pages of a store make up.
+// tree is the result of reading a store's pages.
 type tree struct {
 	header
 	file   *os.File
-	sum    uint64          // over all rows, as it should be
-	firsts atomic.Uint64   // sum over the leaves of first key and page, as branches have them
-	leaves []atomic.Uint64 // a bit for each page that a leaf begins with
-	used   []atomic.Uint64 // a bit for each other page that has something
-	looks  atomic.Int64    // pages that were read
+	sum    uint64          // the stored sum over all rows
+	firsts atomic.Uint64   // sum over each leaf's first key and page, according to the branches
+	leaves []atomic.Uint64 // a bit for the first page of each leaf
+	used   []atomic.Uint64 // a bit for every other page in use
+	reads  atomic.Int64    // pages that were read
 }
 
 const (
-	readers   = 32  // that read pages here and there, as disks like it
-	scanPages = 256 // that are read at once where all are
+	readers   = 32  // goroutines, so that the disk gets many random reads at once
+	scanPages = 256 // pages per read in a scan of all pages
 )
 
-// readTree reads the store in f, which nobody else has open, with all rows or just what is above
-// them. Kind Corrupt if it is not as it was written.
+// readTree reads the branches of the store in f, and the leaves too if rows is true. No other
+// process may have f open. Kind Corrupt: the file is damaged.
 func readTree(f *os.File, rows bool) (t *tree, err error) {
 	h, err := readHeader(f)
 	if err != nil {
@@ -65,7 +65,7 @@ func readTree(f *os.File, rows bool) (t *tree, err error) {
 	return t, nil
 }
 
-// try runs f, which panics if anything is wrong with a page.
+// try runs f and returns its panic as an error. Code that reads pages panics at a malformed one.
 func try(f func()) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -76,7 +76,7 @@ func try(f func()) (err error) {
 	return nil
 }
 
-// each runs f for 0 to n-1 in some goroutines, and panics if one did.
+// each runs f for 0 to n-1 in several goroutines, and panics if a call has panicked.
 func each(n, goroutines int, f func(i int)) {
 	if n == 1 {
 		f(0)
@@ -100,21 +100,21 @@ func each(n, goroutines int, f func(i int)) {
 	}
 }
 
-// mark notes what a page has.
+// mark sets a page's bit, and panics if the bit was set already.
 func mark(of []atomic.Uint64, id uint64) {
 	if of[id/64].Or(1<<(id%64))&(1<<(id%64)) != 0 {
 		panic(fmt.Sprintf("page %d has two places", id))
 	}
 }
 
-// buckets finds the page above all rows; 0: they are so few that they lie with the name of their
-// bucket, as their sum does.
+// buckets checks both buckets and returns the root page of the rows. 0 means that the rows are so
+// few that their bucket is inline, like the bucket of the sum.
 func (t *tree) buckets() (top uint64) {
 	root := t.load(t.root, pageLeaf)
 	mark(t.used, t.root)
 	names := root.keys(nil, nil)
 	if len(names) == 0 {
-		return 0 // the process died as soon as it had made the file
+		return 0 // the process died right after it created the file
 	}
 	if len(names) != 2 || !bytes.Equal(names[0], bucketName) || !bytes.Equal(names[1], sumName) ||
 		root.mark(0) != ofBucket || root.mark(1) != ofBucket {
@@ -136,8 +136,7 @@ func (t *tree) buckets() (top uint64) {
 
 const otherRows = "its rows are not those that were written"
 
-// branches reads all pages above the leaves, level by level. All leaves are equally far below the
-// top.
+// branches reads all pages above the leaves, level by level. All leaves have the same depth.
 func (t *tree) branches(top uint64) {
 	height := 0
 	for id := top; ; height++ {
@@ -153,7 +152,7 @@ func (t *tree) branches(top uint64) {
 	}
 	type branch struct {
 		id         uint64
-		least, end []byte // keys of what is below are in [least, end)
+		least, end []byte // the keys below this branch are in [least, end)
 	}
 	level := []branch{{id: top}}
 	for ; height > 0; height-- {
@@ -176,19 +175,20 @@ func (t *tree) branches(top uint64) {
 	}
 }
 
-// leaf notes a page with rows, of which the first key is known.
+// leaf records a leaf page, whose first key is keys[0].
 func (t *tree) leaf(keys [][]byte, id uint64) {
 	if id >= t.pages {
 		panic(fmt.Sprintf("there is no page %d", id))
 	}
 	mark(t.leaves, id)
 	if len(keys) > 0 {
-		t.firsts.Add(rowSum(keys[0], be.AppendUint64(nil, id)))
+		t.firsts.Add(RowSum(keys[0], be.AppendUint64(nil, id)))
 	}
 }
 
-// scan finds the further pages of leaves, and with rows reads those too. That keys are in order
-// from one leaf to the next follows: the sum says which rows there are, firsts where they begin.
+// scan finds the overflow pages of the leaves. If rows is true, it also verifies the rows. The
+// order of keys across leaves needs no check of its own: sum proves which rows exist, and firsts
+// proves where each leaf begins.
 func (t *tree) scan(rows bool) {
 	var sum, firsts atomic.Uint64
 	blocks := int((t.pages + scanPages - 1) / scanPages)
@@ -211,7 +211,7 @@ func (t *tree) scan(rows bool) {
 				}
 				t.rows(p, id, &sum, &firsts)
 			case id+1 == t.pages || has(t.leaves, id+1) || has(t.used, id+1):
-				continue // no further page can be its own
+				continue // the leaf cannot have an overflow page
 			default:
 				p = t.load(id, pageLeaf)
 			}
@@ -225,22 +225,22 @@ func (t *tree) scan(rows bool) {
 	}
 }
 
-// rows adds those of a leaf, and its first key, to the sums.
+// rows adds the rows of a leaf to sum, and its first key to firsts.
 func (t *tree) rows(p pageRead, id uint64, sum, firsts *atomic.Uint64) {
 	for i, key := range p.keys(nil, nil) {
 		if p.mark(i) != 0 {
 			panic(fmt.Sprintf("page %d has what is no row", id))
 		}
 		if i == 0 {
-			firsts.Add(rowSum(key, be.AppendUint64(nil, id)))
+			firsts.Add(RowSum(key, be.AppendUint64(nil, id)))
 		}
-		sum.Add(rowSum(key, p.val(i)))
+		sum.Add(RowSum(key, p.val(i)))
 	}
 }
 
 func has(of []atomic.Uint64, id uint64) bool { return of[id/64].Load()&(1<<(id%64)) != 0 }
 
-// freePages lists the pages that have nothing.
+// freePages lists the unused pages.
 func (t *tree) freePages() (list []uint64) {
 	for i := range t.used {
 		for free := ^(t.used[i].Load() | t.leaves[i].Load()); free != 0; free &= free - 1 {
@@ -252,8 +252,8 @@ func (t *tree) freePages() (list []uint64) {
 	return list
 }
 
-// listFree writes the list of free pages behind all others and makes the store have it, as a
-// transaction does: bbolt would read all pages once more to find them, and keep them in a map.
+// listFree appends the free list to the file and commits it with a new header, as a transaction
+// does. Without the list, bbolt would read all pages again and keep their ids in a map.
 func (t *tree) listFree() error {
 	free := t.freePages()
 	var b []byte
@@ -262,7 +262,7 @@ func (t *tree) listFree() error {
 	b = native.AppendUint16(b, uint16(min(len(free), 0xFFFF)))
 	bytes := pageHead + 8*(1+len(free))
 	b = native.AppendUint32(b, uint32(bytes/int(t.pageSize)))
-	if len(free) >= 0xFFFF { // then their number comes first
+	if len(free) >= 0xFFFF { // the count does not fit into the head, so it comes first
 		b = native.AppendUint64(b, uint64(len(free)))
 	}
 	for _, id := range free {
@@ -284,13 +284,14 @@ func (t *tree) listFree() error {
 	return t.file.Sync()
 }
 
-// openWhole opens the file, or makes it, after checking that it is as it was written; rows: all of
-// it. Kind Corrupt if it is damaged.
-func openWhole(path string, rows bool) (*boltStore, error) {
+// Open checks a store and opens it, or creates an empty one. It checks the tree above the rows, and
+// all rows too if rows is true. Kind Corrupt: the file is damaged. Kind VersionMismatch: the file
+// has an unknown version of bbolt's format, and stays unchanged.
+func Open(path string, rows bool) (*Store, error) {
 	if err := checkFile(path, rows); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	return openBolt(path)
+	return OpenUnchecked(path)
 }
 
 func checkFile(path string, rows bool) error {
@@ -309,8 +310,8 @@ func checkFile(path string, rows bool) error {
 	if err != nil {
 		return err
 	}
-	if err := t.listFree(); !isFull(err) {
+	if err := t.listFree(); !IsFull(err) {
 		return err
 	}
-	return nil // bbolt finds them by itself, and what frees something can come
+	return nil // on a full disk bbolt finds the free pages itself; commands may then free space
 }

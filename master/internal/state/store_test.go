@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -9,8 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"go.etcd.io/bbolt"
-
+	"lcfs/master/internal/state/boltstore"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -34,7 +34,7 @@ func TestDamagedFile(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, fileName), renamed(whole), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openWhole(filepath.Join(dir, fileName), true); lcfs.KindOf(err) != lcfs.Corrupt {
+	if _, err := boltstore.Open(filepath.Join(dir, fileName), true); lcfs.KindOf(err) != lcfs.Corrupt {
 		t.Errorf("without the sum: %v", err)
 	}
 	rnd, found := rand.New(rand.NewPCG(7, 0)), 0
@@ -81,95 +81,48 @@ func renamed(whole []byte) []byte {
 	return b
 }
 
-// TestFreePages has bbolt compare the free pages that were found without it with its own idea.
-func TestFreePages(t *testing.T) {
-	w := newWorkload(t, 8)
-	for i := range 1500 {
-		if w.step(); i%100 == 0 {
-			if err := w.m.flush(); err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	want := digest(w.m)
-	if err := w.m.Close(); err != nil {
-		t.Fatal(err)
-	}
-	for _, rows := range []bool{false, true} {
-		s, err := openWhole(filepath.Join(w.m.cfg.Dir, fileName), rows)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if n := s.db.Stats().FreePageN; n < 10 {
-			t.Errorf("%d free pages: this tries nothing", n)
-		}
-		if err := s.db.View(func(tx *bbolt.Tx) error {
-			for err := range tx.Check() {
-				t.Errorf("all rows: %v: %v", rows, err)
-			}
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-		if err := s.close(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if m := openTest(t, w.m.cfg.Dir); digest(m) != want {
-		t.Error("other rows")
-	} else if err := m.Close(); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestStart counts the pages that are read before a state is served: none with rows.
-func TestStart(t *testing.T) {
-	for _, n := range []int{10_000, 100_000} {
-		f := built(t, n)
-		tree, err := readTree(f, false)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if looks := tree.looks.Load(); looks*1000 > int64(n)+10_000 {
-			t.Errorf("%d pages are read before %d rows are served", looks, n)
-		}
-	}
-}
-
-// built returns the file of a store with n rows like those of inodes.
-func built(t testing.TB, n int) *os.File {
-	path := filepath.Join(t.TempDir(), fileName)
-	b, err := newBuilder(path)
+// built returns the directory of a store with n rows like those of inodes.
+func built(t testing.TB, n int) (dir string) {
+	dir = t.TempDir()
+	b, err := boltstore.NewBuilder(filepath.Join(dir, fileName))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i := range n {
-		if err := b.put(meta.Inodes.Key(lcfs.Ino(i)), make([]byte, 244)); err != nil {
+		if err := b.Put(meta.Inodes.Key(lcfs.Ino(i)), make([]byte, 244)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := b.finish(); err != nil {
+	if err := b.Finish(); err != nil {
 		t.Fatal(err)
 	}
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = f.Close() })
-	return f
+	return dir
 }
 
-// BenchmarkGrowthStart does what a master does before it serves a state that was closed in order.
-func BenchmarkGrowthStart(b *testing.B) {
-	for _, n := range []int{100_000, 1_000_000} {
+// BenchmarkGrowthJoin fills the state of a master from a snapshot, as when it joins.
+func BenchmarkGrowthJoin(b *testing.B) {
+	for _, n := range []int{50_000, 500_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
-			f := built(b, n)
+			from := openTest(b, built(b, n))
+			s, err := from.Snapshot()
+			if err != nil {
+				b.Fatal(err)
+			}
+			var rows bytes.Buffer
+			if err := s.Stream(&rows); err != nil {
+				b.Fatal(err)
+			}
+			s.Release()
+			m := openTest(b, b.TempDir())
 			for b.Loop() {
-				if _, err := readTree(f, false); err != nil {
+				if err := m.Restore(bytes.NewReader(rows.Bytes())); err != nil {
 					b.Fatal(err)
 				}
 			}
 			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/unit")
+			if err := errors.Join(m.Close(), from.Close()); err != nil {
+				b.Fatal(err)
+			}
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package state
+package boltstore
 
 import (
 	"bytes"
@@ -11,18 +11,19 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// bring reads the last pages from the file. Looking at the rows would bring them, too, but in a
-// mapped file: whoever meets a page there that is not in memory keeps one of Go's few processors
-// until the disk has answered, and with a handful of them the whole process stands still. What is
-// above the last pages is little, and mostly there.
-func (s *boltStore) prefetchPages(keys [][]byte) {
-	tx, err := s.db.Begin(false) // as long as it lasts, its pages stay what they are
+// PrefetchPages reads the leaves for these keys into the page cache, many at once. It sorts keys.
+//
+// PrefetchPages reads the file instead of the mapping. A page fault blocks one of Go's few
+// processors until the disk answers, so a handful of faults would stall the whole process. The
+// branches are few, and usually cached.
+func (s *Store) PrefetchPages(keys [][]byte) {
+	tx, err := s.db.Begin(false) // keeps the pages from changing
 	if err != nil {
-		return // another store has taken the place of this one
+		return // the store is closed
 	}
 	defer func() { _ = tx.Rollback() }()
 	slices.SortFunc(keys, bytes.Compare)
-	// whoever needs the rows will see what is wrong with a page
+	// the reader of the rows will notice a damaged page
 	_ = try(func() {
 		leaves := s.leaves(tx, keys)
 		each((len(leaves)+leavesInRow-1)/leavesInRow, readers, func(i int) {
@@ -37,10 +38,10 @@ func (s *boltStore) prefetchPages(keys [][]byte) {
 	})
 }
 
-// brought remembers pages that were read less than a second ago: most of them are still in
-// memory. What a mount asks for it mostly changes soon, and then it is written. Pages share places,
-// so some are forgotten.
-type recentPages [1 << 14]atomic.Uint64 // page, and behind it the low bits of halfSeconds
+// recentPages remembers the pages that were read in the last second; most of them are still cached.
+// A mount often changes a row soon after reading it, and the store then writes the row. Pages share
+// slots, so some are forgotten.
+type recentPages [1 << 14]atomic.Uint64 // page id<<16 | halfSeconds
 
 func halfSeconds() uint64 { return uint64(time.Now().UnixMilli()) / 500 % (1 << 16) }
 
@@ -51,16 +52,16 @@ func (l *recentPages) has(id uint64) bool {
 	return at>>16 == id && (halfSeconds()-at)%(1<<16) <= 1
 }
 
-const leavesInRow = 8 // read by one of many goroutines
+const leavesInRow = 8 // leaves that a goroutine reads in one go
 
-// leaves returns the pages in which keys stand, if they do. The keys are in order.
-func (s *boltStore) leaves(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
+// leaves returns the leaves that would hold the sorted keys.
+func (s *Store) leaves(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
 	top := uint64(tx.Bucket(bucketName).Root())
-	if top == 0 || len(keys) == 0 { // the rows lie with the name of their bucket
+	if top == 0 || len(keys) == 0 { // top 0: the bucket is inline
 		return nil
 	}
 	height := 0
-	for id := top; ; height++ { // all leaves are equally far below
+	for id := top; ; height++ { // all leaves have the same depth
 		var head [pageHead + pageElement]byte
 		if _, err := s.file.ReadAt(head[:], int64(id)*int64(s.page)); err != nil {
 			panic(err)
@@ -71,7 +72,7 @@ func (s *boltStore) leaves(tx *bbolt.Tx, keys [][]byte) (ids []uint64) {
 		}
 		id = p.child(0)
 	}
-	file := *(*unsafe.Pointer)(unsafe.Pointer(&s.db.Info().Data)) // mapped, and no memory of Go's
+	file := *(*unsafe.Pointer)(unsafe.Pointer(&s.db.Info().Data)) // a mapping, not Go's memory
 	var below func(id uint64, height int, keys [][]byte)
 	below = func(id uint64, height int, keys [][]byte) {
 		if height == 0 {

@@ -1,0 +1,277 @@
+package boltstore
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"hash/crc32"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"go.etcd.io/bbolt"
+	bolterrors "go.etcd.io/bbolt/errors"
+)
+
+// View reads the rows of one moment, for one goroutine. Its results are valid until Release and
+// must not be changed.
+type View interface {
+	Get(key []byte) []byte  // nil if the key has no row
+	Seek(key []byte) Cursor // the first row whose key is not smaller
+	Release()
+}
+
+// Cursor points to a row. Behind the last row or before the first, its key is nil.
+type Cursor interface {
+	Row() (key, val []byte)
+	Next()
+	Prev() // also from behind the last row
+}
+
+// Batch collects the changes of one transaction.
+type Batch interface {
+	Put(key, val []byte) error
+	Delete(key []byte) error
+}
+
+// ErrClosed is the cause of an error of a Store after Close.
+var ErrClosed = bolterrors.ErrDatabaseNotOpen
+
+// MaxValue is the length of the longest value. Open takes a longer page for damage.
+const MaxValue = 1 << 20
+
+var (
+	bucketName = []byte("rows")
+	be         = binary.BigEndian
+)
+
+const fill = 0.9 // of a page, because most keys come in order
+
+// Store is an open file of rows.
+type Store struct {
+	db      *bbolt.DB
+	file    *os.File // db's file, for PrefetchPages and reserve
+	page    int      // bytes in a page
+	size    atomic.Int64
+	writing sync.Mutex // held over transactions that write
+	seen    []byte     // guarded by writing: Verify has read the rows below this key
+	seenSum uint64     // guarded by writing: sum over the current rows below seen
+	ahead   ahead      // of Verify
+
+	reserved int64 // guarded by writing: the file has blocks up to here
+	needs    int64 // guarded by writing: estimated bytes of the last transaction
+	missed   int64 // guarded by writing: needs, if the disk was full although reserve succeeded
+
+	recent recentPages
+}
+
+// OpenUnchecked opens or creates a store without checking it. Use it only for a new file or for one
+// that a Builder has just finished.
+func OpenUnchecked(path string) (*Store, error) {
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
+		Timeout:         time.Second, // for the file's lock
+		InitialMmapSize: mapSize(path),
+		NoFreelistSync:  true, // Open finds the free pages
+		FreelistType:    bbolt.FreelistMapType,
+	})
+	if err != nil {
+		return nil, err
+	}
+	// This file keeps btrfs's copy-on-write, unlike the log, and so has btrfs's checksums. Our own
+	// sum shows damage only after all rows are read. If a full disk refuses a write, the log still
+	// has the changes.
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	s := &Store{db: db, file: file, page: db.Info().PageSize}
+	err = db.Update(func(tx *bbolt.Tx) error {
+		s.size.Store(tx.Size())
+		if tx.Bucket(bucketName) != nil {
+			return nil
+		}
+		_, err := tx.CreateBucket(bucketName)
+		if err != nil {
+			return err
+		}
+		sum, err := tx.CreateBucket(sumName)
+		if err != nil {
+			return err
+		}
+		return sum.Put(sumName, be.AppendUint64(nil, 0))
+	})
+	if err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// mapSize returns how many bytes of a file to map. The size leaves room for growth, because
+// remapping waits for all readers and blocks new ones. A mapping costs addresses, not memory, but a
+// process may have a limit on addresses.
+func mapSize(path string) int {
+	size, most := 64<<20, 1<<40
+	if info, err := os.Stat(path); err == nil {
+		size = max(size, 2*int(info.Size()))
+		most = max(most, 4*size)
+	}
+	for ; most > size; most /= 2 {
+		const flags = syscall.MAP_PRIVATE | syscall.MAP_ANON | syscall.MAP_NORESERVE
+		b, err := syscall.Mmap(-1, 0, most, syscall.PROT_NONE, flags)
+		if err == nil {
+			_ = syscall.Munmap(b)
+			return most
+		}
+	}
+	return size
+}
+
+// Close waits until all views are released, and closes the file.
+func (s *Store) Close() error { return errors.Join(s.db.Close(), s.file.Close()) }
+
+// Size returns the bytes of the file that are or were in use, as of the last transaction.
+func (s *Store) Size() int64 { return s.size.Load() }
+
+// Read opens a view of the current rows. Later writes do not change the view.
+func (s *Store) Read() (View, error) {
+	tx, err := s.db.Begin(false)
+	if err != nil {
+		return nil, err
+	}
+	b := tx.Bucket(bucketName)
+	return &boltView{tx, b, b.Cursor()}, nil
+}
+
+// Write applies the changes that f makes in one synced transaction. After an error or a crash, the
+// store has all of them or none.
+func (s *Store) Write(f func(b Batch) error) error {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	b := &boltBatch{seen: s.seen, seenSum: s.seenSum}
+	free, err := s.freePages()
+	if err != nil {
+		return err
+	}
+	reserved := false
+	err = s.db.Update(func(tx *bbolt.Tx) error {
+		sum := tx.Bucket(sumName)
+		b.b, b.sum = tx.Bucket(bucketName), be.Uint64(sum.Get(sumName))
+		b.b.FillPercent = fill
+		b.gets = b.b.Cursor()
+		if err := f(b); err != nil {
+			return err
+		}
+		s.size.Store(tx.Size())
+		if err := sum.Put(sumName, be.AppendUint64(nil, b.sum)); err != nil {
+			return err
+		}
+		err := s.reserve(tx, free, b.added)
+		reserved = err == nil
+		return err
+	})
+	if err == nil {
+		s.seenSum, s.missed = b.seenSum, 0
+	} else if reserved && IsFull(err) {
+		s.missed = s.needs
+	}
+	return err
+}
+
+type boltView struct {
+	tx   *bbolt.Tx
+	b    *bbolt.Bucket
+	gets *bbolt.Cursor
+}
+
+func (v *boltView) Get(key []byte) []byte { return get(v.gets, key) }
+
+// get is Bucket.Get without a new cursor for each row.
+func get(c *bbolt.Cursor, key []byte) []byte {
+	if k, val := c.Seek(key); bytes.Equal(k, key) {
+		return val
+	}
+	return nil
+}
+
+func (v *boltView) Release() { _ = v.tx.Rollback() } // fails only if called twice
+
+func (v *boltView) Seek(key []byte) Cursor {
+	c := &boltCursor{c: v.b.Cursor()}
+	if c.key, c.val = c.c.Seek(key); c.key != nil {
+		c.ahead.begin(c.key)
+	}
+	return c
+}
+
+type boltCursor struct {
+	c        *bbolt.Cursor
+	key, val []byte
+	ahead    ahead
+}
+
+func (c *boltCursor) Row() (key, val []byte) { return c.key, c.val }
+
+func (c *boltCursor) Next() {
+	if c.key, c.val = c.c.Next(); c.key != nil {
+		c.ahead.read(c.key)
+	}
+}
+
+func (c *boltCursor) Prev() {
+	if c.key == nil {
+		c.key, c.val = c.c.Last()
+		return
+	}
+	c.key, c.val = c.c.Prev()
+}
+
+type boltBatch struct {
+	b       *bbolt.Bucket
+	gets    *bbolt.Cursor
+	sum     uint64 // see check.go
+	seen    []byte // see Store
+	seenSum uint64
+	added   int // bytes of the rows that were put
+}
+
+func (b *boltBatch) Put(key, val []byte) error {
+	b.added += len(key) + len(val) + pageElement
+	b.leave(key)
+	b.count(key, RowSum(key, val))
+	return b.b.Put(key, val)
+}
+
+func (b *boltBatch) Delete(key []byte) error {
+	if !b.leave(key) { // many rows come and go between two transactions
+		return nil
+	}
+	return b.b.Delete(key)
+}
+
+// leave subtracts a key's current row from the sums, and reports whether there is one.
+func (b *boltBatch) leave(key []byte) (found bool) {
+	val := get(b.gets, key)
+	if val != nil {
+		b.count(key, -RowSum(key, val))
+	}
+	return val != nil
+}
+
+func (b *boltBatch) count(key []byte, sum uint64) {
+	b.sum += sum
+	if bytes.Compare(key, b.seen) < 0 {
+		b.seenSum += sum
+	}
+}
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// RowSum returns the checksum of a row. It detects accidental damage and differences between
+// masters, not attacks. Checksums of rows can be added in any order.
+func RowSum(key, val []byte) uint64 {
+	sum := uint64(crc32.Checksum(key, castagnoli))<<32 | uint64(crc32.Checksum(val, castagnoli))
+	// an odd number without a pattern: 2^64 divided by the golden ratio
+	return sum * 0x9e3779b97f4a7c15
+}

@@ -1,0 +1,19 @@
+package state
+
+// ClusterVersion says which commands the log may contain. A master stops at a command that it does
+// not know, so the leader raises the version only when every master supports the new one. The
+// version never falls. Its value, in the log and on the wire, is the greatest kind of command that
+// it includes.
+type ClusterVersion uint8
+
+// The cluster versions of the releases. A new command needs a new version here.
+const (
+	// Release1 is the version of a new cluster, and of one with a master of the first release.
+	Release1 = ClusterVersion(kindBeginIncarnation)
+	// Release2 adds notes of silent sessions, last mounts, replaced secrets, snapshots, options,
+	// events, Sweep and FreeOrphans.
+	Release2 = ClusterVersion(kindFreeOrphans)
+
+	// NewestVersion is the highest version that this master supports.
+	NewestVersion = Release2
+)
