@@ -73,7 +73,7 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 			e.Number = last
 			t.putRecord(eventKey(last), &e)
 		}
-		t.put(key(tLastEvent), be.AppendUint64([]byte{version}, last))
+		t.putNumber(key(tLastEvent), last)
 	}
 	for _, told := range k.Told {
 		if row := key(tTold, []byte(told.Subject)); told.Value == "" {
@@ -88,12 +88,7 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 	return &Result{}
 }
 
-func (r *reader) lastEvent() uint64 {
-	if b := r.get(key(tLastEvent)); b != nil {
-		return be.Uint64(b[1:])
-	}
-	return 0
-}
+func (r *reader) lastEvent() uint64 { return r.number(key(tLastEvent)) }
 
 // Events returns at most limit events with numbers above after, oldest first.
 func Events(v *View, after uint64, limit int) (events []Event) {

@@ -16,15 +16,10 @@ func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	}
 	cluster.Incarnation = k.Incarnation
 	t.putRecord(key(tCluster), &cluster)
-	t.put(key(tBegan), be.AppendUint64([]byte{version}, k.Term))
+	t.putNumber(key(tBegan), k.Term)
 	t.m.sys.NextChunk += skipped
 	t.m.sys.NextRange += skipped / RangeUnit
-	var erases []EraseOrder
-	t.scan(key(tErase), nil, func(key, val []byte) bool {
-		erases = append(erases, parsed(key, val, parse[EraseOrder]))
-		return true
-	})
-	for _, e := range erases {
+	for _, e := range all(&t.reader, key(tErase), parse[EraseOrder]) {
 		t.forget(t.load(e.Chunk), e.Server)
 	}
 	for _, row := range t.keys(key(tOpen), math.MaxInt) {

@@ -161,7 +161,7 @@ func usesKey(chunk lcfs.ChunkID, ino lcfs.Ino, window uint32) []byte {
 // removes the extent from the count.
 func (cs *chunkSet) noteUse(key []byte, chunk lcfs.ChunkID, by int) {
 	sys := &cs.m.sys
-	at := meta.ExtentKey{Ino: lcfs.Ino(lastID(key[:len(key)-8])), Off: int64(lastID(key))}
+	at := extentKeyOf(key)
 	if sys.format < indexedSys || at.Ino > sys.UsesTo.Ino || at.Ino == sys.UsesTo.Ino && at.Off > sys.UsesTo.Off {
 		return
 	}

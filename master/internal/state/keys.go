@@ -92,3 +92,8 @@ func nextKey(k []byte) []byte { return append(k[:len(k):len(k)], 0) }
 
 // lastID reads the u64 at the end of a key.
 func lastID(k []byte) uint64 { return be.Uint64(k[len(k)-8:]) }
+
+// extentKeyOf is the inverse of meta.ExtentKey.Key.
+func extentKeyOf(k []byte) meta.ExtentKey {
+	return meta.ExtentKey{Ino: lcfs.Ino(lastID(k[:len(k)-8])), Off: int64(lastID(k))}
+}

@@ -227,6 +227,12 @@ func (r *reader) keys(prefix []byte, limit int) (keys [][]byte) {
 	return keys
 }
 
+// number reads a row of that type; a missing row gives 0.
+func (r *reader) number(key []byte) uint64 {
+	n, _ := row(r, key, parse[number])
+	return uint64(n)
+}
+
 func (r *reader) chunk(id lcfs.ChunkID) (Chunk, bool) { return row(r, chunkKey(id), parse[Chunk]) }
 func (r *reader) server(id lcfs.ServerID) (Server, bool) {
 	return row(r, key(tServer, []byte(id)), parse[Server])

@@ -233,6 +233,11 @@ func (o *Orphan) fields(c *codec) {
 	c.fixed(o.Held[:])
 }
 
+// number is a row that holds one time, term or count.
+type number uint64
+
+func (n *number) fields(c *codec) { u64(c, n) }
+
 // Counters are totals that every command keeps up to date, so that reading them scans no rows.
 type Counters struct {
 	Inodes  uint64 // orphans included

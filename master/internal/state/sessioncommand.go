@@ -20,7 +20,7 @@ func (t *tx) beginSession(s *Session) *Result {
 	}
 	var old [][]byte
 	t.scan(key(tEnded), nil, func(key, val []byte) bool {
-		if int64(be.Uint64(val[1:])) < t.now-forgetEnded {
+		if int64(parsed(key, val, parse[number])) < t.now-forgetEnded {
 			old = append(old, slices.Clone(key))
 		}
 		return true
@@ -42,7 +42,7 @@ func (t *tx) endSession(sid lcfs.SessionID) *Result {
 	t.delAll(t.keys(key(tResult, sid[:]), math.MaxInt))
 	t.del(key(tSession, sid[:]))
 	t.putSleepNote(&PutSleepNote{SID: sid})
-	t.put(key(tEnded, sid[:]), be.AppendUint64([]byte{version}, uint64(t.now)))
+	t.putNumber(key(tEnded, sid[:]), uint64(t.now))
 	t.counters().Sessions--
 	return &Result{}
 }

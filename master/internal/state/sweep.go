@@ -80,7 +80,7 @@ func (t sweeper) indexUses() {
 	keys := t.rest(meta.Extents.All(), from.Key())
 	for _, k := range keys {
 		e := parsed(k, t.get(k), meta.ParseExtent)
-		sys.UsesTo = meta.ExtentKey{Ino: lcfs.Ino(lastID(k[:len(k)-8])), Off: int64(lastID(k))}
+		sys.UsesTo = extentKeyOf(k)
 		t.noteUse(k, e.Chunk, 1)
 	}
 	if len(keys) < t.page {

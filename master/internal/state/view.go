@@ -35,12 +35,7 @@ func (v *View) Cluster() (c Cluster, ok bool) { return v.r.cluster() }
 
 // Began returns the term of the first leader of the current incarnation, or 0 if the cluster was
 // never restored.
-func (v *View) Began() (term uint64) {
-	if row := v.r.get(key(tBegan)); row != nil {
-		term = lastID(row)
-	}
-	return term
-}
+func (v *View) Began() (term uint64) { return v.r.number(key(tBegan)) }
 
 // Applied returns the index of the last command in this view.
 func (v *View) Applied() uint64 { return v.r.m.sys.Applied }
@@ -131,7 +126,7 @@ func (v *View) EachExtent(from meta.ExtentKey, f func(ino lcfs.Ino, off int64, c
 	next meta.ExtentKey, more bool) {
 	n := 0
 	v.r.scan(meta.Extents.All(), from.Key(), func(k, val []byte) bool {
-		next = meta.ExtentKey{Ino: lcfs.Ino(lastID(k[:len(k)-8])), Off: int64(lastID(k))}
+		next = extentKeyOf(k)
 		if more = n == MaxList; !more {
 			f(next.Ino, next.Off, parsed(k, val, meta.ParseExtent).Chunk)
 			n++
@@ -265,7 +260,7 @@ func (v *View) Sessions() []Session {
 // Ended returns the sessions that have ended at since or later.
 func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
 	v.r.scan(key(tEnded), nil, func(key, val []byte) bool {
-		if int64(be.Uint64(val[1:])) >= since.UnixNano() {
+		if int64(parsed(key, val, parse[number])) >= since.UnixNano() {
 			sessions = append(sessions, lcfs.SessionID(key[1:]))
 		}
 		return true

@@ -39,6 +39,8 @@ func (w *writer) putRecord(key []byte, r record) {
 	w.put(key, bytes.Clone(w.buf))
 }
 
+func (w *writer) putNumber(key []byte, n uint64) { w.putRecord(key, (*number)(&n)) }
+
 // encoded returns the bytes of a row of package meta.
 func (w *writer) encoded(r interface{ Append(dst []byte) []byte }) []byte {
 	w.buf = r.Append(w.buf[:0])
