@@ -52,9 +52,7 @@ const (
 	kindFreeOrphans
 )
 
-// Newest is the greatest kind of command that this version knows. A master stops when it reads one
-// that it does not know, so those behind kindRaiseClusterVersion are given only when View.Understood says
-// that all masters know it.
+// Newest is the greatest kind of command that this master knows.
 const Newest = uint8(kindFreeOrphans)
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

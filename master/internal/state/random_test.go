@@ -148,10 +148,10 @@ func (w *workload) dentry(key string, ino lcfs.Ino) meta.Dentry {
 	if w.nodes[ino].dir {
 		mode = meta.TypeDir
 	}
-	return dentryOf(lcfs.Ino(number(dir)), name, ino, mode)
+	return dentryOf(lcfs.Ino(atoi(dir)), name, ino, mode)
 }
 
-func parentOf(key string) lcfs.Ino { dir, _, _ := strings.Cut(key, "/"); return lcfs.Ino(number(dir)) }
+func parentOf(key string) lcfs.Ino { dir, _, _ := strings.Cut(key, "/"); return lcfs.Ino(atoi(dir)) }
 
 func (w *workload) create() {
 	parent, dir := w.any(true), w.rnd.IntN(3) == 0

@@ -155,9 +155,9 @@ func chunkName(id lcfs.ChunkID) string { return fmt.Sprint("c", uint64(id)&(1<<4
 
 const inc = 7 // incarnation in tests
 
-func chunkNamed(name string) lcfs.ChunkID { return inc<<48 | lcfs.ChunkID(number(name[1:])) }
+func chunkNamed(name string) lcfs.ChunkID { return inc<<48 | lcfs.ChunkID(atoi(name[1:])) }
 
-func number(text string) uint64 {
+func atoi(text string) uint64 {
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
 		panic(err)
@@ -172,7 +172,7 @@ func (s *scripter) command(f, rest []string) Command {
 		if opt[name] == "" {
 			return 0
 		}
-		return number(opt[name])
+		return atoi(opt[name])
 	}
 	switch f[0] {
 	case "init":
@@ -200,11 +200,11 @@ func (s *scripter) command(f, rest []string) Command {
 		return &LastMount{MemberKey: [32]byte{f[1][0]}, Client: "client-1", Host: "h", MountPoint: opt["mount"],
 			At: int64(num("at"))}
 	case "understood":
-		return &RaiseCommandLevel{uint8(number(f[1]))}
+		return &RaiseCommandLevel{uint8(atoi(f[1]))}
 	case "restored":
 		return &BeginIncarnation{Incarnation: inc + uint16(num("by")), Term: num("term")}
 	case "free":
-		return &FreeOrphan{lcfs.Ino(number(f[1]))}
+		return &FreeOrphan{lcfs.Ino(atoi(f[1]))}
 	case "close":
 		return &CloseChunk{chunkNamed(f[1])}
 	case "final":
@@ -257,21 +257,21 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 	s.seq[f[0]]++
 	k := &SessionCommand{SID: sidOf(f[0]), Seq: s.seq[f[0]], Acked: s.seq[f[0]] - 1}
 	if opt["seq"] != "" {
-		k.Seq, k.Acked = number(opt["seq"]), 0
+		k.Seq, k.Acked = atoi(opt["seq"]), 0
 		s.seq[f[0]] = max(k.Seq, s.seq[f[0]]-1)
 	}
 	if opt["acked"] != "" {
-		k.Acked = number(opt["acked"])
+		k.Acked = atoi(opt["acked"])
 	}
 	copy(k.Hash[:], opt["hash"]+"-")
 	if opt["held"] != "" {
-		k.Held = []lcfs.Ino{lcfs.Ino(number(opt["held"]))}
+		k.Held = []lcfs.Ino{lcfs.Ino(atoi(opt["held"]))}
 	}
 	switch f[1] {
 	case "range":
-		k.Body = &NewRange{uint32(number(f[2]))}
+		k.Body = &NewRange{uint32(atoi(f[2]))}
 	case "keyring":
-		k.Body = &PutKeyring{Keyring{number(f[2]), []byte("ring")}}
+		k.Body = &PutKeyring{Keyring{atoi(f[2]), []byte("ring")}}
 	case "open":
 		k.Body = &OpenChunk{Suite: 1, Salt: lcfs.Salt{5}, Servers: serverIDs(f[2])}
 	case "close":
@@ -295,14 +295,14 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 // row adds a line of a script to a commit. Inodes are as fidOf and names as nameOf make them.
 func (s *scripter) row(c *meta.Commit, f []string) {
 	opt := options(f)
-	ino := func(i int) lcfs.Ino { return lcfs.Ino(number(f[i])) }
+	ino := func(i int) lcfs.Ino { return lcfs.Ino(atoi(f[i])) }
 	switch f[0] {
 	case "file", "dir", "link": // INO vN [in=PARENT]
 		n := inodeOf(ino(1), map[string]uint32{"file": meta.TypeFile, "dir": meta.TypeDir,
 			"link": meta.TypeSymlink}[f[0]])
-		n.V = number(f[2][1:])
+		n.V = atoi(f[2][1:])
 		if opt["in"] != "" {
-			n.Parent = lcfs.Ino(number(opt["in"]))
+			n.Parent = lcfs.Ino(atoi(opt["in"]))
 			n.ParentFID = fidOf(n.Parent)
 		}
 		if opt["auth"] == "none" {
@@ -311,7 +311,7 @@ func (s *scripter) row(c *meta.Commit, f []string) {
 		c.Inodes = append(c.Inodes, n)
 	case "name", "unname": // PARENT/NAME INO file|dir
 		dir, name, _ := strings.Cut(f[1], "/")
-		d := dentryOf(lcfs.Ino(number(dir)), name, ino(2), map[string]uint32{"file": meta.TypeFile,
+		d := dentryOf(lcfs.Ino(atoi(dir)), name, ino(2), map[string]uint32{"file": meta.TypeFile,
 			"dir": meta.TypeDir}[f[3]])
 		if f[0] == "name" {
 			c.Dentries = append(c.Dentries, d)
@@ -321,13 +321,13 @@ func (s *scripter) row(c *meta.Commit, f []string) {
 	case "put": // INO OFF+LEN CHUNK@OFF
 		off, length, _ := strings.Cut(f[2], "+")
 		chunk, at, _ := strings.Cut(f[3], "@")
-		n := uint32(number(length))
-		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino(1), Extent: meta.Extent{Off: int64(number(off)), Len: n,
-			Chunk: chunkNamed(chunk), Block: uint32(number(at)), Sealed: n}})
+		n := uint32(atoi(length))
+		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino(1), Extent: meta.Extent{Off: int64(atoi(off)), Len: n,
+			Chunk: chunkNamed(chunk), Block: uint32(atoi(at)), Sealed: n}})
 	case "cut": // INO OFF
-		c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino(1), Off: int64(number(f[2]))})
+		c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino(1), Off: int64(atoi(f[2]))})
 	case "window": // INO INDEX
-		c.Windows = append(c.Windows, meta.Window{Ino: ino(1), Index: uint32(number(f[2])), V: 1, Auth: []byte("w")})
+		c.Windows = append(c.Windows, meta.Window{Ino: ino(1), Index: uint32(atoi(f[2])), V: 1, Auth: []byte("w")})
 	case "attr": // INO NAME
 		c.Xattrs = append(c.Xattrs, meta.Xattr{Ino: ino(1), Name: []byte(f[2]), Value: []byte("value")})
 	case "unattr":
@@ -342,16 +342,16 @@ func (s *scripter) row(c *meta.Commit, f []string) {
 // grow reads "grow CHUNK OLD..NEW root=N [redo=OFF+LEN] [synced=LEN syncedroot=N by=SERVERS]".
 func (s *scripter) grow(f []string, opt map[string]string) meta.ChunkCommit {
 	from, to, _ := strings.Cut(f[2], "..")
-	k := meta.ChunkCommit{Chunk: chunkNamed(f[1]), Old: uint32(number(from)), Length: uint32(number(to)),
-		Root: rootOf(number(opt["root"]))}
+	k := meta.ChunkCommit{Chunk: chunkNamed(f[1]), Old: uint32(atoi(from)), Length: uint32(atoi(to)),
+		Root: rootOf(atoi(opt["root"]))}
 	if off, length, ok := strings.Cut(opt["redo"], "+"); ok {
-		k.RedoOff, k.Redo = uint32(number(off)), make([]byte, number(length))
+		k.RedoOff, k.Redo = uint32(atoi(off)), make([]byte, atoi(length))
 		for i := range k.Redo {
 			k.Redo[i] = byte(k.RedoOff + uint32(i))
 		}
 	}
 	if opt["synced"] != "" {
-		k.Synced, k.SyncedRoot = uint32(number(opt["synced"])), rootOf(number(opt["syncedroot"]))
+		k.Synced, k.SyncedRoot = uint32(atoi(opt["synced"])), rootOf(atoi(opt["syncedroot"]))
 		for _, id := range serverIDs(opt["by"]) {
 			r := pki.Receipt{Server: id, Epoch: s.epoch(f[1], string(id))}
 			k.Receipts = append(k.Receipts, r.Append(nil))

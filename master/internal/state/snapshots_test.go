@@ -204,7 +204,7 @@ func (w *workload) checkChanged(from, to uint64, taken map[uint64]map[string]str
 		out := map[lcfs.Ino]string{}
 		for _, what := range taken[n] {
 			if ino, extents, _ := strings.Cut(strings.TrimPrefix(what, "file "), " "); !strings.HasPrefix(ino, "dir") {
-				out[lcfs.Ino(number(ino))] = extents
+				out[lcfs.Ino(atoi(ino))] = extents
 			}
 		}
 		return out

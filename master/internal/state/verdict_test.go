@@ -45,7 +45,7 @@ func TestVerdicts(t *testing.T) {
 		if d.one(100) {
 			apply(&FreeOrphan{d.ino()})
 		}
-		sum = crc32.Update(sum, castagnoli, fmt.Appendf(nil, "%+v %x", *r, m.sys.Sum))
+		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), fmt.Appendf(nil, "%+v %x", *r, m.sys.Sum))
 	}
 	checkState(t, m)
 	if got := fmt.Sprintf("%x", sum); got != want {

@@ -283,10 +283,10 @@ func (v *View) Visit(member [32]byte) (LastMount, bool) {
 	return row(v.r, key(tLastMount, member[:]), parse[LastMount])
 }
 
-// Understood reports whether all masters know a command.
+// SupportsCommand reports whether all masters know a command.
 func (v *View) SupportsCommand(cmd Command) bool { return v.r.newest() >= uint8(cmd.kind()) }
 
-// Understands returns the greatest kind of command that all masters know, as far as the log says.
+// CommandLevel returns the greatest kind of command that all masters know.
 func (v *View) CommandLevel() uint8 { return v.r.newest() }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.

@@ -1,0 +1,63 @@
+package state
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+// TestReleasedStores opens a store of each format that a released master can leave behind, and
+// restores its raft snapshot. The code of the commit in the file's name wrote both, after a run of
+// its own workload. Both must give the same rows, and must reach the newest format.
+func TestReleasedStores(t *testing.T) {
+	for name, format := range map[string]uint8{
+		"1-cf5c48d": 0, "2-815ecf3": versionedSys, "3-815ecf3": snapshotSys, "4-815ecf3": indexedSys,
+	} {
+		t.Run(name, func(t *testing.T) {
+			path := filepath.Join("testdata", "released", name)
+			opened, restored := openTest(t, unpackStore(t, path+".db.zst")), openTest(t, t.TempDir())
+			defer opened.Close()
+			defer restored.Close()
+			stream, err := os.ReadFile(path + ".snapshot")
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := restored.Restore(bytes.NewReader(stream)); err != nil {
+				t.Fatal(err)
+			}
+			if s := opened.sys; s.format != format || s.Counters.Inodes < 20 || digest(opened) != digest(restored) {
+				t.Fatalf("the store has format %d and %d inodes, or other rows than its snapshot", s.format,
+					s.Counters.Inodes)
+			}
+			checkState(t, opened)
+			applyNext(t, opened, &RaiseCommandLevel{Newest})
+			sweepAll(t, opened)
+			checkState(t, opened)
+			opened.View(func(v *View) {
+				if !Indexed(v) {
+					t.Error("the indexes are incomplete")
+				}
+			})
+		})
+	}
+}
+
+// unpackStore decompresses a state.db into a new directory.
+func unpackStore(t *testing.T, path string) (dir string) {
+	packed, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	db, err := zstd.DecodeTo(nil, packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir = t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, fileName), db, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
