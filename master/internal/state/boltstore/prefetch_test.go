@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// TestPrefetchPages looks for rows, and for keys between them, in a store whose pages have three levels:
-// PrefetchPages reads only their leaves.
+// TestPrefetchPages looks for rows, and for keys between them, in a tree of three levels.
+// PrefetchPages must read only their leaves.
 func TestPrefetchPages(t *testing.T) {
 	s, err := OpenUnchecked(filepath.Join(t.TempDir(), "db"))
 	if err != nil {
