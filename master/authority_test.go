@@ -22,7 +22,7 @@ import (
 // called after the first answer.
 func replaceAuthority(t *testing.T, m *Master, force bool, first func()) (without []string, err error) {
 	t.Helper()
-	conn, err := client.DialLocal(m.dir.file(client.ControlSocket))
+	conn, err := client.DialLocal(m.self.Dir.File(client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -90,10 +90,10 @@ func TestReplaceAuthority(t *testing.T) {
 	go client.Network{}.KeepRenewed(ctx, f.identity, dir, func() []string { return addrs },
 		slog.New(slog.DiscardHandler))
 	ended := startChunkserver(ctx, t, m)
-	stolen := m.secrets.Load()
+	stolen := m.authority.Secrets()
 	var disk []*pki.Identity
 	for _, m := range masters {
-		i, err := pki.Load(m.dir.path)
+		i, err := pki.Load(m.self.Dir.Path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -122,8 +122,8 @@ func TestReplaceAuthority(t *testing.T) {
 	}
 	for id, m := range masters {
 		waitFor(t, string(id)+" to hear of it", func() bool {
-			return m.dir.identity.Current().Former == nil &&
-				m.secrets.Load().CA.CID() == m.CID()
+			return m.self.Dir.Identity.Current().Former == nil &&
+				m.authority.Secrets().CA.CID() == m.CID()
 		})
 		for _, i := range append(disk, forged()) {
 			if isServed(t, m, i) {
@@ -131,14 +131,14 @@ func TestReplaceAuthority(t *testing.T) {
 			}
 		}
 		waitFor(t, string(id)+" to have its new certificate on its disk", func() bool {
-			kept, err := pki.Load(m.dir.path)
-			return err == nil && m.secrets.Load().CA.Issued(kept.Cert.Leaf)
+			kept, err := pki.Load(m.self.Dir.Path)
+			return err == nil && m.authority.Secrets().CA.Issued(kept.Cert.Leaf)
 		})
 		if !isServed(t, m, f.identity) {
 			t.Errorf("%s does not serve the mount", id)
 		}
 	}
-	compareKeys(t, stolen, m.secrets.Load())
+	compareKeys(t, stolen, m.authority.Secrets())
 	f.connect(&wire.Hello{Acked: f.seq})
 	f.newRange()
 	cancel()
@@ -167,9 +167,9 @@ func TestAuthorityLeavesOut(t *testing.T) {
 	prepareServer(t, m, "cs-1")
 	f := newMount(t, m) // which renews nothing, like older releases
 	f.connect(&wire.Hello{})
-	before := m.secrets.Load()
+	before := m.authority.Secrets()
 	if _, err := replaceAuthority(t, m, false, nil); !errors.Is(err, lcfs.Invalid) ||
-		!strings.Contains(err.Error(), "cs-1") || m.secrets.Load() != before {
+		!strings.Contains(err.Error(), "cs-1") || m.authority.Secrets() != before {
 		t.Errorf("with a server that is away: %v", err)
 	}
 	without, err := replaceAuthority(t, m, true, nil)
@@ -196,23 +196,23 @@ func TestAuthorityMissed(t *testing.T) {
 			c = *of
 		}
 	})
-	due, ended := aged(t, m, lcfs.RoleMaster, string(m.id), 2), aged(t, m, lcfs.RoleMaster, string(m.id), 11)
+	due, ended := aged(t, m, lcfs.RoleMaster, string(m.self.ID), 2), aged(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
 	stop()
 	if err := due.Save(c.Dir); err != nil {
 		t.Fatal(err)
 	}
 	l := nextLeader(t, masters).leading.Load()
-	known, _ := l.reachable()
+	known, _ := l.issuer.KnownCertificates()
 	known[pki.Holder(due.Cert.Leaf)] = true // the one that it makes itself has another fingerprint
 	next, err := l.term.Secrets().Succeed(known, l.term.Now())
 	if err == nil {
-		err = l.putSecrets(next)
+		err = l.issuer.PutSecrets(next)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	m, stop = start(t, c)
-	waitFor(t, "it to hear of the new authority", func() bool { return m.dir.identity.Current().Former != nil })
+	waitFor(t, "it to hear of the new authority", func() bool { return m.self.Dir.Identity.Current().Former != nil })
 	stop()
 	if err := ended.Save(c.Dir); err != nil {
 		t.Fatal(err)
@@ -232,7 +232,7 @@ func TestAuthorityKnowsIssued(t *testing.T) {
 	if err != nil || next == nil {
 		t.Fatalf("%d bytes, %v", len(next), err)
 	}
-	if known, _ := m.leading.Load().reachable(); !known[sha256.Sum256(next)] {
+	if known, _ := m.leading.Load().issuer.KnownCertificates(); !known[sha256.Sum256(next)] {
 		t.Error("its owner would be shut out")
 	}
 }

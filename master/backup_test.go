@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/master/internal/admin"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
@@ -103,7 +104,7 @@ func TestBackupMemory(t *testing.T) {
 		before = heap()
 		return before < 2*names*size
 	})
-	if err := m.backup(&file); err != nil {
+	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	if file.written < 3*names*size || file.most > before+names*size {
@@ -121,7 +122,7 @@ func TestRestoreLeftName(t *testing.T) {
 	join(t, m, lcfs.RoleMaster, "master-9")
 	depart(t, m.leading.Load(), "master-9")
 	var file bytes.Buffer
-	if err := m.backup(&file); err != nil {
+	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	stop()
@@ -131,8 +132,8 @@ func TestRestoreLeftName(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.ID = ""
-	if again, _ := start(t, c); again.id != "master-2" {
-		t.Errorf("it is called %s", again.id)
+	if again, _ := start(t, c); again.self.ID != "master-2" {
+		t.Errorf("it is called %s", again.self.ID)
 	}
 }
 
@@ -142,7 +143,7 @@ func TestRefusedBackups(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
 	var file bytes.Buffer
-	if err := m.backup(&file); lcfs.KindOf(err) != lcfs.NotFound {
+	if err := admin.Backup(m.self, &file); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("without a volume: %v", err)
 	}
 	f := newMount(t, m)
@@ -157,7 +158,7 @@ func TestRefusedBackups(t *testing.T) {
 	}
 	f.must(&wire.Command{Body: &wire.Command_PutKeyring{PutKeyring: &wire.PutKeyring{Keyring: ring.Bytes()}}})
 	file.Reset()
-	if err := m.backup(&file); err != nil {
+	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	other, err := keys.NewIdentity()
@@ -200,7 +201,7 @@ func TestRefusedBackups(t *testing.T) {
 	}
 	follower, _ := start(t, second)
 	waitFor(t, "another master to have the state, which no log entry has", func() (ok bool) {
-		follower.state.View(func(v *state.View) { _, ok = v.Keyring() })
+		follower.self.State.View(func(v *state.View) { _, ok = v.Keyring() })
 		return ok
 	})
 }
@@ -214,7 +215,7 @@ func TestRestoreOpenChunks(t *testing.T) {
 	w.redo = true
 	w.write(10_000, false)
 	var file bytes.Buffer
-	if err := w.m.backup(&file); err != nil {
+	if err := admin.Backup(w.m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	w.stop()

@@ -11,52 +11,52 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Config is what a master is told by whoever starts it. Start from Default.
+// Config configures a master. Start from Default.
 type Config struct {
-	ID  lcfs.ServerID // name in the cluster; read from Dir if the master exists, may then be ""
+	ID  lcfs.ServerID // name in the cluster; may be "" if Dir holds a master already
 	Dir string        // data directory
 
 	Listen    string // HOST:PORT of control and raft; port 0 takes a free one
-	Advertise string // HOST:PORT under which others reach Listen; "" = the address that it got
+	Advertise string // HOST:PORT under which other machines reach Listen; "" = the listener's own
 	Gossip    string // HOST:PORT of gossip; "" = no gossip
 	HTTP      string // HOST:PORT of metrics, health, and the page for this machine; "" = none
 	HTTPS     string // HOST:PORT of the page for other machines; "" = none
 	Version   string // of lcfs, for /metrics
 	Pprof     bool   // also serve profiles over HTTP
 
-	// Replicas and MinReplicas are what a new cluster starts with; later `lcfs set` changes them.
+	// Replicas and MinReplicas are the first settings of a new cluster; `lcfs set` changes them.
 	Replicas    int
 	MinReplicas int
 
-	// EraseGrace is how long the bytes of a deleted file stay on the chunkservers, so that a reader
-	// who has just lost the race can finish.
+	// EraseGrace is how long the bytes of a deleted file stay on the chunkservers, so that a read
+	// that raced with the deletion can finish.
 	EraseGrace time.Duration
 
-	// SnapshotBytes is how much log there is between two snapshots of the state; 0 = 256 MiB.
+	// SnapshotBytes is the length of the log between two snapshots of the state; 0 = 256 MiB.
 	SnapshotBytes int64
 
-	// CertificateLife is how long the certificates last that this master issues; 0 =
-	// pki.DefaultLife. They are renewed once a tenth of it is over.
+	// CertificateLife is the life of the certificates that this master issues; 0 = pki.DefaultLife.
+	// Their holders renew them after a tenth of it.
 	CertificateLife time.Duration
 
-	// Private tells that every mount is on this machine: sessions of an earlier run are over, and a
-	// new mount need not wait for them, but for those of which Lives says that another process has
-	// them. nil: there are none.
+	// Private says that every mount is on this machine. The master then ends the sessions of an
+	// earlier run, so that a new mount need not wait for them. It keeps a session if Lives, which
+	// may be nil, reports that another process still has it.
 	Private bool
 	Lives   func(lcfs.SessionID) bool
-	// Bare tells a Private master that no data of a chunkserver is beside its own.
+	// Bare tells a Private master that no chunkserver has its data beside the master's.
 	Bare bool
 
 	Network client.Network // zero = TCP
 
-	// Keyring is for Restore: the last that the volume's owner has seen, or nil. Who was taken out
-	// since the backup stays out.
+	// Keyring is for Restore: the newest keyring that the volume's owner has seen, or nil. A member
+	// that was removed after the backup stays removed.
 	Keyring *keys.Keyring
 
-	// CatchUp is how long a new master has to keep up before it votes; 0 = 10 s.
+	// CatchUp is how long a new master must keep up with the log before it votes; 0 = 10 s.
 	CatchUp time.Duration
 
-	now       func() time.Time // by which credentials expire; nil = time.Now
+	now       func() time.Time // the clock by which credentials expire; nil = time.Now
 	heartbeat time.Duration    // consensus.Config.Heartbeat; for tests
 
 	Log   *slog.Logger // nil for silence
@@ -72,7 +72,7 @@ func Default() Config {
 	}
 }
 
-// Validate finds what cannot work. Kind Invalid.
+// Validate refuses a configuration that cannot work. Kind Invalid.
 func (c Config) Validate() error {
 	const op = "configure master"
 	if c.ID != "" && !c.ID.Valid() {

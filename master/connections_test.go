@@ -60,7 +60,7 @@ func TestMasterThatLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
-		peer := m.node.Peer()
+		peer := m.self.Node.Peer()
 		// reading shows it
 		_, _ = conn.Write(append([]byte("lcfs-rft\x01r"), append([]byte{byte(len(peer))}, peer...)...))
 		_ = conn.SetDeadline(time.Now().Add(patience))
@@ -144,12 +144,12 @@ func testNameThatLeft(t *testing.T, m *Master, network client.Network) {
 func TestDrainLeader(t *testing.T) {
 	t.Parallel()
 	m, stop, masters := startThree(t, nil)
-	conn, err := client.DialLocal(m.dir.file(client.ControlSocket))
+	conn, err := client.DialLocal(m.self.Dir.File(client.ControlSocket))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	s, err := wire.NewAdminClient(conn).Drain(t.Context(), &wire.DrainRequest{Server: string(m.id)})
+	s, err := wire.NewAdminClient(conn).Drain(t.Context(), &wire.DrainRequest{Server: string(m.self.ID)})
 	for done := false; err == nil && !done; {
 		var p *wire.DrainProgress
 		p, err = s.Recv()
@@ -159,11 +159,11 @@ func TestDrainLeader(t *testing.T) {
 		t.Fatal(wire.FromStatus(err))
 	}
 	leader := nextLeader(t, masters)
-	waitFor(t, "the first master to be out", func() bool { return len(leader.node.Members()) == 2 })
+	waitFor(t, "the first master to be out", func() bool { return len(leader.self.Node.Members()) == 2 })
 	stop()
 
 	l := leader.leading.Load()
-	depart(t, l, leader.id)
+	depart(t, l, leader.self.ID)
 	if err := l.putSelf(); err != nil { // as when it has just been elected
 		t.Error(err)
 	}
@@ -174,7 +174,7 @@ func TestDrainLeader(t *testing.T) {
 	}
 	waitFor(t, "the other master to lead alone", func() bool {
 		return heir.leading.Load() != nil &&
-			!heir.isMember(leader.id)
+			!heir.self.IsMember(leader.self.ID)
 	})
-	wantOut(t, "it comes back", heir.belongs(lcfs.RoleMaster, string(leader.id)))
+	wantOut(t, "it comes back", heir.gate.CheckMember(lcfs.RoleMaster, string(leader.self.ID)))
 }

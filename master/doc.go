@@ -1,50 +1,42 @@
-// Package master runs one master of a cluster: the process, its data directory, its services and
-// who may use them, and a term for as long as it leads. It holds no key of a volume.
+// Package master runs one master of a cluster. A master holds no key of a volume.
 //
-// Files in the order in which a cluster meets them: join.go and dir.go make a master, master.go
-// runs it, leader.go makes the parts of a term and joins them, services.go lets mounts and
-// chunkservers in, lanes.go the second connections of mounts. Access: enrol.go, connections.go,
-// renew.go (certificates), authority.go (who makes them). People: admin.go, status.go, health.go,
-// http.go, page.go, drain.go, remove.go, backup.go, wentback.go (masters that have forgotten
-// changes). The other masters: peers.go, understood.go (which commands they know), parted.go (they
-// have another state).
+// The package has three subjects:
 //
-// What a leader does is in packages of their own, below internal: mounts, chunkservers, replicas,
-// and term, which all of them use.
+//   - The start. join.go and restore.go create a master's directory. master.go runs the master,
+//     services.go serves its connections, and gossip.go joins the gossip.
+//   - The other masters. peers.go connects raft, election.go lets callers wait for a leader, and
+//     members.go adds and removes voters. parted.go and wentback.go handle masters whose states
+//     differ or have gone back.
+//   - One term of the leader. leader.go creates the parts of a term and connects them.
+//     understood.go finds out which commands all masters know, and sweep.go drives long changes of
+//     the state.
 //
-// Who has shown no certificate talks to a gRPC server of its own, which knows nothing but the
-// enrolment.
+// All other work is in packages below internal:
+//
+//	access        who belongs to the cluster: connections, tokens, certificates
+//	admin         the operator's commands: settings, drain, remove, backup
+//	report        status, health, metrics, and the data of events and dashboard
+//	mounts        sessions, leases and locks
+//	chunkservers  streams of chunkservers, and which servers are dead
+//	replicas      placement, repair, rebalancing
+//	snapshots     the volume's snapshots
+//	local, term   the context of the above: this master, and this term
+//	datadir       the data directory
 //
 // # Invariants
 //
-//   - What the masters know is the state (internal/state), changed by commands in the log
-//     alone. A leader's memory holds only what the next leader learns anew: streams, the lease,
-//     inodes held open, heartbeats, orders under way. What it would not learn, as a mount is
-//     silent, is in the log too.
-//   - Nothing is served before all entries of earlier terms are applied, and nothing once the lead
-//     is lost.
+//   - The masters' knowledge is the state (internal/state), and only commands in the log change it.
+//     A leader's memory holds only facts that the next leader learns again: streams, leases, open
+//     inodes, heartbeats, running orders. A silent mount would not tell the next leader, so its
+//     facts go into the log, too.
+//   - A leader serves nothing before it has applied all entries of earlier terms, and nothing after
+//     it has lost the lead.
 //
 // # Goroutines and locks
 //
-// Run ends all it started. Each term has its own: they end with leader.stop. What serves a stream
-// ends with that, at the latest when the master stops.
+// Run ends all goroutines that it starts. The goroutines of a term end with leader.stop. A
+// goroutine that serves a stream ends with the stream, at the latest when the master stops.
 //
-// Each part of a term has a lock of its own. None of them calls another one while it holds it, so
-// there is no order among these locks to keep.
-//
-// # Data directory
-//
-//	VERSION       "lcfs master 1"
-//	id            lcfs://CLUSTER/master/ID, written last when a master is made
-//	identity.pem  package pki
-//	masters.key   32 bytes, mode 0600: seals the CA, ticket and gossip keys that are in the state
-//	genesis       those secrets, sealed, until the first command has put them there
-//	masters       where the others were at the joining
-//	log/          internal/consensus
-//	state.db      internal/state
-//	parted-….backup  what this master had and the others lacked: see parted.go
-//	forget        log and state are to be removed, as the others have another one
-//	control.sock  the Admin service, mode 0600
-//	page.pem      with --https: the certificate of the page, which people may replace, and its key
-//	lock          held with flock
+// Each part of a term has its own lock, and calls no other part while it holds that lock. So these
+// locks need no order.
 package master

@@ -19,7 +19,7 @@ func TestDrain(t *testing.T) {
 	l := w.m.leading.Load()
 	var last *wire.DrainProgress
 	progress := func(p *wire.DrainProgress) error { last = p; return nil }
-	if err := l.drain(t.Context(), "cs-0", progress); err != nil {
+	if err := l.admin.Drain(t.Context(), "cs-0", progress); err != nil {
 		t.Fatal(err)
 	}
 	if !last.Done {
@@ -46,8 +46,8 @@ func TestDrain(t *testing.T) {
 	}
 	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
 	for id, want := range map[lcfs.ServerID]lcfs.Kind{"cs-0": lcfs.NotFound, "cs-1": lcfs.Invalid,
-		w.m.id: lcfs.Invalid} {
-		if err := l.drain(t.Context(), id, progress); lcfs.KindOf(err) != want {
+		w.m.self.ID: lcfs.Invalid} {
+		if err := l.admin.Drain(t.Context(), id, progress); lcfs.KindOf(err) != want {
 			t.Errorf("draining %s gives %v, want %v", id, err, want)
 		}
 	}
@@ -66,13 +66,13 @@ func TestDrainLastGood(t *testing.T) {
 	})
 	l := w.m.leading.Load()
 	quiet := func(*wire.DrainProgress) error { return nil }
-	if err := l.drain(t.Context(), "cs-0", quiet); lcfs.KindOf(err) != lcfs.Invalid {
+	if err := l.admin.Drain(t.Context(), "cs-0", quiet); lcfs.KindOf(err) != lcfs.Invalid {
 		t.Errorf("draining one of two gives %v", err)
 	}
-	if err := l.set(map[string]string{"replicas": "1"}); err != nil {
+	if err := l.admin.ChangeSettings(map[string]string{"replicas": "1"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.drain(t.Context(), "cs-0", quiet); err != nil {
+	if err := l.admin.Drain(t.Context(), "cs-0", quiet); err != nil {
 		t.Fatal(err)
 	}
 	w.halt(0)

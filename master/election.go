@@ -9,22 +9,22 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// An election takes about as long, with the time until a dead leader is missed. Who asks meanwhile
-// waits for its end: if thousands asked again and again, it would take longer.
+// electionTime is about the time that the masters need to miss a dead leader and elect another.
+// Callers wait that long for the result, since thousands of retries would delay the election.
 const electionTime = time.Second
 
-// election is what those wait for together who ask while nobody leads. The zero value is ready.
+// election lets callers wait together while no master leads. The zero value is ready.
 type election struct {
-	mu sync.Mutex
-	// closed after electionTime, or when somebody else leads; nil: nobody waits; guarded by mu
-	over chan struct{}
+	mu   sync.Mutex
+	over chan struct{} // closed after electionTime, or when a new master leads; nil: no caller waits
 }
 
-// leaderFor returns the leader's part of m for the caller of a stream, or tells him where the
-// leader is. He may know already that it has died.
-func leaderFor(m *Master, stream grpc.ServerStream) (*leader, error) {
+// awaitLeader returns the present term for the caller of a stream. If another master leads, it
+// tells the caller that master's address. It waits for an election first if it knows no leader, or
+// only the one that the caller reports dead.
+func (m *Master) awaitLeader(stream grpc.ServerStream) (*leader, error) {
 	l, err := m.leader()
-	if old := leaderAddr(m); err != nil && (old == "" || old == wire.SaidGone(stream)) {
+	if old := m.self.LeaderAddr(); err != nil && (old == "" || old == wire.SaidGone(stream)) {
 		select {
 		case <-m.election.end(m, old):
 		case <-stream.Context().Done():
@@ -32,21 +32,13 @@ func leaderFor(m *Master, stream grpc.ServerStream) (*leader, error) {
 		l, err = m.leader()
 	}
 	if err != nil {
-		wire.SayLeader(stream, leaderAddr(m))
+		wire.SayLeader(stream, m.self.LeaderAddr())
 	}
 	return l, err
 }
 
-// leaderAddr returns where another master is that leads, "" if none is known.
-func leaderAddr(m *Master) string {
-	id, self, _ := m.node.Leader()
-	if id == "" || self {
-		return ""
-	}
-	return m.masterAddr(id)
-}
-
-// end returns a channel that is closed soon, or when somebody leads who is not at the address old.
+// end returns a channel that is closed after electionTime, or when a master leads that is not at
+// the address old.
 func (e *election) end(m *Master, old string) <-chan struct{} {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -57,7 +49,7 @@ func (e *election) end(m *Master, old string) <-chan struct{} {
 	e.over = over
 	m.streams.Go(func() {
 		for until := time.Now().Add(electionTime); time.Now().Before(until) && m.leading.Load() == nil; {
-			if addr := leaderAddr(m); addr != "" && addr != old {
+			if addr := m.self.LeaderAddr(); addr != "" && addr != old {
 				break
 			}
 			time.Sleep(electionTime / 100)

@@ -26,7 +26,7 @@ func TestTellEnded(t *testing.T) {
 	}
 	left.say(&wire.Up{Body: &wire.Up_Command{Command: &wire.Command{Seq: 1,
 		Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}}})
-	if _, err := m.leading.Load().remove(t.Context(), lcfs.ServerID(removed.identity.ID), false); err != nil {
+	if _, err := m.leading.Load().admin.Remove(t.Context(), lcfs.ServerID(removed.identity.ID), false); err != nil {
 		t.Fatal(err)
 	}
 	hears := func(who string, s *fakeServer) {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/master/internal/datadir"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -24,7 +25,7 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.format()
-	snapshots := filepath.Join(c.Dir, logDir, "snapshots")
+	snapshots := filepath.Join(c.Dir, datadir.LogDir, "snapshots")
 	if err := unix.Mount("tmpfs", snapshots, "tmpfs", 0, "size=256k"); err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +54,7 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 			f.addName(1, value)
 			names++
 		}
-		if err := m.node.Snapshot(); (value > 100) != (err != nil) {
+		if err := m.self.Node.Snapshot(); (value > 100) != (err != nil) {
 			t.Fatalf("a snapshot with values of %d bytes: %v", value, err)
 		}
 		again(func() error { return nil })
@@ -62,10 +63,10 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 	if err := unix.Mount("", snapshots, "", unix.MS_REMOUNT, "size=64m"); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.node.Snapshot(); err != nil {
+	if err := m.self.Node.Snapshot(); err != nil {
 		t.Fatal(err)
 	}
-	again(func() error { return os.Remove(filepath.Join(c.Dir, stateFile)) })
+	again(func() error { return os.Remove(filepath.Join(c.Dir, datadir.StateFile)) })
 	f.hasNames(names)
 }
 

@@ -36,11 +36,11 @@ func TestHalfGone(t *testing.T) {
 		func() bool { return l.replicas.Backlog().Waits[replicas.Half] >= int64(two) })
 	w.stands.Store(nil)
 	drained := lcfs.ServerID(fmt.Sprint("cs-", victims[0]))
-	if err := l.drain(t.Context(), drained, func(*wire.DrainProgress) error { return nil }); err != nil {
+	if err := l.admin.Drain(t.Context(), drained, func(*wire.DrainProgress) error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	waitFor(t, "three copies on the three that are left",
-		func() bool { return l.look().Chunks.UnderReplicated == 0 })
+		func() bool { return l.reporter.Status().Chunks.UnderReplicated == 0 })
 	for _, i := range victims[1:] {
 		w.start(i)
 	}

@@ -18,8 +18,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// TestRestartedServers: one that is back soon costs nothing. One that is back after its chunks were
-// copied makes replicas superfluous; they go.
+// TestRestartedServers: a server that returns soon causes no copy. A server that returns after its
+// chunks were repaired brings surplus replicas, which the leader erases.
 func TestRestartedServers(t *testing.T) {
 	t.Parallel()
 	w := newWard(t, 3, 2)
@@ -32,7 +32,7 @@ func TestRestartedServers(t *testing.T) {
 		w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: id}}})
 	}
 	w.healthy(2)
-	if n := w.m.copied.Load(); n != 0 {
+	if n := w.m.self.Copied.Load(); n != 0 {
 		t.Errorf("%d bytes copied in vain", n)
 	}
 	w.halt(1)
@@ -122,7 +122,7 @@ func TestScrub(t *testing.T) {
 	})
 	w.servers[0].cfg.ScrubPeriod = 100 * time.Millisecond
 	w.start(0)
-	waitFor(t, "the scrub to find the damage, and its repair", func() bool { return w.m.copied.Load() > 0 })
+	waitFor(t, "the scrub to find the damage, and its repair", func() bool { return w.m.self.Copied.Load() > 0 })
 	w.healthy(2)
 
 	scrub := func() (last *wire.ScrubProgress) {
@@ -164,7 +164,7 @@ func TestLyingDisk(t *testing.T) {
 		}
 	}
 	w.start(0)
-	waitFor(t, "both to be mended", func() bool { return w.m.copied.Load() > 200_000 })
+	waitFor(t, "both to be mended", func() bool { return w.m.self.Copied.Load() > 200_000 })
 	w.healthy(2)
 }
 

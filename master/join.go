@@ -6,14 +6,19 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/secrets"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 )
 
-// Init makes the first master of a new cluster in an empty directory, which is created if it is
-// missing. The cluster comes into being when the master runs. Kinds: Exist if the directory is
-// not empty, Busy, Invalid.
+// Exists reports whether dir holds a master's data. The leftovers of an interrupted Init or Join do
+// not count, so both can be repeated.
+func Exists(dir string) bool { return datadir.Exists(dir) }
+
+// Init creates the first master of a new cluster in an empty directory, and makes the directory if
+// it is missing. The cluster exists once the master runs. Kinds: Exist if the directory is not
+// empty, Busy, Invalid.
 func Init(ctx context.Context, c Config) error {
 	const op = "init master"
 	if err := c.Validate(); err != nil {
@@ -22,11 +27,11 @@ func Init(ctx context.Context, c Config) error {
 	if c.ID == "" {
 		return lcfs.Errorf(op, lcfs.Invalid, "no id")
 	}
-	d, err := newDir(c.Dir)
+	d, err := datadir.Create(c.Dir)
 	if err != nil {
 		return err
 	}
-	defer d.close()
+	defer d.Close()
 	s, err := secrets.New(lcfs.NewClusterID())
 	if err != nil {
 		return err
@@ -36,15 +41,15 @@ func Init(ctx context.Context, c Config) error {
 		return err
 	}
 	key := secrets.NewKey()
-	if err := d.write(genesisFile, s.Seal(key)); err != nil {
+	if err := d.Write(datadir.GenesisFile, s.Seal(key)); err != nil {
 		return lcfs.E(op, lcfs.KindOf(err), err)
 	}
-	return d.finish(identity, key, nil)
+	return d.Finish(identity, key, nil)
 }
 
-// Join makes a further master of an existing cluster in an empty directory, with a token for one.
-// Run then lets it take part. Kinds: Exist, Busy, Invalid, Unauthenticated if the token is refused,
-// Unavailable if no master answers.
+// Join creates a further master of an existing cluster in an empty directory, with a master's
+// token. The master takes part once it runs. Kinds: Exist, Busy, Invalid; Unauthenticated if the
+// token is refused; Unavailable if no master answers.
 func Join(ctx context.Context, c Config, token string) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -57,24 +62,24 @@ func Join(ctx context.Context, c Config, token string) error {
 	if err != nil {
 		return err
 	}
-	d, err := newDir(c.Dir)
+	d, err := datadir.Create(c.Dir)
 	if err != nil {
 		return err
 	}
-	defer d.close()
+	defer d.Close()
 	identity, reply, err := c.Network.Enrol(ctx, t, lcfs.RoleMaster, string(c.ID), addr, "")
 	if err != nil {
-		d.undo()
+		d.Undo()
 		return err
 	}
 	if len(reply.Secrets) != len(secrets.Key{}) {
 		return lcfs.Errorf("join cluster", lcfs.Corrupt, "the answer has no masters' key")
 	}
-	return d.finish(identity, secrets.Key(reply.Secrets), reply.Masters)
+	return d.Finish(identity, secrets.Key(reply.Secrets), reply.Masters)
 }
 
-// address returns where others reach a listener that got the address got: what was configured, or
-// this machine's own address if it listens on all.
+// address returns the address under which other machines reach a listener on got: Advertise if that
+// is set, else got with a real host.
 func (c Config) address(got string) (string, error) {
 	if c.Advertise != "" {
 		return c.Advertise, nil
@@ -87,8 +92,8 @@ func global(a net.Addr) bool {
 	return ok && n.IP.IsGlobalUnicast()
 }
 
-// reachable replaces an unspecified host by the address of this machine that a packet to elsewhere
-// would carry, or without a way to everywhere by its first one.
+// reachable replaces an unspecified host by this machine's address on the default route. Without a
+// default route it takes the first global address.
 func reachable(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"lcfs/master/internal/admin"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -70,7 +71,7 @@ func TestStrangersKeyring(t *testing.T) {
 		t.Errorf("the present one again: %v", d)
 	}
 	var file bytes.Buffer
-	if err := m.backup(&file); err != nil {
+	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := keys.DecryptBackup(owner, bytes.NewReader(file.Bytes())); err != nil {

@@ -4,18 +4,21 @@ import (
 	"context"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
+	"lcfs/master/internal/access"
+	"lcfs/master/internal/admin"
 	"lcfs/master/internal/chunkservers"
+	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/mounts"
 	"lcfs/master/internal/replicas"
+	"lcfs/master/internal/report"
 	"lcfs/master/internal/snapshots"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/pki"
 )
 
 const (
@@ -24,8 +27,8 @@ const (
 	yieldEvery = 10 * time.Minute
 )
 
-// leader is one term of this master as the leader. All that the masters know beside the state
-// is in it, and goes with it.
+// leader is one term in which this master leads. It holds all that the masters know beside the
+// state, and that knowledge ends with the term.
 type leader struct {
 	m    *Master
 	log  *slog.Logger
@@ -35,71 +38,83 @@ type leader struct {
 	servers   *chunkservers.Servers
 	replicas  *replicas.Manager
 	snapshots *snapshots.Manager
+	issuer    *access.Issuer
+	reporter  *report.Reporter
+	admin     *admin.Leader
+	rollback  *rollback
 
 	newMaster chan struct{} // a master has registered
-	asking    sync.Mutex    // held while other masters are asked what they understand
-	replacing sync.Mutex    // held by replaceAuthority
-	issuing   sync.RWMutex  // locked while it is settled which certificates still count
-	reports   atomic.Pointer[masterReports]
-	memory    *memory
-	seen      statusCache
-	forecast  forecast
+	asking    sync.Mutex    // held while the leader asks the other masters which commands they know
 }
 
-// lead begins a term: everything of earlier terms is applied. It makes the cluster if there is
-// none.
+// lead begins a term, and creates the cluster if there is none. The state has applied all entries
+// of earlier terms.
 func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	log := m.log.With("term", number)
-	l := &leader{m: m, log: log,
-		term: term.New(ctx, term.Config{Number: number, ID: m.id, CID: m.CID(), State: m.state, Node: m.node, Log: log,
-			Clock: m.cfg.now, Secrets: m.secrets.Load, Masters: m.masters, Streams: &m.streams}),
-		newMaster: make(chan struct{}, 1)}
-	l.memory = newMemory(l)
+	l := &leader{m: m, log: log, newMaster: make(chan struct{}, 1)}
+	l.term = term.New(ctx, term.Config{Number: number, ID: m.self.ID, CID: m.CID(), State: m.self.State,
+		Node: m.self.Node, Log: log, Clock: m.cfg.now, Secrets: m.authority.Secrets, Masters: m.self.Masters,
+		Streams: &m.streams})
+	l.rollback = newRollback(l)
+	l.issuer = &access.Issuer{Term: l.term, Self: m.self, Gate: m.gate, Authority: m.authority,
+		SupportsCommand: l.supportsCommand, TellMasters: l.tellMasters,
+		Holders: func() []status.Holder { return l.reporter.Status().Holders() }}
 	err := l.prepare()
 	if err == nil {
-		err = l.join()
+		err = l.createParts()
 	}
 	if err != nil {
 		l.term.Stop()
 		return nil, err
 	}
+	l.startParts()
 	if err := m.gossip.open(m, m.suspect); err != nil {
 		m.log.Warn("no gossip", "err", err)
 	}
 	l.term.Go(l.work)
-	l.term.Go(func() { sweep(l) })
-	l.term.Go(l.addMembers)
-	l.term.Go(func() { watchMasters(l) })
+	l.term.Go(l.sweep)
+	l.term.Go(l.reconcileMembers)
 	l.term.Go(func() { l.supportsCommand(&state.FreeOrphans{}) }) // the newest command
 	m.leading.Store(l)
-	m.isServing()
+	m.markServing()
 	l.log.Info("leading", "sessions", len(l.mounts.ListSessions()))
 	return l, nil
 }
 
-// join makes the parts of the term and tells them of one another.
-func (l *leader) join() (err error) {
+// createParts creates the parts of the term and connects them.
+func (l *leader) createParts() (err error) {
 	m := l.m
 	l.servers = chunkservers.New(chunkservers.Config{Term: l.term, Network: m.cfg.Network, Gossip: m.gossip.addr,
-		Copied: &m.copied})
-	l.replicas = replicas.New(l.term, l.servers, &m.copied)
+		Copied: &m.self.Copied})
+	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		Understood: l.supportsCommand, ShutOut: l.refuseMachine, CheckMemory: l.memory.checkMount, Fault: m.cfg.Fault})
+		Understood: l.supportsCommand, CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
+		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()
 		return err
 	}
 	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Understood: l.supportsCommand, Mounts: l.mounts,
 		Room: l.replicas})
+	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
+		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
+		Settings: func() map[string]string { return l.admin.Settings() }}
+	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
+		Issuer: l.issuer, Reporter: l.reporter, SupportsCommand: l.supportsCommand, ServerLeft: l.tellServerLeft}
+	return nil
+}
+
+func (l *leader) startParts() {
 	l.servers.Start(l.replicas)
 	l.replicas.Start(l.mounts, l.snapshots)
 	l.mounts.Start()
 	l.snapshots.Start()
-	events.New(events.Config{Term: l.term, Cluster: &observer{leader: l}, Understood: l.supportsCommand}).Start()
-	return nil
+	l.reporter.Start()
+	events.New(events.Config{Term: l.term, Cluster: report.NewObserver(l.reporter),
+		Understood: l.supportsCommand}).Start()
 }
 
-// stop ends the term: streams break, and mounts and chunkservers look for the next leader.
+// stop ends the term. The streams break, and mounts and chunkservers look for the next leader.
 func (l *leader) stop() {
 	l.m.leading.CompareAndSwap(l, nil)
 	l.term.Stop()
@@ -107,18 +122,19 @@ func (l *leader) stop() {
 	l.log.Info("no longer leading")
 }
 
-// prepare makes the state fit to lead with.
+// prepare makes sure that the state has the cluster and this master's row. A private master also
+// ends the sessions of its earlier runs.
 func (l *leader) prepare() error {
 	if !l.term.ReadCluster() {
-		if err := l.create(); err != nil {
+		if err := l.createCluster(); err != nil {
 			return err
 		}
 		l.term.ReadCluster()
 	}
-	if err := l.m.readSecrets(); err != nil {
+	if err := l.m.authority.ReadSecrets(); err != nil {
 		return err
 	}
-	if err := l.m.dir.remove(genesisFile); err != nil {
+	if err := l.m.self.Dir.Remove(datadir.GenesisFile); err != nil {
 		return lcfs.E("lead", lcfs.KindOf(err), err)
 	}
 	if err := l.putSelf(); err != nil {
@@ -143,9 +159,9 @@ func (l *leader) prepare() error {
 	return nil
 }
 
-// create is what the first master does when its cluster does not exist yet.
-func (l *leader) create() error {
-	sealed, err := l.m.dir.read(genesisFile)
+// createCluster proposes the first command of a new cluster.
+func (l *leader) createCluster() error {
+	sealed, err := l.m.self.Dir.Read(datadir.GenesisFile)
 	if err != nil {
 		return lcfs.E("create cluster", lcfs.KindOf(err), err)
 	}
@@ -159,18 +175,17 @@ func (l *leader) create() error {
 	return nil
 }
 
-// putSelf notes where this master is. The first one enrols itself with a token of its own.
+// putSelf records this master's address in the state. The first master of a cluster has no row yet,
+// and adds one.
 func (l *leader) putSelf() error {
-	want := state.Server{ID: l.term.ID, Role: lcfs.RoleMaster, State: state.ServerAlive, Addr: l.m.addr,
+	want := state.Server{ID: l.term.ID, Role: lcfs.RoleMaster, State: state.ServerAlive, Addr: l.m.self.Addr,
 		RaftID: l.term.Node.Peer()}
-	var old state.Server
-	var known bool
-	l.term.View(func(v *state.View) { old, known = v.Server(l.term.ID) })
+	old, known := l.m.self.Server(l.term.ID)
 	if known && old.State == state.ServerLeft && len(l.term.Node.Members()) > 1 {
-		return nil // drained, and elected before it was out: addMembers sees to that
+		return nil // this master was drained, and elected before its removal; reconcileMembers removes it
 	}
 	if !known || old.State == state.ServerLeft {
-		if err := l.admit(want); err != nil {
+		if err := l.issuer.AddServer(want); err != nil {
 			return err
 		}
 	}
@@ -181,26 +196,23 @@ func (l *leader) putSelf() error {
 	return err
 }
 
-// admit enrols a server that has a certificate already, with a token of the leader's own.
-func (l *leader) admit(s state.Server) error {
-	token := state.Token{Hash: pki.TokenHash(pki.NewTokenSecret()), Role: s.Role,
-		Expiry: time.Now().Add(time.Hour).UnixNano()}
-	if _, err := l.term.Propose(&state.CreateToken{Token: token}); err != nil {
-		return err
-	}
-	_, err := l.term.Propose(&state.Enrol{Token: token.Hash, Server: s})
-	return err
-}
-
-// tellMasters tells chunkservers and mounts where all masters are. Those who came before the others
-// would otherwise know only the first, and be lost with it.
+// tellMasters sends the addresses of all masters to the chunkservers and mounts. Otherwise an early
+// member would know only the first master, and would be cut off when that master dies.
 func (l *leader) tellMasters() {
 	l.servers.TellMasters()
 	l.mounts.TellMasters()
 }
 
-// work compares what should be with what is, over and over: a lost message, a restart or a
-// new leader changes nothing.
+// tellServerLeft changes the gossip key, and sends the new key and the remaining servers to the
+// members.
+func (l *leader) tellServerLeft() {
+	l.m.gossip.rekey(l.m)
+	l.tellMasters()
+	l.servers.TellServers()
+}
+
+// work compares the wanted state of replicas and orphans with the present one, until the term ends.
+// So a lost message, a restart or a new leader loses no work.
 func (l *leader) work() {
 	tick := time.NewTicker(loopEvery)
 	defer tick.Stop()
@@ -222,8 +234,8 @@ func (l *leader) work() {
 	}
 }
 
-// yield hands the lead to another master when there is no room for the state here. If there is none
-// elsewhere either, the lead goes round once.
+// yield hands the lead to another master if this master's disk has no room for the state. If all
+// disks are full, the lead goes round once.
 func (l *leader) yield() {
 	now := time.Now().Unix()
 	if !l.term.State.Full() || now-l.m.yielded.Load() < int64(yieldEvery/time.Second) {

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
@@ -109,7 +110,7 @@ func TestDirectory(t *testing.T) {
 	} else {
 		stop()
 	}
-	version := filepath.Join(c.Dir, versionFile)
+	version := filepath.Join(c.Dir, "VERSION")
 	if err := os.WriteFile(version, []byte("lcfs master 2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -162,13 +163,13 @@ func TestAdmin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var s status
+	var s status.Cluster
 	if err := json.Unmarshal(reply.Json, &s); err != nil {
 		t.Fatal(err)
 	}
-	if s.Health != healthy || len(s.Masters) != 1 || !s.Masters[0].Leader || len(s.Chunkservers) != 1 ||
+	if s.Health != status.Healthy || len(s.Masters) != 1 || !s.Masters[0].Leader || len(s.Chunkservers) != 1 ||
 		s.Chunkservers[0].State != "alive" ||
-		len(s.Sessions) != 1 || s.Sessions[0].Mount != "/mnt/test" || s.Sessions[0].State != "live" {
+		len(s.Mounts) != 1 || s.Mounts[0].MountPoint != "/mnt/test" || s.Mounts[0].State != "live" {
 		t.Errorf("%s", reply.Json)
 	}
 	for _, field := range []string{`"under_replicated":0`, `"damaged":0`, `"verified_bytes_total":0`,
@@ -191,7 +192,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 		f(&first)
 	}
 	m, stop = startNew(t, first)
-	masters = map[lcfs.ServerID]*Master{m.id: m}
+	masters = map[lcfs.ServerID]*Master{m.self.ID: m}
 	for _, id := range []lcfs.ServerID{"master-2", "master-3"} {
 		c := testConfig(t)
 		c.ID, c.heartbeat = id, patient
@@ -209,7 +210,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 	}
 	waitFor(t, "three voters", func() bool {
 		voters := 0
-		for _, m := range m.node.Members() {
+		for _, m := range m.self.Node.Members() {
 			if m.Voter {
 				voters++
 			}
@@ -240,11 +241,11 @@ func TestThreeMasters(t *testing.T) {
 	f.connect(&wire.Hello{})
 	f.format()
 
-	at := m.state.Applied()
+	at := m.self.State.Applied()
 	for id, other := range masters {
-		waitFor(t, string(id)+" to have the same state", func() bool { return other.state.Applied() >= at })
-		_, want := m.state.Sum(at)
-		if _, sum := other.state.Sum(at); sum != want || sum == 0 {
+		waitFor(t, string(id)+" to have the same state", func() bool { return other.self.State.Applied() >= at })
+		_, want := m.self.State.Sum(at)
+		if _, sum := other.self.State.Sum(at); sum != want || sum == 0 {
 			t.Errorf("the state of %s differs", id)
 		}
 	}
@@ -274,13 +275,13 @@ func TestMasterMoves(t *testing.T) {
 	s := newServer(t, m, "chunkserver-1", 1)
 	const addr = "127.0.0.1:2"
 	if err := m.leading.Load().register("master-2",
-		&wire.EnrolRequest{Addr: addr, RaftId: masters["master-2"].node.Peer()}); err != nil {
+		&wire.EnrolRequest{Addr: addr, RaftId: masters["master-2"].self.Node.Peer()}); err != nil {
 		t.Fatal(err)
 	}
 	for !slices.Contains(f.hear().GetWelcome().GetMasters(), addr) {
 	}
 	waitFor(t, "the chunkserver told", func() bool { return slices.Contains(s.attached.Load().GetMasters(), addr) })
-	if b, err := m.leading.Load().status(); err != nil || !strings.Contains(string(b), `"addr":"`+addr+`"`) {
+	if b, err := m.askStatus(t.Context()); err != nil || !strings.Contains(string(b), `"addr":"`+addr+`"`) {
 		t.Errorf("the status is %s, %v", b, err)
 	}
 }
@@ -300,7 +301,7 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	}
 	waitFor(t, "another leader", func() bool { return m.leading.Load() == nil })
 	nextLeader(t, masters)
-	waitFor(t, "room", func() bool { return !m.state.Full() })
+	waitFor(t, "room", func() bool { return !m.self.State.Full() })
 }
 
 // TestStopped stops a master as a signal does, whose context has a reason.
@@ -320,10 +321,10 @@ func TestStopped(t *testing.T) {
 func removeMaster(t *testing.T, leader *Master, lost lcfs.ServerID) {
 	t.Helper()
 	progress := func(*wire.DrainProgress) error { return nil }
-	if err := leader.leading.Load().drain(t.Context(), lost, progress); err != nil {
+	if err := leader.leading.Load().admin.Drain(t.Context(), lost, progress); err != nil {
 		t.Fatal(err)
 	}
-	if members := leader.node.Members(); len(members) != 2 { // at once: its data may be removed now
+	if members := leader.self.Node.Members(); len(members) != 2 { // at once: its data may be removed now
 		t.Errorf("the members are still %v", members)
 	}
 }
@@ -352,7 +353,7 @@ func TestDeadJoiner(t *testing.T) {
 		t.Fatal(err)
 	}
 	second, _ := start(t, join("master-3"))
-	waitFor(t, "master-3 to vote", func() bool { return m.votes(second.node.Peer()) })
+	waitFor(t, "master-3 to vote", func() bool { return m.self.Votes(second.self.Node.Peer()) })
 	removeMaster(t, m, dead.ID)
 }
 

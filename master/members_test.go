@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/master/internal/admin"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
@@ -199,7 +200,7 @@ func TestRestoreMembers(t *testing.T) {
 	boss.as(owner)
 	boss.must(putKeyring(k))
 	var file bytes.Buffer
-	if err := m.backup(&file); err != nil {
+	if err := admin.Backup(m.self, &file); err != nil {
 		t.Fatal(err)
 	}
 	c := testConfig(t)
@@ -222,7 +223,7 @@ func TestRestoreMembers(t *testing.T) {
 // visited reports whether it is noted that a member has mounted the volume.
 func visited(m *Master, id *keys.Identity) (yes bool) {
 	member, _ := id.Sign(keys.Claim{})
-	m.state.View(func(v *state.View) { _, yes = v.Visit([32]byte(member)) })
+	m.self.State.View(func(v *state.View) { _, yes = v.Visit([32]byte(member)) })
 	return yes
 }
 
@@ -293,11 +294,11 @@ func TestAway(t *testing.T) {
 	})
 	for machine, want := range map[string]bool{shared: true, his: false} {
 		var lives bool
-		m.state.View(func(v *state.View) { _, lives = v.Session(sessions[machine]) })
+		m.self.State.View(func(v *state.View) { _, lives = v.Session(sessions[machine]) })
 		if lives != want {
 			t.Errorf("the session on the machine %q goes on: %v", machine, lives)
 		}
-		if belongs := m.belongs(lcfs.RoleClient, machine) == nil; belongs != want {
+		if belongs := m.gate.CheckMember(lcfs.RoleClient, machine) == nil; belongs != want {
 			t.Errorf("the machine %q is let in: %v", machine, belongs)
 		}
 	}
@@ -353,9 +354,9 @@ func TestNotMemberYet(t *testing.T) {
 			t.Fatal(err)
 		}
 		last, _ = start(t, c)
-		waitFor(t, "master-2 to be a member", func() bool { return len(m.node.Members()) == 2 })
+		waitFor(t, "master-2 to be a member", func() bool { return len(m.self.Node.Members()) == 2 })
 	}
-	r, err := admin{m: last, local: true}.Status(t.Context(), &wire.StatusRequest{})
+	r, err := last.newAdminService(true).Status(t.Context(), &wire.StatusRequest{})
 	if err != nil || strings.Contains(string(r.Json), "no master leads") {
 		t.Errorf("it says %s, %v", r.GetJson(), err)
 	}
@@ -433,7 +434,7 @@ func TestReader(t *testing.T) {
 		want lcfs.Kind
 	}{"reader": {f, lcfs.AccessDenied}, "one that has not mounted": {other, lcfs.AccessDenied}, "owner": {boss, 0}} {
 		var err error
-		m.state.View(func(v *state.View) { err = mayWrite(v, c.by.identity.ID) })
+		m.self.State.View(func(v *state.View) { err = admin.CheckWriter(v, c.by.identity.ID) })
 		if lcfs.KindOf(err) != c.want {
 			t.Errorf("a snapshot by the %s: %v", name, err)
 		}
@@ -448,13 +449,13 @@ func TestForgeable(t *testing.T) {
 	old, present := newMount(t, m), newMount(t, m)
 	old.connect(&wire.Hello{})
 	present.connect(&wire.Hello{BindsKeys: true})
-	for _, s := range m.leading.Load().look().Sessions {
-		if want := s.sid == old.sid; s.Forgeable != want {
+	for _, s := range m.leading.Load().reporter.Status().Mounts {
+		if want := s.ID == old.sid.String(); s.Forgeable != want {
 			t.Errorf("of the older mount: %v; named: %v", want, s.Forgeable)
 		}
 	}
 	old.connect(&wire.Hello{BindsKeys: true}) // as after an upgrade
-	for _, s := range m.leading.Load().look().Sessions {
+	for _, s := range m.leading.Load().reporter.Status().Mounts {
 		if s.Forgeable {
 			t.Error("a mount is named that is up to date")
 		}

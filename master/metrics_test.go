@@ -4,13 +4,15 @@ import (
 	"io"
 	"testing"
 
+	"lcfs/master/internal/admin"
+	"lcfs/master/internal/report"
 	"lcfs/pkg/wire"
 	"lcfs/test/monitoring"
 )
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.
 func TestMetricNames(t *testing.T) {
-	monitoring.Check(t, "..", newMetrics(&Master{}).registry, "lcfs_master_", "lcfs_cluster_", "lcfs_build_")
+	monitoring.Check(t, "..", report.NewMetrics(nil, "", nil).Registry, "lcfs_master_", "lcfs_cluster_", "lcfs_build_")
 }
 
 // TestClusterMetrics scrapes a master that leads: what it says has to be in order for Prometheus,
@@ -21,10 +23,10 @@ func TestClusterMetrics(t *testing.T) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.format()
-	if err := m.backup(io.Discard); err != nil {
+	if err := admin.Backup(m.self, io.Discard); err != nil {
 		t.Fatal(err)
 	}
-	families, err := m.metrics.registry.Gather()
+	families, err := m.metrics.Registry.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}

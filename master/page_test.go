@@ -10,13 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/internal/status"
+	"lcfs/master/internal/report"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 // onThePage returns what a master's page is told of the cluster.
-func onThePage(t *testing.T, m *Master) (now pageNow) {
+func onThePage(t *testing.T, m *Master) (now report.Page) {
 	t.Helper()
 	r, err := http.Get("http://" + m.HTTPAddr() + "/now.json")
 	if err != nil {
@@ -54,13 +56,13 @@ func TestPage(t *testing.T) {
 	}
 	follower, _ := start(t, second)
 	waitFor(t, "two voters", func() bool {
-		members := m.node.Members()
+		members := m.self.Node.Members()
 		return len(members) == 2 && members[0].Voter && members[1].Voter
 	})
 	for _, m := range []*Master{m, follower} {
-		if now := onThePage(t, m); now.Master != m.id || now.Mounts != 1 || len(now.Status.Masters) != 2 ||
-			now.Status.Sessions[0].Mount != "/mnt/test" {
-			t.Errorf("%s shows %v", m.id, now)
+		if now := onThePage(t, m); now.Master != m.self.ID || now.Mounts != 1 || len(now.Status.Masters) != 2 ||
+			now.Status.Mounts[0].MountPoint != "/mnt/test" {
+			t.Errorf("%s shows %v", m.self.ID, now)
 		}
 	}
 
@@ -70,7 +72,7 @@ func TestPage(t *testing.T) {
 	}
 	defer conn.Close()
 	r, err := wire.NewAdminClient(conn).Dashboard(t.Context(), &wire.DashboardRequest{})
-	if err != nil || r.Here != "http://"+m.http+"/" || !strings.HasPrefix(r.Link, "https://"+m.https+"/login?") ||
+	if err != nil || r.Here != "http://"+m.web.HTTP+"/" || !strings.HasPrefix(r.Link, "https://"+m.web.HTTPS+"/login?") ||
 		len(r.Certificate) != 32 {
 		t.Errorf("the page is at %v, %v", r, err)
 	}
@@ -87,6 +89,6 @@ func TestPage(t *testing.T) {
 	stop()
 	waitFor(t, "the page to say that nobody leads", func() bool {
 		now := onThePage(t, follower)
-		return now.Status.Health == unavailable && now.Status.Reasons[0].What == "no master leads"
+		return now.Status.Health == status.Unavailable && now.Status.Reasons[0].What == "no master leads"
 	})
 }

@@ -3,41 +3,41 @@ package master
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
+	"lcfs/master/internal/admin"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/wire"
 )
 
-// A master that has parted from the others (package consensus) keeps what it has in a file, in the
-// format of `lcfs backup`. Then it forgets its log and its state, and gets those of the others.
+// A master whose state has parted from the others' (package consensus) saves that state in a file,
+// in the format of `lcfs backup`. Then it removes its log and its state, and gets those of the
+// others.
 
 const (
 	keptFiles   = "parted-*.backup"
-	keptName    = "parted-20060102-150405.backup" // when the state was changed last, UTC
+	keptName    = "parted-20060102-150405.backup" // the time of the state's last change, UTC
 	partedEvery = time.Second
 	keepAgain   = time.Minute // after an error, such as a full disk
 )
 
-// errAnew ends a run of a master that goes on with another one, on the same directory.
+// errAnew ends one run of a master. Run then starts the master again on the same directory.
 var errAnew = errors.New("the master starts anew")
 
-// parting is how a master parts from the others.
+// parting saves the state of a master that has parted from the others.
 type parting struct {
 	m    *Master
-	kept atomic.Bool            // the state is in a file, and this run is to end
-	why  atomic.Pointer[string] // the state could not be kept
+	kept atomic.Bool            // the state is in a file, and this run must end
+	why  atomic.Pointer[string] // why the state could not be saved
 }
 
-// watch ends this run of the master once it has parted from the others and kept its state.
+// watch waits until the master has parted from the others, saves its state, and calls end.
 func (p *parting) watch(ctx context.Context, end func()) {
 	tick := time.NewTicker(partedEvery)
 	defer tick.Stop()
@@ -48,7 +48,7 @@ func (p *parting) watch(ctx context.Context, end func()) {
 			return
 		case <-tick.C:
 		}
-		if consensus.StandingOf(p.m.node) != consensus.Parted {
+		if consensus.StandingOf(p.m.self.Node) != consensus.Parted {
 			p.why.Store(nil)
 			continue
 		}
@@ -68,14 +68,14 @@ func (p *parting) watch(ctx context.Context, end func()) {
 	}
 }
 
-// keepState writes the state to a file, unless there is one with it already.
+// keepState writes the state to a file, unless that file exists.
 func (p *parting) keepState(ctx context.Context) error {
 	const op = "keep state"
 	last := time.Now()
-	if command, _ := consensus.Command(p.m.node, consensus.Newest(p.m.node)); command != nil {
+	if command, _ := consensus.Command(p.m.self.Node, consensus.Newest(p.m.self.Node)); command != nil {
 		last = time.Unix(0, state.EntryTime(command))
 	}
-	path := p.m.dir.file(last.UTC().Format(keptName))
+	path := p.m.self.Dir.File(last.UTC().Format(keptName))
 	if _, err := os.Stat(path); err == nil {
 		return nil
 	}
@@ -83,7 +83,7 @@ func (p *parting) keepState(ctx context.Context) error {
 	if err != nil {
 		return lcfs.E(op, lcfs.KindOf(err), err)
 	}
-	err = writeBackup(p.m, stoppable{f, ctx})
+	err = admin.WriteBackup(p.m.self, stoppable{f, ctx})
 	if err == nil {
 		err = f.Sync()
 	}
@@ -96,11 +96,11 @@ func (p *parting) keepState(ctx context.Context) error {
 	if err != nil {
 		err = errors.Join(err, os.Remove(path+".new"))
 	}
-	if lcfs.KindOf(err) == lcfs.NotFound { // no volume, so there are no files
+	if lcfs.KindOf(err) == lcfs.NotFound { // without a volume there is nothing to save
 		return nil
 	}
 	if err == nil {
-		err = disk.SyncDir(p.m.dir.path)
+		err = disk.SyncDir(p.m.self.Dir.Path)
 	}
 	if err != nil {
 		return lcfs.E(op, lcfs.KindOf(err), err)
@@ -109,7 +109,7 @@ func (p *parting) keepState(ctx context.Context) error {
 	return nil
 }
 
-// stoppable writes until ctx ends.
+// stoppable is a file whose writes fail once ctx has ended.
 type stoppable struct {
 	*os.File
 	ctx context.Context
@@ -122,99 +122,37 @@ func (s stoppable) Write(p []byte) (int, error) {
 	return s.File.Write(p)
 }
 
-// leave ends the consensus of a master that has kept its state, and notes that it can forget it.
+// leave ends the consensus of a master that has saved its state, and marks the state for removal.
 func (p *parting) leave() error {
-	if err := consensus.Leave(p.m.node); err != nil {
+	if err := consensus.Leave(p.m.self.Node); err != nil {
 		p.m.log.Warn("this master keeps its state", "err", err)
 		return errAnew
 	}
-	if err := p.m.dir.write(forgetFile, nil); err != nil {
+	if err := p.m.self.Dir.MarkForForgetting(); err != nil {
 		return lcfs.E("forget state", lcfs.KindOf(err), err)
 	}
 	return errAnew
 }
 
-// forget removes state and log if leave has said so. A crash on the way changes nothing: it is done
-// again.
-func (d *dataDir) forget() error {
-	const op = "forget state"
-	if _, err := os.Stat(d.file(forgetFile)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return lcfs.E(op, lcfs.KindOf(err), err)
-	}
-	if err := state.Remove(d.path); err != nil {
-		return err
-	}
-	if err := consensus.Forget(d.file(logDir)); err != nil {
-		return err
-	}
-	if err := d.remove(forgetFile); err != nil {
-		return lcfs.E(op, lcfs.KindOf(err), err)
-	}
-	return nil
-}
-
-// partedStatus says what a master has, or had, that the others lack.
-type partedStatus struct {
-	Kept   string     `json:"kept_state,omitempty"` // the newest file
-	Until  *time.Time `json:"kept_until,omitempty"` // when that state was changed last
-	unkept string     // why there is no file yet, of a master whose state differs now
-}
-
-// status returns this master's.
-func (p *parting) status() (s partedStatus) {
-	files, _ := filepath.Glob(p.m.dir.file(keptFiles))
+// describe tells which changes this master has, or had, that the others lack.
+func (p *parting) describe() (s status.Parted) {
+	files, _ := filepath.Glob(p.m.self.Dir.File(keptFiles))
 	if len(files) > 0 {
-		s.Kept = files[len(files)-1] // they are sorted
+		s.Kept = files[len(files)-1] // Glob sorts the names
 		if info, err := os.Stat(s.Kept); err == nil {
 			until := info.ModTime()
 			s.Until = &until
 		}
 	}
-	switch consensus.StandingOf(p.m.node) {
+	switch consensus.StandingOf(p.m.self.Node) {
 	case consensus.Agrees:
 	case consensus.Differs:
-		s.unkept = "no state is that of more than half of the masters"
+		s.Unkept = "no state is that of more than half of the masters"
 	case consensus.Parted:
-		s.unkept = "they are being kept in a file"
+		s.Unkept = "they are being kept in a file"
 		if why := p.why.Load(); why != nil {
-			s.unkept = *why
+			s.Unkept = *why
 		}
 	}
 	return s
-}
-
-// partedStatusOf is what another master says.
-func partedStatusOf(r *wire.UnderstandsReply) partedStatus {
-	s := partedStatus{Kept: r.Kept, unkept: r.Parted}
-	if r.KeptUntil != 0 {
-		until := time.Unix(0, r.KeptUntil)
-		s.Until = &until
-	}
-	return s
-}
-
-func (s partedStatus) tell(r *wire.UnderstandsReply) {
-	if r.Kept, r.Parted = s.Kept, s.unkept; s.Until != nil {
-		r.KeptUntil = s.Until.UnixNano()
-	}
-}
-
-// ofParted says which masters have, or had, changes that the others lack.
-func (f *facts) ofParted() (out []reason) {
-	for _, m := range f.masters {
-		if m.unkept != "" {
-			out = append(out, reason{degraded, m.ID, "",
-				fmt.Sprintf("%s has changes that other masters lack, and does not follow them: %s", m.ID, m.unkept),
-				"see 'Masters differ' in docs/TROUBLE.md"})
-		}
-		if m.Kept != "" && m.Until != nil {
-			out = append(out, reason{degraded, m.ID, "",
-				fmt.Sprintf("%s had changes up to %s that the other masters lack", m.ID, m.Until.Format(time.DateTime)),
-				fmt.Sprintf("look whether files are missing: %s on %s has them, see 'Masters differ' in docs/TROUBLE.md. "+
-					"Then remove it", m.Kept, m.ID)})
-		}
-	}
-	return out
 }

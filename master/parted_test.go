@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
@@ -54,7 +55,7 @@ func note(t *testing.T, text string, masters ...*Master) {
 }
 
 func noted(m *Master, text string) (yes bool) {
-	m.state.View(func(v *state.View) {
+	m.self.State.View(func(v *state.View) {
 		for _, e := range state.Events(v, 0, 1000) {
 			yes = yes || e.Text == text
 		}
@@ -84,7 +85,7 @@ func threeMasters(t *testing.T) (first *Master, configs []Config, stops []func()
 			m, stop = start(t, c)
 		}
 		configs, stops = append(configs, c), append(stops, stop)
-		waitFor(t, string(id)+" to vote", func() bool { return first.votes(m.node.Peer()) })
+		waitFor(t, string(id)+" to vote", func() bool { return first.self.Votes(m.self.Node.Peer()) })
 	}
 	f := newMount(t, first)
 	f.connect(&wire.Hello{})
@@ -108,7 +109,7 @@ func leading(t *testing.T, masters ...*Master) (l *leader) {
 }
 
 // statusFrom asks masters at some addresses until one leads. If none does, the status is empty.
-func statusFrom(t *testing.T, as *pki.Identity, addrs ...string) (s status) {
+func statusFrom(t *testing.T, as *pki.Identity, addrs ...string) (s status.Cluster) {
 	t.Helper()
 	for _, addr := range addrs {
 		conn, err := client.Network{}.DialMaster(addr, as)
@@ -130,7 +131,7 @@ func TestMasterParts(t *testing.T) {
 	t.Parallel()
 	first, configs, stops, owner := threeMasters(t)
 	waitFor(t, "events to be kept", func() (yes bool) {
-		first.state.View(func(v *state.View) { yes = state.ToldOf(v, "begin") != "" })
+		first.self.State.View(func(v *state.View) { yes = state.ToldOf(v, "begin") != "" })
 		return yes
 	})
 	stops[2]()
@@ -162,12 +163,13 @@ func TestMasterParts(t *testing.T) {
 		t.Errorf("%v, %v", info.Mode(), err)
 	}
 	waitFor(t, "status and events to say so, and all to vote", func() bool {
-		s, said := statusFrom(t, others[0].dir.identity, first.Addr(), others[0].Addr(), others[1].Addr()), false
+		s, said := statusFrom(t, others[0].self.Dir.Identity,
+			first.Addr(), others[0].Addr(), others[1].Addr()), false
 		for _, r := range s.Reasons {
 			said = said || r.Server == "master-1" && strings.Contains(r.Remedy, file)
 		}
 		var told string
-		others[0].state.View(func(v *state.View) {
+		others[0].self.State.View(func(v *state.View) {
 			for _, e := range state.Events(v, 0, 1000) {
 				if e.Kind == "master-parted" {
 					told = e.Object

@@ -128,7 +128,7 @@ func TestRestingDisks(t *testing.T) {
 		}
 		one.stop()
 		waitFor(t, "the cluster to miss a server", func() bool {
-			b, err := m.leading.Load().status()
+			b, err := m.askStatus(t.Context())
 			return err == nil && strings.Contains(string(b), `"what":"cs-1 is dead"`)
 		})
 		if n := len(sick.orders); n > 0 {
@@ -158,7 +158,7 @@ func TestNoRoomForCopies(t *testing.T) {
 	write(t, f, f.newRange(), "file", one, two)
 	one.stop()
 	says := func(part string) bool {
-		b, err := m.leading.Load().status()
+		b, err := m.askStatus(t.Context())
 		return err == nil && strings.Contains(string(b), part)
 	}
 	waitFor(t, "the status to speak of room", func() bool { return says("no disk has room") })

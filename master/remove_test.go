@@ -18,29 +18,29 @@ func TestRemove(t *testing.T) {
 	}
 	w.healthy(2)
 	l := w.m.leading.Load()
-	for id, want := range map[lcfs.ServerID]lcfs.Kind{w.m.id: lcfs.Invalid, "nobody": lcfs.NotFound} {
-		if _, err := l.remove(t.Context(), id, true); lcfs.KindOf(err) != want {
+	for id, want := range map[lcfs.ServerID]lcfs.Kind{w.m.self.ID: lcfs.Invalid, "nobody": lcfs.NotFound} {
+		if _, err := l.admin.Remove(t.Context(), id, true); lcfs.KindOf(err) != want {
 			t.Errorf("removing %s gives %v, want %v", id, err, want)
 		}
 	}
-	r, err := l.remove(t.Context(), "cs-0", false)
+	r, err := l.admin.Remove(t.Context(), "cs-0", false)
 	if err != nil || r.Lost != 0 || r.Role != uint32(lcfs.RoleChunkserver) {
 		t.Fatalf("%v, %v", r, err)
 	}
 	w.healthy(2)
 	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
-	if _, err := l.remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.NotFound {
+	if _, err := l.admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.NotFound {
 		t.Errorf("once more: %v", err)
 	}
 
-	if _, err := l.remove(t.Context(), "cs-1", false); err != nil {
+	if _, err := l.admin.Remove(t.Context(), "cs-1", false); err != nil {
 		// there is a copy of all on the last one
 		t.Error(err)
 	}
-	if _, err := l.remove(t.Context(), "cs-2", false); lcfs.KindOf(err) != lcfs.Invalid {
+	if _, err := l.admin.Remove(t.Context(), "cs-2", false); lcfs.KindOf(err) != lcfs.Invalid {
 		t.Errorf("the last one: %v", err)
 	}
-	if r, err := l.remove(t.Context(), "cs-2", true); err != nil || r.Lost != r.Chunks || r.Lost == 0 {
+	if r, err := l.admin.Remove(t.Context(), "cs-2", true); err != nil || r.Lost != r.Chunks || r.Lost == 0 {
 		t.Errorf("the last one, all the same: %v, %v", r, err)
 	}
 }
@@ -54,7 +54,7 @@ func testRemoveClient(t *testing.T, m *Master, network client.Network) {
 	lost.network = network
 	lost.connect(&wire.Hello{})
 	lost.format()
-	r, err := m.leading.Load().remove(t.Context(), lcfs.ServerID(lost.identity.ID), false)
+	r, err := m.leading.Load().admin.Remove(t.Context(), lcfs.ServerID(lost.identity.ID), false)
 	if err != nil || r.Role != uint32(lcfs.RoleClient) || r.Mounts != 1 {
 		t.Fatalf("%v, %v", r, err)
 	}
@@ -66,7 +66,7 @@ func testRemoveClient(t *testing.T, m *Master, network client.Network) {
 			return false
 		}
 	})
-	if err := m.belongs(lcfs.RoleClient, lost.identity.ID); lcfs.KindOf(err) != lcfs.Unauthenticated {
+	if err := m.gate.CheckMember(lcfs.RoleClient, lost.identity.ID); lcfs.KindOf(err) != lcfs.Unauthenticated {
 		t.Errorf("it is not refused: %v", err)
 	}
 	other.connect(&wire.Hello{})
@@ -75,7 +75,7 @@ func testRemoveClient(t *testing.T, m *Master, network client.Network) {
 	}
 	for _, slip := range []string{"client-", other.identity.ID[:len(other.identity.ID)-1], other.identity.ID + "0",
 		"clint" + other.identity.ID[6:]} {
-		if _, err := m.leading.Load().remove(t.Context(), lcfs.ServerID(slip),
+		if _, err := m.leading.Load().admin.Remove(t.Context(), lcfs.ServerID(slip),
 			false); lcfs.KindOf(err) != lcfs.NotFound {
 			t.Errorf("remove %q: %v", slip, err)
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver"
+	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -21,7 +22,7 @@ const year = 365 * 24 * time.Hour
 // aged returns somebody's identity as it was made years ago.
 func aged(t *testing.T, m *Master, role lcfs.Role, id string, years time.Duration) *pki.Identity {
 	t.Helper()
-	i, err := m.secrets.Load().CA.NewIdentity(role, id, time.Now().Add(-years*year))
+	i, err := m.authority.Secrets().CA.NewIdentity(role, id, time.Now().Add(-years*year))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +60,7 @@ func TestRenew(t *testing.T) {
 				t.Errorf("%s, two years old: %d bytes, %v", id, len(got), err)
 			}
 		}
-		if _, err := m.leading.Load().remove(t.Context(), lcfs.ServerID(id), true); err != nil {
+		if _, err := m.leading.Load().admin.Remove(t.Context(), lcfs.ServerID(id), true); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := renew(t, m, old); got != nil || !errors.Is(err, lcfs.Unauthenticated) {
@@ -153,7 +154,7 @@ func TestOwnCertificate(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t)
 	m, stop := startNew(t, c)
-	old := aged(t, m, lcfs.RoleMaster, string(m.id), 11)
+	old := aged(t, m, lcfs.RoleMaster, string(m.self.ID), 11)
 	stop()
 	if err := old.Save(c.Dir); err != nil {
 		t.Fatal(err)
@@ -178,8 +179,8 @@ func TestLateCertificates(t *testing.T) {
 	server.attach(m, 1)
 	mount.connect(&wire.Hello{})
 	named := func() (names []string) {
-		b, err := m.leading.Load().status()
-		var s status
+		b, err := m.askStatus(t.Context())
+		var s status.Cluster
 		if err = errors.Join(err, json.Unmarshal(b, &s)); err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +189,7 @@ func TestLateCertificates(t *testing.T) {
 				names = append(names, strings.Fields(what)[0])
 			}
 		}
-		if s.Masters[0].Ends == nil || s.Chunkservers[0].Ends == nil || s.Sessions[0].Ends == nil {
+		if s.Masters[0].Ends == nil || s.Chunkservers[0].Ends == nil || s.Mounts[0].Ends == nil {
 			t.Errorf("it does not say when they end: %s", b)
 		}
 		return names

@@ -24,7 +24,7 @@ func TestReplicasChange(t *testing.T) {
 	for _, n := range []int{1, 3, 1} {
 		w.write(100_000, true)
 		w.write(100_000, n < 3) // the mount has to go on in another
-		if err := w.m.leading.Load().set(map[string]string{"replicas": fmt.Sprint(n)}); err != nil {
+		if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"replicas": fmt.Sprint(n)}); err != nil {
 			t.Fatal(err)
 		}
 		w.healthy(n)
@@ -43,7 +43,7 @@ func TestSurplusIsProven(t *testing.T) {
 	for i, id := range w.chunks {
 		w.change(w.files(i%2, id)[0], func(b []byte) []byte { return b[:70_000] })
 	}
-	if err := w.m.leading.Load().set(map[string]string{"replicas": "1"}); err != nil {
+	if err := w.m.leading.Load().admin.ChangeSettings(map[string]string{"replicas": "1"}); err != nil {
 		t.Fatal(err)
 	}
 	w.healthy(1)

@@ -240,8 +240,8 @@ func TestManyWindows(t *testing.T) {
 	}
 }
 
-// TestLongLists: a mount may have very much open when it comes back. What is longer yet would
-// only keep the others waiting.
+// TestLongLists: a mount may have very many files open when it comes back. The masters refuse an
+// even longer list, which would only keep other mounts waiting.
 func TestLongLists(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	f := newMount(t, m)
@@ -269,8 +269,8 @@ func TestLongLists(t *testing.T) {
 	}
 }
 
-// TestLongAsleep has mounts come back of whose sessions the masters know nothing any more. What
-// they say they have counts no longer.
+// TestLongAsleep has mounts come back whose sessions the masters no longer know. The leases and
+// locks that they claim count no longer.
 func TestLongAsleep(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
@@ -359,8 +359,8 @@ func (g *goneStream) Context() context.Context {
 	return ctx
 }
 
-// TestLateHello: a busy master may come to a hello when its mount has said another one. What that
-// said counts.
+// TestLateHello: a busy master may handle a hello after the mount has sent a newer one. The newer
+// hello counts.
 func TestLateHello(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
@@ -390,7 +390,7 @@ func TestLeasedWorkGoesOn(t *testing.T) {
 	n.V++
 	here.must(commit(&meta.Commit{Inodes: []meta.Inode{n}}))
 	for _, s := range m.leading.Load().mounts.ListSessions() {
-		if s.SID == away.sid {
+		if s.ID == away.sid.String() {
 			return
 		}
 	}

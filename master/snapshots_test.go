@@ -28,7 +28,7 @@ import (
 
 // snapshotNames returns those of all snapshots that can be read.
 func snapshotNames(m *Master) (names []string) {
-	m.state.View(func(v *state.View) {
+	m.self.State.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if !s.Going {
 				names = append(names, s.Name)
@@ -88,8 +88,8 @@ func TestSnapshotsOfClients(t *testing.T) {
 	}
 }
 
-// TestSnapshotAsksMounts: before a snapshot that a person asks for, each mount is asked to send
-// what it has. Those that do not are named.
+// TestSnapshotAsksMounts: before a manual snapshot, the leader asks each mount to flush. The answer
+// names the mounts that do not.
 func TestSnapshotAsksMounts(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
@@ -151,7 +151,7 @@ func TestSnapshotFreedByNextLeader(t *testing.T) {
 	}
 	f.must(commit(&meta.Commit{Inodes: append([]meta.Inode{root}, made.Inodes...), Removed: made.Dentries}))
 	var dropped state.Snapshot
-	m.state.View(func(v *state.View) { dropped = v.Snapshots()[0] })
+	m.self.State.View(func(v *state.View) { dropped = v.Snapshots()[0] })
 	if _, err := l.settle(&state.DropSnapshot{Number: dropped.Number}); err != nil {
 		t.Fatal(err)
 	}
@@ -161,7 +161,7 @@ func TestSnapshotFreedByNextLeader(t *testing.T) {
 	stop()
 	m, _ = start(t, c)
 	waitFor(t, "the next leader to free it", func() (none bool) {
-		m.state.View(func(v *state.View) { none = len(v.Snapshots()) == 0 })
+		m.self.State.View(func(v *state.View) { none = len(v.Snapshots()) == 0 })
 		return none
 	})
 }
@@ -236,7 +236,7 @@ func TestSnapshotsMakeRoom(t *testing.T) {
 	if names[0] != "mine" || len(names) < 2 || names[len(names)-1] != fmt.Sprint(scheduled-1) {
 		t.Errorf("of %d there are %q", scheduled, names)
 	}
-	if s := l.look(); s.Snapshots.Yielded == 0 || s.Snapshots.Yielded != scheduled+1-len(names) {
+	if s := l.reporter.Status(); s.Snapshots.Yielded == 0 || s.Snapshots.Yielded != scheduled+1-len(names) {
 		t.Errorf("the status has %+v, there are %q", s.Snapshots, names)
 	}
 	past, err := p.volume.Snapshot(t.Context(), "mine")
@@ -281,7 +281,7 @@ func TestSnapshotsMakeRoomForNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "a snapshot to go", func() bool { return slices.Equal(snapshotNames(m), []string{"mine"}) })
-	waitFor(t, "room", func() bool { return !m.state.Full() })
+	waitFor(t, "room", func() bool { return !m.self.State.Full() })
 }
 
 // program writes files through a volume of a mount, without a kernel.

@@ -23,7 +23,7 @@ import (
 func TestStrangersCalls(t *testing.T) {
 	m, _ := startNew(t, testConfig(t))
 	before := heap()
-	conn, err := tls.Dial("tcp", m.Addr(), pki.EnrolTLS(pki.Fingerprint(m.dir.identity.CA)))
+	conn, err := tls.Dial("tcp", m.Addr(), pki.EnrolTLS(pki.Fingerprint(m.self.Dir.Identity.CA)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,14 +3,15 @@ package master
 import (
 	"time"
 
+	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 )
 
 const sweepEvery = 250 * time.Millisecond
 
-// sweep has the masters go on with what concerns too many rows for one command, until the term
-// ends. Between two steps there is as much time for others as a step has taken.
-func sweep(l *leader) {
+// sweep drives the changes that concern too many rows for one command, until the term ends. After
+// each step it leaves the log to other commands for as long as the step took.
+func (l *leader) sweep() {
 	due := func() (yes bool) {
 		l.term.View(func(v *state.View) { yes = state.Sweeping(v) })
 		return yes && !l.term.Over()
@@ -26,7 +27,7 @@ func sweep(l *leader) {
 			continue
 		}
 		if !l.supportsCommand(&state.Sweep{}) { // an older master may stay for long
-			wait = askFor
+			wait = local.AskTimeout
 			continue
 		}
 		for due() {

@@ -33,11 +33,11 @@ func TestTally(t *testing.T) {
 	waitFor(t, "the sum of what mounts did", all)
 	for _, s := range l.mounts.ListSessions() {
 		want := uint64(0)
-		if s.SID == busy.sid {
+		if s.ID == busy.sid.String() {
 			want = 2
 		}
 		if got := s.Tally.Count[tally.Write]; got != want {
-			t.Errorf("mount %v has written %d times, want %d", s.SID, got, want)
+			t.Errorf("mount %v has written %d times, want %d", s.ID, got, want)
 		}
 	}
 	l.mounts.End(busy.sid, "for a test")
@@ -45,7 +45,7 @@ func TestTally(t *testing.T) {
 		t.Errorf("once it has gone the sum is %+v", l.mounts.Tally())
 	}
 	for _, s := range l.mounts.ListSessions() {
-		if s.SID == busy.sid {
+		if s.ID == busy.sid.String() {
 			t.Error("the mount is still there")
 		}
 	}

@@ -1,16 +1,13 @@
 package master
 
 import (
-	"time"
-
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
 
-const askFor = 5 * time.Second // a master which commands it understands
-
-// understood reports whether the log may have a command. An older master would stop at one that it
-// does not know, so all are asked first, until each of them has been able to answer once.
+// supportsCommand reports whether the log may have a command. An older master would stop at a
+// command that it does not know, so the leader asks all masters first, until each has answered
+// once.
 func (l *leader) supportsCommand(cmd state.Command) (yes bool) {
 	var others []string
 	var known uint8
@@ -29,7 +26,7 @@ func (l *leader) supportsCommand(cmd state.Command) (yes bool) {
 	defer l.asking.Unlock()
 	all := state.Newest
 	for _, addr := range others {
-		r, err := l.m.ask(l.term.Context(), addr)
+		r, err := l.m.self.Ask(l.term.Context(), addr)
 		if all = min(all, uint8(r.GetNewest())); err != nil || all <= known {
 			l.log.Debug("a master is older, or does not answer", "addr", addr, "err", err)
 			return false

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
@@ -16,32 +17,35 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Masters go back when their directory is replaced by an older copy, or when a disk loses what it
-// had said was synced. Then they have forgotten changes that mounts were told of, and would give
-// the same numbers a second time. Mounts and chunkservers prove it, and a new incarnation begins:
-// all sessions end, and numbers go on elsewhere.
+// The masters go back when an older copy replaces their directory, or when a disk loses synced
+// data. They have then lost changes that they had confirmed to mounts, and would give out the same
+// numbers a second time. Mounts and chunkservers prove the loss, and the leader begins a new
+// incarnation: all sessions end, and new numbers come from another range.
 
-// returnWait is how long a master has led at least before it begins a new incarnation. Its
-// directory may be a copy from when it was the only master. Then the others lead, and reach it
-// within this time.
-const returnWait = 12 * time.Second
+const (
+	// returnWait is how long a master must have led before it begins a new incarnation. Its
+	// directory may be a copy from the time when it was the only master. In that case the other
+	// masters have a leader, which reaches this master within returnWait.
+	returnWait = 12 * time.Second
+	remindFor  = 7 * 24 * time.Hour // `lcfs status` mentions lost changes for so long
+)
 
-// memory compares what mounts and chunkservers remember of the masters with what they know.
-type memory struct {
+// rollback compares the log positions that mounts and chunkservers remember with the masters' log.
+type rollback struct {
 	*leader
-	before int64                       // time of the last change before this term; 0: not known
+	before int64                       // time of the last change before this term; 0: unknown
 	mu     sync.Mutex                  // held while an incarnation begins
-	lost   atomic.Pointer[events.Lost] // what the masters have forgotten; nil: nothing, as far as this leader knows
+	lost   atomic.Pointer[events.Lost] // nil: this leader knows of no loss
 }
 
-func newMemory(l *leader) *memory {
+func newRollback(l *leader) *rollback {
 	command, _ := consensus.Command(l.term.Node, consensus.Newest(l.term.Node))
-	return &memory{leader: l, before: state.EntryTime(command)}
+	return &rollback{leader: l, before: state.EntryTime(command)}
 }
 
-// check begins a new incarnation if p is proof of a command that is not in this log. Kinds:
-// Unavailable if another master may still have it, Unauthenticated without proof.
-func (l *memory) check(ctx context.Context, p *wire.LogPosition) error {
+// check begins a new incarnation if p proves a command that this log lacks. Kinds: Unavailable if
+// another master may still have the command; Unauthenticated if p has no valid proof.
+func (l *rollback) check(ctx context.Context, p *wire.LogPosition) error {
 	const op = "compare with the masters' log"
 	if !l.term.Lacks(p) {
 		return nil
@@ -51,12 +55,12 @@ func (l *memory) check(ctx context.Context, p *wire.LogPosition) error {
 			"somebody claims without proof to know command %d of incarnation %d, which these masters lack", p.Index,
 			p.Incarnation)
 	}
-	if err := l.term.Node.Verify(ctx); err != nil { // another master may lead, and have it
+	if err := l.term.Node.Verify(ctx); err != nil { // another master may lead and have the command
 		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if !l.term.Lacks(p) { // somebody else has proven it meanwhile
+	if !l.term.Lacks(p) { // another caller has begun the incarnation meanwhile
 		return nil
 	}
 	lost := &events.Lost{From: time.Unix(0, min(l.before, p.Time)), Until: time.Unix(0, p.Time)}
@@ -71,17 +75,18 @@ func (l *memory) check(ctx context.Context, p *wire.LogPosition) error {
 	}
 	l.log.Error("the masters have gone back to an earlier state: changes are lost, and all sessions end", "from",
 		lost.From, "until", lost.Until, "server", l.term.ID)
-	return newIncarnation(l.leader, p.Incarnation)
+	return l.nextIncarnation(p.Incarnation)
 }
 
-// checkMount is check for a mount. Its memory may also be void because of what others have proven.
-func (l *memory) checkMount(ctx context.Context, p *wire.LogPosition) error {
+// checkMount is check for a mount. It also fences a mount whose position is of an earlier
+// incarnation.
+func (l *rollback) checkMount(ctx context.Context, p *wire.LogPosition) error {
 	const op = "open session"
 	err := l.check(ctx, p)
 	switch {
 	case p == nil:
 		return nil
-	case lcfs.KindOf(err) == lcfs.Unauthenticated: // no reason to keep it out
+	case lcfs.KindOf(err) == lcfs.Unauthenticated: // the mount may start a new session
 		return lcfs.E(op, lcfs.Fenced, err)
 	case err != nil || p.Incarnation == uint32(l.term.Cluster().Incarnation):
 		return err
@@ -90,8 +95,8 @@ func (l *memory) checkMount(ctx context.Context, p *wire.LogPosition) error {
 	return lcfs.Errorf(op, lcfs.Fenced, "%s", lost)
 }
 
-// told returns what people know of the present incarnation.
-func (l *memory) told() (value string) {
+// told returns the recorded event of the present incarnation.
+func (l *rollback) told() (value string) {
 	l.term.View(func(v *state.View) { value = state.ToldOf(v, events.Incarnation) })
 	return value
 }
@@ -101,25 +106,26 @@ func lacking(id lcfs.ServerID, lost *events.Lost) string {
 		lost.Until.Format(time.DateTime))
 }
 
-// remindFor is how long `lcfs status` says that changes were lost.
-const remindFor = 7 * 24 * time.Hour
+// Lost implements report.Rollback.
+func (l *rollback) Lost() *events.Lost { return l.lost.Load() }
 
-// reasons says what masters have forgotten, or may have.
-func (l *memory) reasons() (out []reason) {
+// Reasons implements report.Rollback.
+func (l *rollback) Reasons() (out []status.Reason) {
 	if lost := l.lost.Load(); lost != nil && l.term.Now().Sub(l.term.Began) < returnWait && !l.m.cfg.Private {
-		return []reason{{degraded, l.term.ID, "", lacking(l.term.ID, lost), "wait some seconds"}}
+		return []status.Reason{{Health: status.Degraded, Server: l.term.ID, What: lacking(l.term.ID, lost),
+			Remedy: "wait some seconds"}}
 	}
 	if lost := events.ParseLost(l.told()); lost != nil && time.Since(lost.Told) < remindFor {
-		out = append(out, reason{Health: healthy, What: lost.String(),
+		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
 			Remedy: "see 'The masters have gone back' in docs/TROUBLE.md"})
 	}
 	return out
 }
 
-// beginIncarnation makes this cluster newer than a leader that a chunkserver has obeyed and that
-// these masters do not know of: they come from a backup, and so did others before them, or their
-// directory is an old copy. Without proof that there was such a leader, a server is not believed:
-// sessions end with this.
+// beginIncarnation handles a chunkserver that has obeyed a leader whom these masters do not know.
+// That happens if the masters were restored twice from one backup, or from an old copy of their
+// directory. The cluster then begins an incarnation that is newer than that leader's. This ends all
+// sessions, so the chunkserver must prove that the leader existed.
 func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte) error {
 	var began uint64
 	l.term.View(func(v *state.View) { began = v.Began() })
@@ -133,16 +139,16 @@ func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte)
 	}
 	l.log.Warn("a chunkserver has obeyed later masters: this cluster begins a new incarnation", "incarnation",
 		incarnation+1)
-	return newIncarnation(l, incarnation)
+	return l.nextIncarnation(incarnation)
 }
 
-// newIncarnation begins the one that follows on another, and ends all sessions.
-func newIncarnation(l *leader, after uint32) error {
+// nextIncarnation begins the incarnation that follows after, and ends all sessions.
+func (l *leader) nextIncarnation(after uint32) error {
 	var over []state.Session
 	l.term.View(func(v *state.View) { over = v.Sessions() })
 	if _, err := l.term.Propose(&state.BeginIncarnation{Incarnation: uint16(after) + 1,
 		Term: l.term.Number}); lcfs.KindOf(err) == lcfs.Exist {
-		return nil // because of another server, meanwhile
+		return nil // another server has caused the same change meanwhile
 	} else if err != nil {
 		return err
 	}

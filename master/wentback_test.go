@@ -117,7 +117,7 @@ func TestWentBack(t *testing.T) {
 	again.wantHello(&wire.Hello{Acked: again.seq, Position: again.position.Load()}, 0)
 	waitFor(t, "lcfs status and events to say it", func() bool {
 		l := a.m.leading.Load()
-		for _, r := range l.look().Reasons {
+		for _, r := range l.reporter.Status().Reasons {
 			if strings.Contains(r.What, "gone back") {
 				return true
 			}

@@ -12,12 +12,13 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/internal/status"
 )
 
 // salvaged returns the directories in which mounts have kept undone changes. Only mounts can find
 // them, because names are sealed. So salvaged asks this machine's mounts of the cluster, one for
 // each volume. It skips a mount that does not answer in time because it is cut off.
-func (s *status) salvaged(ctx context.Context) []string {
+func (s *statusReport) salvaged(ctx context.Context) []string {
 	const patience = 2 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -25,9 +26,8 @@ func (s *status) salvaged(ctx context.Context) []string {
 	all, asked := []string{}, map[string]bool{}
 	for _, p := range daemon.Processes(ctx) {
 		for _, point := range p.Mounts {
-			ours := slices.ContainsFunc(s.Sessions, func(m sessionStatus) bool {
-				return m.Mount == point &&
-					m.Host == host && m.State == "live"
+			ours := slices.ContainsFunc(s.Mounts, func(m status.Mount) bool {
+				return m.MountPoint == point && m.Host == host && m.State == "live"
 			})
 			if !ours || asked[p.Volume] {
 				continue
@@ -46,7 +46,7 @@ func (s *status) salvaged(ctx context.Context) []string {
 }
 
 // printWhole prints the masters' JSON unchanged, plus the field lost_found, which only mounts know.
-func (s *status) printWhole(w io.Writer, fromMasters []byte) error {
+func (s *statusReport) printWhole(w io.Writer, fromMasters []byte) error {
 	more, err := json.Marshal(s.LostFound)
 	if err != nil {
 		return err

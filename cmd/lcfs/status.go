@@ -13,63 +13,24 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 )
 
-// status holds the facts that `lcfs status` shows; docs/CONTRACTS.md describes the fields.
-type status struct {
-	Health       string              `json:"health"`
-	Masters      []masterState       `json:"masters"`
-	Chunkservers []chunkserverStatus `json:"chunkservers"`
-	Chunks       struct {
-		Total, Healthy, Damaged uint64
-		UnderReplicated         uint64   `json:"under_replicated"`
-		Copies                  []uint64 `json:"by_copies"`
-		Wanted                  int      `json:"wanted_copies"`
-	} `json:"chunks"`
-	Recopies struct {
-		left
-		Running, Queued uint64
-		Chunks          uint64 `json:"left_chunks"`
-		Rate            uint64 `json:"bytes_per_second"`
-		Waits           []struct {
-			Chunks uint64
-			Why    string
-		}
-	} `json:"recopies"`
-	Balance struct {
-		left
-		Moving   int
-		From, To []string
-	} `json:"balance"`
-	Snapshots struct {
-		Total, Bytes uint64
-	} `json:"snapshots"`
-	Sessions []sessionStatus `json:"sessions"`
-	Renewal  *struct {
-		Looked, Inodes, Behind uint64
-		Waits                  bool
-	} `json:"key_renewal"`
-	Reasons []struct {
-		What, Remedy string
-	} `json:"reasons"`
-
-	LostFound []string `json:"lost_found"` // unknown to the masters; status.salvaged finds them
+// statusReport is the masters' status with the facts that only this machine's mounts know.
+type statusReport struct {
+	status.Cluster
+	LostFound []string `json:"lost_found"` // see salvaged
 }
 
-// left is the amount of copying that remains.
-type left struct {
-	Bytes   uint64 `json:"left_bytes"`
-	Seconds int64  `json:"seconds_left"`
-}
-
-func (l left) say(rate uint64) string {
-	text := size(l.Bytes) + " left"
+// describeLeft says how many bytes are left to copy, and how long that takes.
+func describeLeft(bytes, seconds int64, rate uint64) string {
+	text := size(uint64(bytes)) + " left"
 	if rate > 0 {
 		text += fmt.Sprintf(" at %s/s", size(rate))
 	}
-	if l.Seconds > 0 {
-		text += ", which takes " + about(time.Duration(l.Seconds)*time.Second)
+	if seconds > 0 {
+		text += ", which takes " + about(time.Duration(seconds)*time.Second)
 	}
 	return text
 }
@@ -87,19 +48,10 @@ func about(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-type sessionStatus struct {
-	ID, Mount, Host, State string
-	Volume                 bool `json:"volume_lease"`
-	Leases, Unsettled      int
-	Recalled               int     `json:"recalled_leases"`
-	Oldest                 float64 `json:"oldest_unsettled_s"`
-	Forgeable              bool
-}
-
-// work describes the mount's write leases, its pending changes, and whether it needs an update.
-func (s *sessionStatus) work() string {
+// describeMount names a mount's write leases, its pending changes, and whether it needs an update.
+func describeMount(s *status.Mount) string {
 	var parts []string
-	if s.Volume {
+	if s.VolumeLease {
 		parts = append(parts, "works alone")
 	} else if s.Leases > 0 {
 		parts = append(parts, fmt.Sprintf("write leases on directories: %d", s.Leases))
@@ -115,19 +67,6 @@ func (s *sessionStatus) work() string {
 		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")
 	}
 	return strings.Join(parts, ", ")
-}
-
-type masterState struct {
-	ID, Addr      string
-	Leader, Alive bool
-	Votes         *bool `json:"votes"` // nil: an older master does not report it
-}
-
-type chunkserverStatus struct {
-	ID, State, Addr, Zone  string
-	Chunks, Used, Capacity uint64
-	FailedDisks            uint32 `json:"failed_disks"`
-	Trouble                string `json:"trouble"`
 }
 
 func statusCommand() *cobra.Command {
@@ -146,7 +85,7 @@ status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repai
 			if err != nil {
 				return fail("ask for the status", err, "")
 			}
-			var s status
+			var s statusReport
 			if err := json.Unmarshal(b, &s); err != nil {
 				return fail("read the status", err, remedies[lcfs.VersionMismatch])
 			}
@@ -170,35 +109,36 @@ status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repai
 func (a *admin) led(ctx context.Context) bool {
 	ctx, cancel := patient(ctx)
 	defer cancel()
-	var s status
+	var s status.Cluster
 	b, err := a.status(ctx)
-	return err == nil && json.Unmarshal(b, &s) == nil &&
-		slices.ContainsFunc(s.Masters, func(m masterState) bool { return m.Leader })
+	return err == nil && json.Unmarshal(b, &s) == nil && s.Leader() != ""
 }
 
 // verdict returns the exit status as an error without a message, because the status is printed
 // already.
-func (s *status) verdict() error {
+func (s *statusReport) verdict() error {
 	switch {
 	case s.Chunks.Damaged > 0:
 		return &failure{status: exitDamaged}
-	case s.Health != "HEALTHY":
+	case s.Health != status.Healthy:
 		return &failure{status: exitDegraded}
 	}
 	return nil
 }
 
-func (s *status) print(w io.Writer) error {
-	s.Chunkservers = slices.DeleteFunc(s.Chunkservers, func(c chunkserverStatus) bool { return c.State == "left" })
+func (s *statusReport) print(w io.Writer) error {
+	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
+		func(c status.Chunkserver) bool { return c.State == status.Left })
 	fmt.Fprintf(w, "%s: %s\n", s.Health, s.chunks())
 	for _, r := range s.Reasons {
 		fmt.Fprintf(w, "- %s: %s\n", plain(r.What), plain(r.Remedy))
 	}
 	s.printCopies(w)
 	if s.Snapshots.Total > 0 {
-		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total, size(s.Snapshots.Bytes))
+		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total,
+			size(uint64(s.Snapshots.Bytes)))
 	}
-	if r := s.Renewal; r != nil {
+	if r := s.KeyRenewal; r != nil {
 		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories", r.Looked,
 			r.Inodes)
 		switch {
@@ -213,7 +153,7 @@ func (s *status) print(w io.Writer) error {
 }
 
 // printParts prints a line for each server, mount and directory of undone changes.
-func (s *status) printParts(w io.Writer) error {
+func (s *statusReport) printParts(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	row := func(cells ...string) {
 		for i, c := range cells {
@@ -230,10 +170,10 @@ func (s *status) printParts(w io.Writer) error {
 			state = "leads"
 		case !m.Alive:
 			state = "dead"
-		case m.Votes != nil && !*m.Votes:
+		case !m.Votes:
 			state = "does not vote yet"
 		}
-		row("master", m.ID, state, m.Addr)
+		row("master", string(m.ID), state, m.Addr)
 	}
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet
@@ -246,10 +186,10 @@ func (s *status) printParts(w io.Writer) error {
 		if c.Trouble != "" {
 			used += ", " + c.Trouble
 		}
-		row("chunkserver", c.ID, c.State, c.Addr, used, c.Zone)
+		row("chunkserver", string(c.ID), c.State, c.Addr, used, c.Zone)
 	}
-	for _, m := range s.Sessions {
-		row("mount", m.Mount, m.State, m.Host, m.work())
+	for _, m := range s.Mounts {
+		row("mount", m.MountPoint, m.State, m.Host, describeMount(&m))
 	}
 	for _, dir := range s.LostFound {
 		row("undone", dir, "see undone.txt there, take what you need, then remove it")
@@ -258,9 +198,9 @@ func (s *status) printParts(w io.Writer) error {
 }
 
 // chunks describes how many chunks have how many replicas.
-func (s *status) chunks() string {
+func (s *statusReport) chunks() string {
 	c := &s.Chunks
-	if len(c.Copies) == 0 { // an older master does not report them
+	if len(c.ByReplicas) == 0 { // an older master does not report them
 		return fmt.Sprintf("of %d chunks %d have all copies, %d have fewer, %d are damaged", c.Total, c.Healthy,
 			c.UnderReplicated, c.Damaged)
 	}
@@ -275,10 +215,10 @@ func (s *status) chunks() string {
 	} else {
 		add(c.Healthy, fmt.Sprintf("all %d copies", c.Wanted))
 	}
-	for live := min(c.Wanted, len(c.Copies)) - 1; live > 0; live-- {
-		add(c.Copies[live], fmt.Sprintf("%d of %d copies", live, c.Wanted))
+	for live := min(c.Wanted, len(c.ByReplicas)) - 1; live > 0; live-- {
+		add(c.ByReplicas[live], fmt.Sprintf("%d of %d copies", live, c.Wanted))
 	}
-	add(c.Copies[0], "none that can be read")
+	add(c.ByReplicas[0], "none that can be read")
 	if c.Damaged > 0 {
 		parts = append(parts, fmt.Sprintf("%d damaged on all", c.Damaged))
 	}
@@ -295,18 +235,18 @@ func (s *status) chunks() string {
 }
 
 // printCopies prints the progress of repair and rebalancing, and why repairs wait.
-func (s *status) printCopies(w io.Writer) {
-	r, b := &s.Recopies, &s.Balance
+func (s *statusReport) printCopies(w io.Writer) {
+	r, b := &s.Repair, &s.Balance
 	if r.Chunks > 0 {
-		fmt.Fprintf(w, "copying: %d chunks, %s\n", r.Chunks, r.say(r.Rate))
-	} else if n := r.Running + r.Queued; n > 0 && b.Moving == 0 {
+		fmt.Fprintf(w, "copying: %d chunks, %s\n", r.Chunks, describeLeft(r.Bytes, r.Seconds, r.Rate))
+	} else if n := uint64(r.Running) + r.Queued; n > 0 && b.Moving == 0 {
 		fmt.Fprintf(w, "copying: %d under way, %d waiting\n", r.Running, r.Queued)
 	}
 	for _, wait := range r.Waits {
 		fmt.Fprintf(w, "  %d wait: %s\n", wait.Chunks, plain(wait.Why))
 	}
 	if b.Moving > 0 {
-		fmt.Fprintf(w, "moving chunks from %s to %s: %s\n", strings.Join(b.From, ", "),
-			strings.Join(b.To, ", "), b.say(r.Rate))
+		fmt.Fprintf(w, "moving chunks from %s to %s: %s\n", status.JoinIDs(b.From), status.JoinIDs(b.To),
+			describeLeft(b.Bytes, b.Seconds, r.Rate))
 	}
 }

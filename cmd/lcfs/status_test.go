@@ -20,7 +20,7 @@ func TestPlain(t *testing.T) {
 		}
 	}
 	const evil = `"a\u001b[2J\n\tb"`
-	var s status
+	var s statusReport
 	if err := json.Unmarshal([]byte(strings.ReplaceAll(`{"sessions": [{"mount": X, "host": X}],
 		"chunkservers": [{"addr": X, "zone": X, "trouble": X}], "masters": [{"id": "m", "addr": X}],
 		"reasons": [{"what": X, "remedy": X}], "recopies": {"waits": [{"why": X}]}, "lost_found": [X]}`, "X", evil)),
@@ -55,7 +55,8 @@ func TestStatusText(t *testing.T) {
 			"HEALTHY: no chunks yet\nmount  /a  live  h  \n" +
 				"mount  /b  live  i  an older lcfs: update it, as removed members can forge what it reads and writes\n"},
 	} {
-		s := status{Health: "HEALTHY"}
+		var s statusReport
+		s.Health = "HEALTHY"
 		if err := json.Unmarshal([]byte(c[0]), &s); err != nil {
 			t.Fatal(err)
 		}

@@ -1,3 +1,3 @@
-// Package mastertest is for tests and tools that play more members of a cluster than can enrol in
-// the time that there is.
+// Package mastertest helps tests and tools simulate more members of a cluster than could enrol in a
+// reasonable time.
 package mastertest

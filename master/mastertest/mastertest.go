@@ -15,8 +15,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// Authority returns that of a cluster, from the directory of its first master. That must not have
-// run since master.Init.
+// Authority returns a cluster's certificate authority from the directory of its first master. That
+// master must not have run since master.Init.
 func Authority(dir string) (*pki.CA, error) {
 	key, err := os.ReadFile(filepath.Join(dir, "masters.key"))
 	if err != nil {
@@ -36,12 +36,12 @@ func Authority(dir string) (*pki.CA, error) {
 	return s.CA, nil
 }
 
-// ErrSweeping says that the masters were stopped before they had noted for all chunks which
-// chunkservers have joined. They have to run on for a moment.
+// ErrSweeping says that the masters were stopped before they had updated all chunks for the
+// chunkservers that joined. The masters must run a little longer.
 var ErrSweeping = errors.New("the masters were stopped too soon")
 
-// Fill adds closed chunks to the state of masters that have been stopped after they had all applied
-// the same. It returns what each chunkserver has then to say of itself.
+// Fill adds closed chunks to the states of stopped masters, which must all have applied the same
+// entries. It returns the inventory that each chunkserver must report then.
 func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error) {
 	m, err := state.Open(state.Config{Dir: dirs[0], Log: slog.New(slog.DiscardHandler)})
 	if err != nil {

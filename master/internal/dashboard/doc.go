@@ -1,16 +1,17 @@
-// Package page is what a master shows to people who would rather look than type: how the cluster
-// is, what happened, and what is being done about it. One HTML page, one stylesheet and one script,
-// all in the program; the script asks for JSON every two seconds, from nowhere else.
+// Package dashboard serves the web page of a master. The page shows the health of the cluster,
+// recent events and running repairs. It consists of one HTML file, one stylesheet and one script,
+// all inside the program. The script asks this master for JSON every two seconds, and loads nothing
+// from elsewhere.
 //
-// That JSON changes with the script: programs use `lcfs status --json`.
+// That JSON changes with the script, so programs should use `lcfs status --json`.
 //
-// Handler serves it. It only shows: there is no request that changes anything. Who gets the page
-// itself is of no matter, as nothing of the cluster is in it. Who gets the JSON:
+// Handler only shows: no request changes anything. The three files hold no facts about the cluster,
+// so anybody may load them. Two kinds of browser get the JSON:
 //
-//   - without TLS, whoever is on this machine, as with /metrics, and asks for an address and not
-//     for a name: else any site that he visits could have its own name lead here, and read along;
-//   - with TLS, who has opened a link that `lcfs dashboard` has printed, see Key.
+//   - Without TLS, a browser on this machine, as with /metrics. The URL must have an address and no
+//     host name; otherwise any web site could point its own name at this machine and read the JSON.
+//   - With TLS, a browser that has opened a link from `lcfs dashboard` (see Key).
 //
-// What people have named (mount points, hosts, snapshots) is text for the script, never HTML; the
-// policy that goes with the page has the browser refuse anything else.
+// The script treats names that users chose (mount points, hosts, snapshots) as text, never as HTML.
+// The page's content security policy makes the browser enforce that.
 package dashboard

@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	// LinkLife is for how long a link lets people in.
+	// LinkLife is the time for which a link logs browsers in.
 	LinkLife = time.Hour
-	// a browser that was let in once need not ask again for as long
+	// a browser stays logged in for so long
 	loginLife = 7 * 24 * time.Hour
-	cookie    = "__Host-lcfs" // a browser takes this name only with TLS and from the host itself
+	cookie    = "__Host-lcfs" // a browser accepts this name only with TLS and from the host itself
 )
 
-// Key is what the masters make links with. Whoever has no link would have to guess 256 bits: there
-// is no password.
+// Key signs login links. There is no password: without a link, an attacker would have to guess 256
+// bits.
 type Key [sha256.Size]byte
 
-// what a token is for; one for the other purpose is no good
+// The purposes of a token. A token is valid only for its purpose.
 const (
 	aLink  = 'l'
 	aLogin = 'c'
 )
 
-// Link returns the part of an address, after the host, that lets people in for LinkLife from now
-// on.
+// Link returns the path and query of a URL that logs a browser in. The link is valid for LinkLife
+// from now.
 func (k Key) Link(now time.Time) string { return "/login?" + k.token(aLink, now.Add(LinkLife)) }
 
-// token is good until then: the time, and proof that a master has named it.
+// token returns an expiry time with the proof that a master chose it.
 func (k Key) token(purpose byte, until time.Time) string {
 	return base64.RawURLEncoding.EncodeToString(k.sign(purpose, uint64(until.Unix())))
 }
@@ -54,14 +54,14 @@ func (k Key) good(purpose byte, token string, now time.Time) bool {
 	return hmac.Equal(b, k.sign(purpose, until)) && now.Unix() < int64(until)
 }
 
-// login lets a browser in that has opened a link, and shows it the page. With any other it gets
-// there, too, and reads what to do.
+// login sets the cookie for a valid link and redirects to the page. After an invalid link, the page
+// explains how to get a valid one.
 func (p *pages) login(w http.ResponseWriter, r *http.Request) {
 	key, now := p.Key(), time.Now()
 	if r.TLS != nil && key != nil && key.good(aLink, r.URL.RawQuery, now) {
 		http.SetCookie(w, &http.Cookie{Name: cookie, Value: key.token(aLogin, now.Add(loginLife)), Path: "/",
 			MaxAge: int(loginLife / time.Second), Secure: true, HttpOnly: true,
-			// Strict would not send it where the link was in a mail
+			// with Strict, a browser would not send the cookie after a link in a mail
 			SameSite: http.SameSiteLaxMode})
 	} else {
 		w.Header().Set("Connection", "close") // each try costs a connection, see Server
@@ -69,7 +69,7 @@ func (p *pages) login(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/", http.StatusSeeOther)
 }
 
-// known reports whether a browser was let in.
+// known reports whether a browser is logged in.
 func (p *pages) known(r *http.Request) bool {
 	key := p.Key()
 	c, err := r.Cookie(cookie)

@@ -20,20 +20,20 @@ const policy = "default-src 'none'; script-src 'self'; style-src 'self'; connect
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
 const (
-	fresh   = time.Second      // how long an answer is good for all who look
+	fresh   = time.Second      // all browsers get the same answer for so long
 	timeout = 10 * time.Second // for the masters to answer
 )
 
-// Config is what the page needs of a master. Now and Day return what becomes JSON for page.js.
+// Config connects the page to a master. The results of Now and Day become JSON for page.js.
 type Config struct {
-	Now func(context.Context) (any, error) // how the cluster is
-	Day func() any                         // what it did in the last day
+	Now func(context.Context) (any, error) // the condition of the cluster
+	Day func() any                         // the samples of the last day
 	Key func() *Key                        // nil: the masters have none yet
 }
 
 type pages struct{ Config }
 
-// Handler returns what serves the page at / and the files beside it.
+// Handler returns the handler of the page at / and of the files beside it.
 func Handler(c Config) http.Handler {
 	p := &pages{c}
 	mux := http.NewServeMux()
@@ -58,8 +58,8 @@ func Handler(c Config) http.Handler {
 	})
 }
 
-// guarded lets those through who may see the cluster. The others get two lines, which the page
-// shows: why not, and what to do.
+// guarded passes the requests of browsers that may see the cluster. Any other request gets two
+// lines, which the page shows: the reason and the remedy.
 func (p *pages) guarded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
@@ -101,8 +101,8 @@ func fromHere(r *http.Request) bool {
 	return err == nil && failed == nil && (a == b || a.IsLoopback() && b.IsLoopback())
 }
 
-// byAddress reports whether a browser was told an address, or the one name that is always this
-// machine's.
+// byAddress reports whether a request names the host by an address, or by the one name that always
+// means this machine.
 func byAddress(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -111,8 +111,8 @@ func byAddress(host string) bool {
 	return err == nil || host == "localhost"
 }
 
-// answers serves the same answer to all who ask at the same time, so that their number costs the
-// masters nothing.
+// answers gives concurrent requests the same answer, so that more browsers cost the masters
+// nothing.
 type answers struct {
 	ask func(context.Context) (any, error)
 
@@ -120,7 +120,7 @@ type answers struct {
 	last *answer // guarded by mu
 }
 
-// answer is there once done is closed.
+// answer is complete once done is closed.
 type answer struct {
 	done chan struct{}
 	body []byte
@@ -138,7 +138,7 @@ func (a *answers) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_, _ = w.Write(r.body)
 }
 
-// get asks, or waits for who does.
+// get asks the masters, or waits for the request that is asking them.
 func (a *answers) get() *answer {
 	a.mu.Lock()
 	r := a.last
@@ -167,7 +167,7 @@ func (r *answer) old() bool {
 }
 
 func (a *answers) fetch() ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout) // not the request's: others wait, too
+	ctx, cancel := context.WithTimeout(context.Background(), timeout) // other requests wait for this answer, too
 	defer cancel()
 	v, err := a.ask(ctx)
 	if err != nil {

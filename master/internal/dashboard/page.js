@@ -1,4 +1,4 @@
-// Asks this master how the cluster is, over and over, and shows it. All text goes in as text.
+// This script polls the master for the cluster's status and shows it. It inserts all text as text, never as HTML.
 
 const $ = id => document.getElementById(id);
 
@@ -11,7 +11,7 @@ function el(name, ...content) {
   return e;
 }
 
-const shown = {}; // what each part was made of: one that has not changed stays, with what is selected in it
+const shown = {}; // the source of each part; an unchanged part stays, and keeps its selection
 
 function show(id, data, make) {
   const text = JSON.stringify(data);
@@ -51,7 +51,7 @@ const prose = text => text.split(/\B'([^']+)'\B/).map((part, i) => (i % 2 ? el("
 const about = s => (s < 90 ? "a minute" : s < 5400 ? `${Math.round(s / 60)} minutes` : `${Math.round(s / 3600)} hours`);
 const left = (size, seconds) => (size ? `, ${bytes(size)}` : "") + (seconds ? `, for about ${about(seconds)}` : "");
 
-// work says what the cluster does by itself.
+// work describes the running repair and rebalancing.
 function work({ recopies: copies, balance }) {
   const waits = copies.waits ?? []; // an older leader does not say
   const now = copies.left_chunks - waits.reduce((n, w) => n + w.chunks, 0);
@@ -64,8 +64,7 @@ function work({ recopies: copies, balance }) {
 
 const isNew = s => s.chunkservers.length === 0 && s.chunks.total === 0 && s.masters.some(m => m.leader);
 
-// health returns the sentence on top, those below it (what to do, and what is being done), and what else there is to
-// know.
+// health returns the headline, the sentences below it (remedies and running work), and further hints.
 function health(s) {
   if (s.health === "HEALTHY") return ["All is well.", ["Every chunk has all its copies.", ...work(s)], s.reasons];
   if (isNew(s)) {
@@ -73,7 +72,7 @@ function health(s) {
       "chunkserver' on this machine makes a token, and 'lcfs chunkserver --join - --disk DIR', here or elsewhere, " +
       "asks for it."], []];
   }
-  // a server that is down says more than what follows from that, unless nothing works
+  // a dead server is a better headline than its consequences, unless the cluster is unavailable
   const cause = s.health !== "UNAVAILABLE" && s.reasons.find(r => r.server && r.health !== "HEALTHY");
   const first = cause || s.reasons[0];
   return [sentence(first.what, first.server), [sentence(first.remedy), ...work(s)], s.reasons.filter(r => r !== first)];
@@ -120,7 +119,7 @@ function facts(s, mounts) {
 // list returns a line for each, or says that there is none.
 const list = (all, line) => (all.length ? all.map(line) : [el("li.soft", "None yet.")]);
 
-// top fills in what everybody should read. Of its parts only the headline is read aloud when it changes.
+// top fills in the head of the page. A screen reader announces only changes of the headline.
 function top(state, headline, doing) {
   document.title = `${headline} – lcfs`;
   show("state", state, () => [state && el(state === "DEGRADED" ? "span.warn" : "span.bad", state)]);
@@ -129,7 +128,7 @@ function top(state, headline, doing) {
 }
 
 function draw(now) {
-  const s = now.status, led = s.masters.some(m => m.leader); // only who leads knows what is used, and by whom
+  const s = now.status, led = s.masters.some(m => m.leader); // only a leader knows the disks' use and the mounts
   s.chunkservers = s.chunkservers.filter(c => c.state !== "left").sort(byName);
   const [headline, doing, others] = health(s);
   top(s.health === "HEALTHY" || isNew(s) ? "" : s.health, headline, doing);
@@ -240,7 +239,7 @@ function drawDay(minutes) {
 
 let heard; // when the master answered last
 
-// troubled says why nothing new can be shown, and what to do. What is on the page is old.
+// troubled says why the page cannot be updated, gives the remedy, and marks the content as old.
 function troubled(state, why, remedy = "") {
   document.body.classList.add("old");
   top(state, why, [remedy, heard && `What you see below is from ${clock(heard)}.`].filter(x => x));
@@ -260,7 +259,7 @@ async function get(file) {
   }
 }
 
-// pause lasts longer where nobody sees more than the title, until somebody looks.
+// pause lasts longer while the tab is hidden, and ends when the tab becomes visible.
 const pause = () => new Promise(next => {
   document.onvisibilitychange = next;
   setTimeout(next, document.hidden ? 30000 : 2000);

@@ -24,19 +24,20 @@ import (
 )
 
 const (
-	strangers    = 64 // connections of those who have not logged in
+	strangers    = 64 // connections of browsers that have not logged in
 	strangerLife = 10 * time.Second
 	idle         = time.Minute
 	ownName      = "the page of an lcfs master"
-	ownLife      = 800 * 24 * time.Hour // some browsers take none that lasts longer
+	ownLife      = 800 * 24 * time.Hour // some browsers refuse a longer life
 )
 
-// stranger is the key of a connection's *pki.Stranger, which leaves once somebody has logged in.
+// stranger is the context key of a connection's *pki.Stranger. A login ends its limits.
 type stranger struct{}
 
-// Server returns a server of h for other machines, with TLS. The certificate is read anew for each
-// connection, so that it can be replaced. Who has not logged in gets little: some connections at a
-// time, each for some seconds, which also limits how often he can try a link.
+// Server returns a TLS server of h for other machines. It reads the certificate for each
+// connection, so that operators can replace the file. Browsers that have not logged in get only a
+// few connections at a time, each for some seconds. That also limits how often an attacker can try
+// a link.
 func Server(h http.Handler, certificate *Certificate) *http.Server {
 	places := pki.NewStrangers(strangers, strangerLife)
 	protocols := &http.Protocols{}
@@ -51,15 +52,15 @@ func Server(h http.Handler, certificate *Certificate) *http.Server {
 	}
 }
 
-// Certificate is a PEM file with a certificate and its key. If there is none, a master makes one
-// that nobody vouches for: browsers warn, and people compare its fingerprint. In its place they can
-// put a file of their own.
+// Certificate names a PEM file with a certificate and its key. If the file is missing, the master
+// makes a self-signed certificate: browsers warn, and the operator compares its fingerprint.
+// Operators may replace the file with their own.
 type Certificate struct {
 	Path string
-	Host string // for which to make one
+	Host string // name in a self-signed certificate
 }
 
-// Fingerprint returns the SHA-256 of the certificate that browsers are shown.
+// Fingerprint returns the SHA-256 of the certificate that browsers get.
 func (c *Certificate) Fingerprint() (sum [sha256.Size]byte, err error) {
 	cert, err := c.load()
 	if err == nil {

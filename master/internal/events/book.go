@@ -12,27 +12,27 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// pace is what is told at most.
+// rateLimit is a token bucket for events.
 type rateLimit struct {
-	atOnce time.Duration // events
-	every  time.Duration // one, once these are used up; they come back at the same rate
+	atOnce time.Duration // size of the bucket, in events
+	every  time.Duration // time in which the bucket gains one event
 }
 
-// A server that comes and goes for a month must not push out all else that happened in it, and
-// neither must the mounts of a thousand machines.
+// Neither a server that flaps for a month nor the mounts of a thousand machines may push all other
+// events out of the state.
 var (
-	ofOne = rateLimit{10, 20 * time.Minute}  // server or machine with mounts
-	ofAll = rateLimit{100, 10 * time.Minute} // machines with mounts
+	ofOne = rateLimit{10, 20 * time.Minute}  // for one server, or one machine with mounts
+	ofAll = rateLimit{100, 10 * time.Minute} // for all machines with mounts together
 )
 
-// fact is how something is now.
+// fact is the present value of one subject.
 type fact struct {
-	subject string // what it is about
-	// Its first line is how that is, and people are told when it changes; "" is what nobody knows
-	// of. What follows is only remembered.
+	subject string
+	// The first line of value is the level, and a change of the level is an event. Further lines
+	// are only recorded. The empty value deletes the subject.
 	value string
-	event state.Event   // what to tell them; without a text nothing
-	after time.Duration // for which it has to stay so first
+	event state.Event   // for a change to this level; no event if the text is empty
+	after time.Duration // the level must last so long first
 }
 
 func level(value string) string {
@@ -40,10 +40,11 @@ func level(value string) string {
 	return first
 }
 
-// ofMachines are the topics of all machines with mounts; that of one goes on with its name.
+// ofMachines has the topics that all machines with mounts share. The topic of one machine has the
+// machine's name appended.
 var ofMachines = map[string]bool{"mount ": true, "undone ": true}
 
-// topic is what an event is about, of which there may be so many.
+// topic returns the name under which the rate limit counts an event.
 func topic(e *state.Event) string {
 	class, _, _ := strings.Cut(e.Kind, "-")
 	if class += " "; ofMachines[class] {
@@ -53,13 +54,13 @@ func topic(e *state.Event) string {
 	return class + string(e.Server)
 }
 
-// book is what people have been told, and what they are yet to be told.
+// book holds the recorded values, and the events that wait for the rate limit.
 type book struct {
-	known   map[string]string // values by subject, with what is in news
-	changed map[string]change // by subject: what has to stay for a while first
+	known   map[string]string // values by subject, including those in news
+	changed map[string]change // by subject: new levels that have not lasted long enough
 	news    map[string][]item // by topic, the oldest first
 	paces   map[string]time.Time
-	last    int // item
+	last    int // order of the last item
 }
 
 type change struct {
@@ -67,16 +68,17 @@ type change struct {
 	since time.Time
 }
 
-// item is an event, or several that have become one.
+// item is one event, or several merged events.
 type item struct {
 	event state.Event
-	told  map[string]string // values that people know with it
+	told  map[string]string // the values that are recorded with the event
 	count int
 	since time.Time
 	order int
 }
 
-// newBook takes up what earlier leaders have told, and how much of it of late.
+// newBook starts from the values that earlier leaders have recorded, and counts their recent events
+// against the rate limits.
 func newBook(told map[string]string, events []state.Event) *book {
 	b := &book{known: told, changed: map[string]change{}, news: map[string][]item{}, paces: map[string]time.Time{}}
 	for i := range events {
@@ -85,8 +87,8 @@ func newBook(told map[string]string, events []state.Event) *book {
 	return b
 }
 
-// may counts an event of a topic, if people can be told of it now. If not it returns what there is
-// too much of: that topic, or the one of all machines.
+// may counts an event of a topic and returns "" if the rate limits allow the event now. Otherwise
+// it returns the topic that is over its limit: the event's own, or the topic of all machines.
 func (b *book) may(topic string, now time.Time) (full string) {
 	next := map[string]time.Time{}
 	class, _, _ := strings.Cut(topic, " ")
@@ -95,7 +97,7 @@ func (b *book) may(topic string, now time.Time) (full string) {
 		if ofMachines[t] {
 			p = ofAll
 		} else if t != topic {
-			continue // each server has its own
+			continue // servers share no limit
 		}
 		free := b.paces[t]
 		if free.Before(now) {
@@ -110,7 +112,7 @@ func (b *book) may(topic string, now time.Time) (full string) {
 	return ""
 }
 
-// read compares how all is with what people know, and returns what they are to know now.
+// read compares the facts with the known values, and returns the items to record now.
 func (b *book) read(facts []fact, now time.Time) (out []item) {
 	first := b.known[begun] == ""
 	changed := map[string]change{}
@@ -140,7 +142,7 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		b.know(f.subject, f.value)
 	}
 	b.changed = changed
-	if first { // at the end: a leader who does not come so far leaves it to the next
+	if first { // last, so that the next leader starts over if this one records only a part
 		out = append(out, item{event: event(begun, "", "", "events are kept from now on"),
 			told: map[string]string{begun: "yes"}, count: 1})
 		out[len(out)-1].event.At = now.UnixNano()
@@ -149,7 +151,8 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 	return append(out, b.due(now)...)
 }
 
-// begun is known once all has been looked at for the first time, which is no news.
+// begun is the subject that marks the end of the first round. The first round records values
+// without events.
 const begun = "begin"
 
 func (b *book) know(subject, value string) {
@@ -160,8 +163,8 @@ func (b *book) know(subject, value string) {
 	}
 }
 
-// due takes as many of the news as people can be told of now. What stays becomes one for each
-// topic, or one for all machines if there is too much of them together.
+// due returns the waiting items that the rate limits allow now. It merges the rest into one item
+// for each topic, or into one item for all machines if their shared limit is reached.
 func (b *book) due(now time.Time) (out []item) {
 	for _, t := range slices.Sorted(maps.Keys(b.news)) {
 		list := b.news[t]
@@ -180,7 +183,7 @@ func (b *book) due(now time.Time) (out []item) {
 	return out
 }
 
-// gather makes one item of all.
+// gather merges items into one, which has the newest event.
 func gather(list []item) []item {
 	all := list[0]
 	for _, i := range list[1:] {
@@ -202,9 +205,9 @@ func (i *item) finish(now time.Time) {
 	}
 }
 
-// notes puts items into commands of which each has a place in the log.
+// notes packs items into commands that are small enough for the log.
 func notes(items []item) (all []*state.RecordEvents) {
-	n := 0 // in the last
+	n := 0 // entries in the last command
 	next := func() *state.RecordEvents {
 		if n++; len(all) == 0 || n > maxNoted {
 			all, n = append(all, &state.RecordEvents{}), 1
@@ -225,11 +228,11 @@ func notes(items []item) (all []*state.RecordEvents) {
 }
 
 const (
-	maxNoted = 64      // in one command, which is lcfs.MaxCommand long at most
+	maxNoted = 64      // entries in one command; see lcfs.MaxCommand
 	maxText  = 1 << 10 // bytes of a sentence
 )
 
-// event makes one about a server, or "".
+// event makes an event. about may be "".
 func event(kind string, about lcfs.ServerID, object, text string, args ...any) state.Event {
 	say := fmt.Sprintf(text, args...)
 	return state.Event{Kind: kind, Server: about, Object: state.Text(object),

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -54,17 +55,23 @@ func (l *leader) see(s ClusterView, after time.Duration) (told []string) {
 
 var noon = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 
-// cluster has some servers of which one may be anything.
-func cluster(server string) ClusterView {
-	return ClusterView{Leader: "master-1", Health: "HEALTHY", Servers: []Server{
-		{ID: "master-1", Role: lcfs.RoleMaster, State: Alive},
-		{ID: "chunkserver-1", Role: lcfs.RoleChunkserver, State: server}}}
+// cluster has a master, and a chunkserver in the given state. "" means that it has never served.
+func cluster(state string) ClusterView {
+	return ClusterView{Cluster: &status.Cluster{Health: status.Healthy,
+		Masters:      []status.Master{{ID: "master-1", Leader: true, Alive: true, Votes: true}},
+		Chunkservers: []status.Chunkserver{{ID: "chunkserver-1", State: state, NeverServed: state == ""}}}}
+}
+
+// mount describes a mount at HOST:PATH.
+func mount(sid lcfs.SessionID, place string) status.Mount {
+	host, path, _ := strings.Cut(place, ":")
+	return status.Mount{ID: sid.String(), Host: host, MountPoint: path}
 }
 
 func begin() (*log, *leader) {
 	l := &log{told: map[string]string{}}
 	first := l.lead(noon)
-	first.see(cluster(Alive), 0)
+	first.see(cluster(status.Alive), 0)
 	return l, first
 }
 
@@ -82,31 +89,31 @@ func TestOnce(t *testing.T) {
 	if len(l.events) != 1 || l.events[0].Kind != begun {
 		t.Errorf("it begins with %v", l.events)
 	}
-	expect(t, first.see(cluster(Dead), time.Second), "chunkserver-1 is dead")
-	expect(t, first.see(cluster(Dead), time.Second))
+	expect(t, first.see(cluster(status.Dead), time.Second), "chunkserver-1 is dead")
+	expect(t, first.see(cluster(status.Dead), time.Second))
 	second := l.lead(first.now)
-	expect(t, second.see(cluster(Dead), time.Second))
+	expect(t, second.see(cluster(status.Dead), time.Second))
 	third := l.lead(second.now) // it was back while nobody led
-	expect(t, third.see(cluster(Alive), time.Minute), "chunkserver-1 is back")
+	expect(t, third.see(cluster(status.Alive), time.Minute), "chunkserver-1 is back")
 	expect(t, third.see(cluster(""), time.Minute))
-	expect(t, third.see(cluster(Draining), 0), "chunkserver-1 is being emptied, to leave for good")
-	expect(t, third.see(cluster(Left), time.Minute), "chunkserver-1 is empty and has left for good")
+	expect(t, third.see(cluster(status.Draining), 0), "chunkserver-1 is being emptied, to leave for good")
+	expect(t, third.see(cluster(status.Left), time.Minute), "chunkserver-1 is empty and has left for good")
 }
 
 // TestMountedAgain: the last that is told of a place is how it is.
 func TestMountedAgain(t *testing.T) {
 	_, leader := begin()
-	s := cluster(Alive)
-	s.Mounts = []Mount{{lcfs.SessionID{1}, "a:/mnt"}}
+	s := cluster(status.Alive)
+	s.Mounts = []status.Mount{mount(lcfs.SessionID{1}, "a:/mnt")}
 	expect(t, leader.see(s, time.Second), "a:/mnt was mounted")
-	s.Mounts = []Mount{{lcfs.SessionID{2}, "a:/mnt"}}
+	s.Mounts = []status.Mount{mount(lcfs.SessionID{2}, "a:/mnt")}
 	expect(t, leader.see(s, time.Second), "a:/mnt was unmounted", "a:/mnt was mounted")
 }
 
 // TestNotKept: what did not get into the log is told later.
 func TestNotKept(t *testing.T) {
 	l, first := begin()
-	s := cluster(Dead)
+	s := cluster(status.Dead)
 	first.book.read(s.facts(first.book.known, first.now), first.now)
 	expect(t, l.lead(first.now).see(s, time.Second), "chunkserver-1 is dead")
 }
@@ -118,15 +125,15 @@ func TestFlapping(t *testing.T) {
 	const days = 3
 	for range days {
 		for i := range 24 * 60 {
-			leader.see(cluster([]string{Dead, Alive}[i%2]), time.Minute)
+			leader.see(cluster([]string{status.Dead, status.Alive}[i%2]), time.Minute)
 		}
 		leader = l.lead(leader.now) // which knows how much was told
 	}
 	if n := len(l.events); n > state.MaxEvents/4/30*days || n < 24*days {
 		t.Errorf("%d days of one server take %d events of %d", days, n, state.MaxEvents)
 	}
-	leader.see(cluster(Dead), time.Minute)
-	leader.see(cluster(Dead), ofOne.every)
+	leader.see(cluster(status.Dead), time.Minute)
+	leader.see(cluster(status.Dead), ofOne.every)
 	n := len(l.events)
 	if last := l.events[n-1].Text; !strings.HasPrefix(last, "chunkserver-1 is dead") {
 		t.Errorf("at the end people were told: %s", last)
@@ -135,7 +142,7 @@ func TestFlapping(t *testing.T) {
 	if text := l.events[n/2].Text; !strings.HasSuffix(text, gathered) {
 		t.Errorf("in between they were told: %s", text)
 	}
-	expect(t, leader.see(cluster(Dead), ofOne.every))
+	expect(t, leader.see(cluster(status.Dead), ofOne.every))
 }
 
 // TestMountsOverAndOver: a machine that mounts in another place again and again leaves room for
@@ -143,9 +150,9 @@ func TestFlapping(t *testing.T) {
 func TestMountsOverAndOver(t *testing.T) {
 	l, leader := begin()
 	const days = 3
-	s := cluster(Alive)
+	s := cluster(status.Alive)
 	for i := range days * 24 * 60 {
-		s.Mounts = []Mount{{lcfs.NewSessionID(), fmt.Sprint("host:/mnt/", i)}}
+		s.Mounts = []status.Mount{mount(lcfs.NewSessionID(), fmt.Sprint("host:/mnt/", i))}
 		leader.see(s, time.Minute)
 	}
 	if n := len(l.events); n > state.MaxEvents/4/30*days || n < 24*days {
@@ -157,9 +164,9 @@ func TestMountsOverAndOver(t *testing.T) {
 func TestSnapshotsOverAndOver(t *testing.T) {
 	l, leader := begin()
 	const days = 3
-	s := cluster(Alive)
+	s := cluster(status.Alive)
 	for i := range uint64(days * 24 * 60) {
-		s.Snapshots = []Snapshot{{i, fmt.Sprint("s", i)}}
+		s.Named = []Snapshot{{i, fmt.Sprint("s", i)}}
 		leader.see(s, time.Minute)
 	}
 	if n := len(l.events); n > state.MaxEvents/4/30*days || n < 24*days {
@@ -170,8 +177,8 @@ func TestSnapshotsOverAndOver(t *testing.T) {
 // TestLasting: what may pass by itself is told once it has lasted.
 func TestLasting(t *testing.T) {
 	_, leader := begin()
-	bad, good := cluster(Alive), cluster(Alive)
-	bad.Health, bad.Reason, bad.Missing = "DEGRADED", "a disk has failed", 3
+	bad, good := cluster(status.Alive), cluster(status.Alive)
+	bad.Health, bad.Reasons, bad.Missing = status.Degraded, []status.Reason{{What: "a disk has failed"}}, 3
 	for range 5 {
 		expect(t, leader.see(bad, stays/2))
 		expect(t, leader.see(good, stays/2))
@@ -192,11 +199,11 @@ func TestLasting(t *testing.T) {
 // TestManyMounts: all of them fit into the log at once, and each is told of once.
 func TestManyMounts(t *testing.T) {
 	l, leader := begin()
-	s := cluster(Alive)
+	s := cluster(status.Alive)
 	for range 1000 {
-		s.Mounts = append(s.Mounts, Mount{SID: lcfs.NewSessionID(), Place: strings.Repeat("x", 512)})
+		s.Mounts = append(s.Mounts, mount(lcfs.NewSessionID(), strings.Repeat("x", 512)))
 	}
-	s.Mounts[0].Place = "host-a:/mnt\x1b[2J"
+	s.Mounts[0] = mount(lcfs.NewSessionID(), "host-a:/mnt\x1b[2J")
 	for _, n := range notes(leader.book.read(s.facts(leader.book.known, leader.now), leader.now)) {
 		if _, err := state.Encode(1, n); err != nil {
 			t.Fatal(err)
@@ -219,33 +226,33 @@ func TestManyMounts(t *testing.T) {
 // all together leave room for other events. Of each place people learn at the end how it is.
 func TestManyMachines(t *testing.T) {
 	l, leader := begin()
-	busy, all := cluster(Alive), cluster(Alive)
+	busy, all := cluster(status.Alive), cluster(status.Alive)
 	for i := range 5 {
-		busy.Mounts = append(busy.Mounts, Mount{lcfs.SessionID{1, byte(i)}, fmt.Sprintf("busy-%d:/mnt", i)})
+		busy.Mounts = append(busy.Mounts, mount(lcfs.SessionID{1, byte(i)}, fmt.Sprintf("busy-%d:/mnt", i)))
 	}
 	for i := range 12 * 60 {
 		if i%2 == 0 {
 			leader.see(busy, time.Minute)
 		} else {
-			leader.see(cluster(Alive), time.Minute)
+			leader.see(cluster(status.Alive), time.Minute)
 		}
 	}
 	leader = l.lead(leader.now)
-	busy.Mounts = append(busy.Mounts, Mount{lcfs.SessionID{2}, "new:/mnt"})
+	busy.Mounts = append(busy.Mounts, mount(lcfs.SessionID{2}, "new:/mnt"))
 	if told := leader.see(busy, time.Second); !slices.Contains(told, "new:/mnt was mounted") {
 		t.Errorf("of a new machine people were told: %q", told)
 	}
 
 	before := len(l.events)
 	for i := range 200 {
-		all.Mounts = append(all.Mounts, Mount{lcfs.SessionID{3, byte(i)}, fmt.Sprintf("many-%d:/mnt", i)})
+		all.Mounts = append(all.Mounts, mount(lcfs.SessionID{3, byte(i)}, fmt.Sprintf("many-%d:/mnt", i)))
 	}
 	const days = 1
 	for i := range 24 * 60 * days {
 		if i%2 == 0 {
 			leader.see(all, time.Minute)
 		} else {
-			leader.see(cluster(Alive), time.Minute)
+			leader.see(cluster(status.Alive), time.Minute)
 		}
 	}
 	if n := len(l.events) - before; n > state.MaxEvents/2/30*days+int(ofAll.atOnce) {
@@ -255,8 +262,8 @@ func TestManyMachines(t *testing.T) {
 		leader.see(all, ofOne.every)
 	}
 	for _, m := range all.Mounts {
-		if l.told["mount "+m.SID.String()] == "" {
-			t.Fatalf("at the end nobody was told of %s", m.Place)
+		if l.told["mount "+m.ID] == "" {
+			t.Fatalf("at the end nobody was told of %s", m.Place())
 		}
 	}
 	expect(t, l.lead(leader.now).see(all, ofOne.every))
@@ -265,14 +272,15 @@ func TestManyMachines(t *testing.T) {
 // TestDisks: a disk is told of until its server says that it works, not while nobody hears of it.
 func TestDisks(t *testing.T) {
 	_, leader := begin()
-	s := cluster(Alive)
-	server := &s.Servers[1]
-	server.Heard, server.Sick = true, []Disk{{"/d1", false, "does not answer"}, {"/d2", true, "EIO"}}
+	s := cluster(status.Alive)
+	server := &s.Chunkservers[0]
+	server.Reported, server.Sick = true, []status.SickDisk{{Dir: "/d1", Why: "does not answer"},
+		{Dir: "/d2", Failed: true, Why: "EIO"}}
 	expect(t, leader.see(s, time.Second), "disk /d1 of chunkserver-1 gets nothing new: does not answer",
 		"disk /d2 of chunkserver-1 has failed: EIO")
-	server.Heard, server.Sick = false, nil
+	server.Reported, server.Sick = false, nil
 	expect(t, leader.see(s, time.Second))
-	server.Heard, server.Sick = true, []Disk{{"/d1", true, "EIO"}}
+	server.Reported, server.Sick = true, []status.SickDisk{{Dir: "/d1", Failed: true, Why: "EIO"}}
 	expect(t, leader.see(s, time.Second), "disk /d1 of chunkserver-1 has failed: EIO",
 		"disk /d2 of chunkserver-1 works again, or has been taken out")
 }
@@ -280,15 +288,15 @@ func TestDisks(t *testing.T) {
 // TestPeople: what people have done is told with what was before.
 func TestPeople(t *testing.T) {
 	_, leader := begin()
-	s := cluster(Alive)
+	s := cluster(status.Alive)
 	s.Settings, s.Keyring, s.Keys, s.Authority = map[string]string{"replicas": "2"}, "1.1", 1, "a"
 	expect(t, leader.see(s, time.Second))
 	s.Settings["replicas"], s.Keyring, s.Keys, s.Authority = "3", "1.2", 2, "b"
-	s.Snapshots = []Snapshot{{7, "before the upgrade"}}
+	s.Named = []Snapshot{{7, "before the upgrade"}}
 	expect(t, leader.see(s, time.Second), `the snapshot "before the upgrade" was taken`,
 		"the setting replicas is 3 now, and was 2", "the volume's keys have changed: 2 open it now",
 		"the cluster has a new authority that makes its certificates")
-	s.Snapshots = nil
+	s.Named = nil
 	expect(t, leader.see(s, time.Second), `the snapshot "before the upgrade" was deleted`)
 	for range 2 {
 		s.Yielded = leader.now
@@ -301,23 +309,23 @@ func TestPeople(t *testing.T) {
 // say so.
 func TestUndone(t *testing.T) {
 	l, leader := begin()
-	s := cluster(Alive)
-	s.Undone = []Undone{{"a:/mnt", noon.UnixNano(), 1}}
+	s := cluster(status.Alive)
+	s.Undone = map[string]status.Undone{"a:/mnt": {At: noon.UnixNano(), Changes: 1}}
 	expect(t, leader.see(s, time.Second), "a:/mnt had to undo 1 change: what they were is in lost+found")
 	leader = l.lead(leader.now)
-	expect(t, leader.see(cluster(Alive), time.Hour))
+	expect(t, leader.see(cluster(status.Alive), time.Hour))
 	expect(t, leader.see(s, time.Hour))
-	s.Undone[0].At, s.Undone[0].Changes = leader.now.UnixNano(), 5
+	s.Undone["a:/mnt"] = status.Undone{At: leader.now.UnixNano(), Changes: 5}
 	expect(t, leader.see(s, time.Second), "a:/mnt had to undo 5 changes: what they were is in lost+found")
 }
 
 // TestMounts: people learn why a mount has gone, if the masters ended it.
 func TestMounts(t *testing.T) {
 	_, leader := begin()
-	s := cluster(Alive)
-	s.Mounts = []Mount{{lcfs.NewSessionID(), "a:/mnt"}, {lcfs.NewSessionID(), "b:/mnt"}}
+	s := cluster(status.Alive)
+	s.Mounts = []status.Mount{mount(lcfs.NewSessionID(), "a:/mnt"), mount(lcfs.NewSessionID(), "b:/mnt")}
 	expect(t, leader.see(s, time.Second), "a:/mnt was mounted", "b:/mnt was mounted")
-	s.Ended = map[string]string{s.Mounts[1].SID.String(): "silent for an hour"}
+	s.Ended = map[string]string{s.Mounts[1].ID: "silent for an hour"}
 	s.Mounts = nil
 	told := leader.see(s, time.Second)
 	slices.Sort(told)
@@ -327,10 +335,10 @@ func TestMounts(t *testing.T) {
 // TestBalance: pauses between chunks that move are not told.
 func TestBalance(t *testing.T) {
 	_, leader := begin()
-	s := cluster(Alive)
+	s := cluster(status.Alive)
 	moves := func(yes bool) ClusterView {
-		if s.Moving = ""; yes {
-			s.Moving = "a to b"
+		if s.Balance = (status.Balance{}); yes {
+			s.Balance = status.Balance{Moving: 1, From: []lcfs.ServerID{"a"}, To: []lcfs.ServerID{"b"}}
 		}
 		return s
 	}

@@ -1,31 +1,33 @@
-// Package events keeps what people want to know later: what happened to the cluster and what was
-// done about it (lcfs events), and for each minute of the last day what it did and how full it was
-// (Minute has the numbers, and their order).
+// Package events records the history of the cluster for its operators: the events that `lcfs
+// events` prints, and a sample of work and space for each minute of the last day (Minute).
 //
-// # Told once
+// # Each event once
 //
-// Nobody reports an event. Every two seconds the leader's Keeper looks at the cluster (Seen), says
-// in facts how all is (facts.go), and compares that with what the state says people know of it
-// (state.Told). An event and what people know with it are one command in the log. So what happened
-// while nobody led, or while the log took nothing, is told by the next look that can; and no leader
-// repeats another one. What comes and goes between two looks is not told.
+// No code reports an event. Every two seconds the leader's Recorder takes a ClusterView, derives
+// facts from it (facts.go), and compares them with the values in the state (state.Told). One
+// command in the log records an event together with its new value. So a change that happened
+// without a leader, or while the log was full, becomes an event in the next round that succeeds;
+// and no leader repeats the events of another. A change that comes and goes between two rounds is
+// not recorded.
 //
-// To tell of something new, add it to Seen and a fact to facts.go: a subject, a value that changes
-// when people should hear of it, and an event with a sentence that makes sense alone. Kinds and
-// subjects stay as they are: programs and later masters know them.
+// To record something new, add a fact to facts.go: a subject, a value that changes when the
+// operator should know, and an event whose sentence makes sense alone. The fact reads
+// status.Cluster; only a source that the status lacks needs a field in ClusterView. Never change
+// existing kinds and subjects: programs and later masters depend on them.
 //
-// # Not too much
+// # Rate limits
 //
-// The state has room for some thousand events, and that should be a month. Events of one class and
-// server, or machine with mounts, have a limit (book.go): ten at once, and one every twenty
-// minutes. What is above it is gathered, and told with the last of it: "… is back (the last of 12
-// such events within 20 minutes)". The mounts of all machines have a second one: a hundred at once,
-// and one every ten minutes.
+// The state has room for some thousand events, which should cover a month. The events of one class
+// and one server, or one machine with mounts, have a limit (book.go): ten at once, then one every
+// twenty minutes. The recorder merges the excess into the last event: "… is back (the last of 12
+// such events within 20 minutes)". The mounts of all machines share a second limit: a hundred at
+// once, then one every ten minutes.
 //
-// # In nobody's way
+// # Low priority
 //
-// Events go into the log like commands of mounts, but one at a time, and not at all when its disk
-// is nearly full. If one of the masters is too old to know them nothing is noted.
+// Events go into the log like commands of mounts, but one command at a time, and not at all when
+// the log's disk is nearly full. The recorder records nothing while a master is too old to know
+// events.
 //
-// One goroutine, from Start to the end of the term; there are no locks.
+// The package has one goroutine, from Start to the end of the term, and no locks.
 package events

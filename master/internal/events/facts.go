@@ -7,98 +7,50 @@ import (
 	"strings"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 )
 
-// How long something has to stay as it is before people are told.
+// A fact must last for one of these times before it becomes an event.
 const (
-	briefly = 5 * time.Second  // may be a connection that took too long
-	stays   = 10 * time.Second // longer than a new leader needs to hear of everybody
+	briefly = 5 * time.Second  // a single slow connection is no event
+	stays   = 10 * time.Second // a new leader hears from all members within this time
 )
 
-// Seen is what the leader sees of the cluster.
+// ClusterView is the cluster at one moment: its status, and the facts that only events need.
 type ClusterView struct {
-	Leader    lcfs.ServerID
-	Health    string // in the words of lcfs status
-	Reason    string // what is worst about it
-	Servers   []Server
-	Mounts    []Mount
-	Looked    time.Time         // when Mounts were looked at
-	told      bool              // what there is to tell of Mounts is known since an earlier look
-	Ended     map[string]string // by session: why the masters ended it, if they did
-	Undone    []Undone
-	Snapshots []Snapshot // that stay until somebody deletes them
-	Yielded   time.Time  // when one has last gone before its time; zero: not in this term
-	Settings  map[string]string
-	Keyring   string // tells one from another; "": there is none
-	Keys      int    // that are in it
-	Authority string // tells one from another
-	Moving    string // between which servers chunks move to even out how full they are; "": none does
-	// rises when the masters go back to an earlier state
-	Incarnation uint16
-	Lost        *Lost // with it; nil: not known
+	*status.Cluster
+	status.MountEvents
 	Room
+	MountsListed time.Time // when Mounts was filled
+	sameMounts   bool      // the previous round has handled this list of mounts
+
+	Named       []Snapshot // the snapshots that stay until an operator deletes them
+	Yielded     time.Time  // when this leader last deleted a snapshot early; zero: never
+	Settings    map[string]string
+	Keyring     string // identifies the version of the keyring; "": there is none
+	Keys        int    // number of keys in the keyring
+	Authority   string // identifies the certificate authority
+	Incarnation uint16 // rises when the masters go back to an earlier state
+	Lost        *Lost  // the changes that were lost then; nil: unknown
 }
 
-// Server is a master or a chunkserver.
-type Server struct {
-	ID    lcfs.ServerID
-	Role  lcfs.Role
-	State string // Alive, …; "": not known now
-	Sick  []Disk
-	Heard bool   // Sick is what it says, not what nobody has heard of yet
-	Why   string // it is dead, if that is known
-	// of a master that has said how it is: the file with changes that the other masters lack, and
-	// when it had the last of them
-	Said  bool
-	Kept  string
-	Until time.Time
-}
-
-// The states of a Server.
-const (
-	Alive    = "alive"
-	Dead     = "dead"
-	Draining = "draining"
-	Left     = "left" // for good
-)
-
-// Disk is one that gets nothing new.
-type Disk struct {
-	Dir    string
-	Failed bool // until somebody repairs it
-	Why    string
-}
-
-// Mount is a session.
-type Mount struct {
-	SID   lcfs.SessionID
-	Place string // HOST:PATH
-}
-
-// Undone says that a mount had to undo changes, and has kept them in lost+found.
-type Undone struct {
-	Place   string
-	At      int64 // the last time
-	Changes uint32
-}
-
-// Snapshot is one that a person has taken.
+// Snapshot is a snapshot that a person has taken.
 type Snapshot struct {
 	Number uint64
 	Name   string
 }
 
-// facts are made from what is seen and what is known.
+// facts derives the list of facts from a view and from the recorded values.
 type facts struct {
 	*ClusterView
 	known map[string]string
 	now   time.Time
-	disks map[string][]string // subjects that are known, by server
+	disks map[string][]string // the recorded subjects of disks, by server
 	list  []fact
 }
 
-// facts returns how all is that people are told of, and with which words.
+// facts returns the present value of every subject, each with the event for a change to that value.
 func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	f := &facts{ClusterView: s, known: known, now: now, disks: map[string][]string{}}
 	for _, subject := range f.subjects("disk") {
@@ -107,10 +59,20 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	}
 	f.leader()
 	f.incarnation()
-	for i := range s.Servers {
-		f.server(&s.Servers[i])
+	for i := range s.Masters {
+		f.master(&s.Masters[i])
 	}
-	if !f.told {
+	for i := range s.Chunkservers {
+		f.chunkserver(&s.Chunkservers[i])
+	}
+	for _, id := range s.LeftMasters {
+		f.server(id, status.Left, "", 0)
+	}
+	for _, id := range s.ShutOut {
+		f.list = append(f.list, fact{subject: "server " + string(id), value: status.Left,
+			event: event("server-removed", id, "", "%s has been shut out", id)})
+	}
+	if !f.sameMounts {
 		f.mounts()
 	}
 	f.undone()
@@ -122,7 +84,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	return f.list
 }
 
-// subjects returns those of a kind that are known, in order.
+// subjects returns the recorded subjects of one kind, sorted.
 func (f *facts) subjects(kind string) (subjects []string) {
 	for subject := range f.known {
 		if strings.HasPrefix(subject, kind+" ") {
@@ -134,72 +96,78 @@ func (f *facts) subjects(kind string) (subjects []string) {
 }
 
 func (f *facts) leader() {
-	fact := fact{subject: "leader", value: string(f.Leader)}
+	fact := fact{subject: "leader", value: string(f.Leader())}
 	if before := f.known["leader"]; before != "" {
-		fact.event = event("leader", f.Leader, "", "%s leads the masters now, after %s", f.Leader, before)
+		fact.event = event("leader", f.Leader(), "", "%s leads the masters now, after %s", f.Leader(), before)
 	}
 	f.list = append(f.list, fact)
 }
 
-func (f *facts) server(s *Server) {
-	subject := "server " + string(s.ID)
-	fact := fact{subject: subject, value: s.State}
-	say := func(kind, text string) {
-		fact.event = event("server-"+kind, s.ID, "", "%s %s", s.ID, text)
-	}
-	switch before := f.known[subject]; s.State {
-	case "":
-		return
-	case Alive:
-		switch before {
-		case "", Left:
-			say("joined", "has joined")
-		case Draining:
-			say("kept", "is not drained any more, and takes part as before")
-		default:
-			say("back", "is back")
-		}
-	case Dead:
-		say("dead", "is dead")
-		if s.Why != "" {
-			say("dead", "is dead: "+s.Why)
-		}
-		if s.Role == lcfs.RoleMaster {
-			fact.after = briefly
-		}
-	case Draining:
-		say("draining", "is being emptied, to leave for good")
-	case Left:
-		switch {
-		case s.Role == lcfs.RoleClient:
-			say("removed", "has been shut out")
-		case before == Draining:
-			say("removed", "is empty and has left for good")
-		default:
-			say("removed", "has been taken out for good")
-		}
-	}
-	f.list = append(f.list, fact)
-	f.sick(s)
-	f.kept(s)
-}
-
-func (f *facts) kept(s *Server) {
-	if !s.Said {
+func (f *facts) master(m *status.Master) {
+	switch {
+	case !m.Alive && !m.Leader:
+		f.server(m.ID, status.Dead, "", briefly)
+	case m.Votes:
+		f.server(m.ID, status.Alive, "", 0)
+	default: // the master is still catching up
 		return
 	}
-	fact := fact{subject: "kept " + string(s.ID), value: s.Kept}
-	if s.Kept != "" {
-		fact.event = event("master-parted", s.ID, s.Kept, "%s had changes up to %s that the other masters lack: "+
-			"they are in %s there", s.ID, s.Until.Format(time.DateTime), s.Kept)
+	if m.Size == 0 { // the master has not answered this leader yet
+		return
+	}
+	fact := fact{subject: "kept " + string(m.ID)}
+	if m.Kept != "" && m.Until != nil {
+		fact.value = m.Kept
+		fact.event = event("master-parted", m.ID, m.Kept, "%s had changes up to %s that the other masters lack: "+
+			"they are in %s there", m.ID, m.Until.Format(time.DateTime), m.Kept)
 	}
 	f.list = append(f.list, fact)
 }
 
-func (f *facts) sick(s *Server) {
-	if !s.Heard || s.State == Left {
+func (f *facts) chunkserver(c *status.Chunkserver) {
+	state := c.State
+	switch {
+	case c.NeverServed:
 		return
+	case state == status.Suspect && c.Leaving:
+		state = status.Draining
+	case state == status.Suspect: // a suspicion is no event
+		state = status.Alive
 	}
+	f.server(c.ID, state, c.Silence, 0)
+	if c.Reported && state != status.Left {
+		f.sickDisks(c)
+	}
+}
+
+// server adds the state of a server, which has to last for after. why is the reason of a
+// death.
+func (f *facts) server(id lcfs.ServerID, state, why string, after time.Duration) {
+	subject := "server " + string(id)
+	var kind, text string
+	switch before := f.known[subject]; {
+	case state == status.Alive && (before == "" || before == status.Left):
+		kind, text = "joined", "has joined"
+	case state == status.Alive && before == status.Draining:
+		kind, text = "kept", "is not drained any more, and takes part as before"
+	case state == status.Alive:
+		kind, text = "back", "is back"
+	case state == status.Dead && why != "":
+		kind, text = "dead", "is dead: "+why
+	case state == status.Dead:
+		kind, text = "dead", "is dead"
+	case state == status.Draining:
+		kind, text = "draining", "is being emptied, to leave for good"
+	case before == status.Draining:
+		kind, text = "removed", "is empty and has left for good"
+	default:
+		kind, text = "removed", "has been taken out for good"
+	}
+	f.list = append(f.list, fact{subject: subject, value: state, after: after,
+		event: event("server-"+kind, id, "", "%s %s", id, text)})
+}
+
+func (f *facts) sickDisks(s *status.Chunkserver) {
 	kind, sick := "disk "+string(s.ID), map[string]bool{}
 	for _, d := range s.Sick {
 		subject := kind + " " + d.Dir
@@ -219,18 +187,19 @@ func (f *facts) sick(s *Server) {
 	}
 }
 
-// here is the level of what is there; its name follows.
+// here is the level of a mount or snapshot that exists. Its name follows on the next line.
 const here = "here\n"
 
-// mounts tells first which have gone: another one may have come to the same place.
+// mounts lists the mounts that have gone before the new ones, since a new mount may have the same
+// place.
 func (f *facts) mounts() {
 	var came []fact
 	there := map[string]bool{}
-	for _, m := range f.Mounts {
-		subject := "mount " + m.SID.String()
+	for i := range f.Mounts {
+		subject, place := "mount "+f.Mounts[i].ID, f.Mounts[i].Place()
 		there[subject] = true
-		came = append(came, fact{subject: subject, value: here + m.Place,
-			event: event("mount-came", "", m.Place, "%s was mounted", m.Place)})
+		came = append(came, fact{subject: subject, value: here + place,
+			event: event("mount-came", "", place, "%s was mounted", place)})
 	}
 	for _, subject := range f.subjects("mount") {
 		_, place, _ := strings.Cut(f.known[subject], "\n")
@@ -245,14 +214,15 @@ func (f *facts) mounts() {
 	f.list = append(f.list, came...)
 }
 
-// undone tells of what mounts had to undo. They go on to say so, also under other sessions.
+// undone adds the changes that mounts had to undo. A mount keeps reporting them, even in later
+// sessions.
 func (f *facts) undone() {
 	there := map[string]bool{}
-	for _, u := range f.Undone {
-		subject := "undone " + u.Place
+	for place, u := range f.Undone {
+		subject := "undone " + place
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(u.At, 10),
-			event: event("undone", "", u.Place, "%s had to undo %s: what they were is in lost+found", u.Place,
+			event: event("undone", "", place, "%s had to undo %s: what they were is in lost+found", place,
 				some(uint64(u.Changes), "change"))})
 	}
 	for _, subject := range f.subjects("undone") {
@@ -265,7 +235,7 @@ func (f *facts) undone() {
 
 func (f *facts) snapshots() {
 	there := map[string]bool{}
-	for _, s := range f.Snapshots {
+	for _, s := range f.Named {
 		subject := fmt.Sprint("snapshot ", s.Number)
 		there[subject] = true
 		f.list = append(f.list, fact{subject: subject, value: here + s.Name,
@@ -283,8 +253,8 @@ func (f *facts) snapshots() {
 	}
 }
 
-// settings are those of people, keys and the authority among them. What they were before they were
-// first looked at is no news.
+// settings adds the settings, the keyring and the authority. Their first recorded value is no
+// event.
 func (f *facts) settings() {
 	add := func(subject, value, kind, object, text string, args ...any) {
 		fact := fact{subject: subject, value: value}
@@ -308,14 +278,14 @@ func open(keys int) string {
 	return fmt.Sprint(keys, " open")
 }
 
-// copies remembers since when some are missing and how many they were, so that another leader can
-// say at the end what it took.
+// copies adds the missing replicas. The value records since when and how many were missing, so that
+// a later leader can say how long the repair took.
 func (f *facts) copies() {
 	const subject = "copies"
 	fact := fact{subject: subject}
 	var since, most int64
 	if known := f.known[subject]; known != "" {
-		_, _ = fmt.Sscanf(known, "missing\n%d %d", &since, &most) // 0 are no news
+		_, _ = fmt.Sscanf(known, "missing\n%d %d", &since, &most) // on an error both stay 0
 	}
 	missing := int64(f.Missing)
 	switch {
@@ -335,16 +305,17 @@ func (f *facts) copies() {
 	f.list = append(f.list, fact)
 }
 
-// balance tells when chunks begin to move to emptier servers, and when that has been over for long.
+// balance adds the start of rebalancing, and its end once no chunk has moved for a minute.
 func (f *facts) balance() {
 	const subject = "balance"
 	fact := fact{subject: subject, value: f.known[subject], after: stays}
 	_, since, _ := strings.Cut(fact.value, "\n")
 	switch {
-	case f.Moving != "" && since == "":
+	case f.Balance.Moving > 0 && since == "":
 		fact.value = fmt.Sprint("moving\n", f.now.Unix())
-		fact.event = event("balance-began", "", "", "chunks move from %s, to even out how full they are", f.Moving)
-	case f.Moving == "" && since != "":
+		fact.event = event("balance-began", "", "", "chunks move from %s to %s, to even out how full they are",
+			status.JoinIDs(f.Balance.From), status.JoinIDs(f.Balance.To))
+	case f.Balance.Moving == 0 && since != "":
 		began, _ := strconv.ParseInt(since, 10, 64)
 		fact.value, fact.after = "", time.Minute
 		fact.event = event("balance-ended", "", "", "no chunks move any more to even out how full servers are: it took %s",
@@ -354,12 +325,12 @@ func (f *facts) balance() {
 }
 
 func (f *facts) health() {
-	fact := fact{subject: "health", value: f.Health, after: stays,
-		event: event("health", "", f.Health, "the cluster is %s: %s", f.Health, f.Reason)}
-	if f.Reason == "" {
-		fact.event.Text = "the cluster is " + f.Health + " again"
+	text := f.Health + " again"
+	if f.Health != status.Healthy && len(f.Reasons) > 0 {
+		text = f.Health + ": " + f.Reasons[0].What
 	}
-	f.list = append(f.list, fact)
+	f.list = append(f.list, fact{subject: "health", value: f.Health, after: stays,
+		event: event("health", "", f.Health, "the cluster is %s", text)})
 }
 
 func some(n uint64, what string) string {
@@ -369,7 +340,7 @@ func some(n uint64, what string) string {
 	return fmt.Sprint(n, " ", what)
 }
 
-// about is a duration for people.
+// about formats a duration for people.
 func about(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:

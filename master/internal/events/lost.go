@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Incarnation is the subject of state.Told under which the newest Lost is kept.
+// Incarnation is the subject of state.Told that holds the newest Lost.
 const Incarnation = "incarnation"
 
-// Lost says which changes the masters have forgotten, by their own clock. The zero value: nobody
-// knows.
+// Lost is the period, by the masters' clock, whose changes the masters have lost. The zero value
+// means that the period is unknown.
 type Lost struct {
 	From, Until time.Time
-	Told        time.Time // when people were told
+	Told        time.Time // when the event was recorded
 }
 
 func (l *Lost) String() string {
@@ -27,7 +27,8 @@ func (l *Lost) String() string {
 
 const precise = "2006-01-02 15:04:05 MST"
 
-// ParseLost reads what people were told when an incarnation began; nil: there was only one.
+// ParseLost reads the recorded value of Incarnation. It returns nil if the masters have never gone
+// back.
 func ParseLost(told string) *Lost {
 	_, rest, _ := strings.Cut(told, "\n")
 	var times [3]time.Time
@@ -42,7 +43,7 @@ func ParseLost(told string) *Lost {
 	return &Lost{Told: times[0], From: times[1], Until: times[2]}
 }
 
-// incarnation tells that the masters have gone back.
+// incarnation adds the fact that the masters have gone back.
 func (f *facts) incarnation() {
 	known := f.known[Incarnation]
 	fact := fact{subject: Incarnation, value: strconv.Itoa(int(f.ClusterView.Incarnation))}
@@ -51,7 +52,7 @@ func (f *facts) incarnation() {
 		fact.value = known
 	case known != "" || f.Lost != nil:
 		lost := f.Lost
-		if lost == nil { // another master led then, or they come from a backup
+		if lost == nil { // another master led then, or the masters were restored from a backup
 			lost = &Lost{}
 		}
 		fact.event = event("went-back", "", "", "%s", lost)

@@ -4,13 +4,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"lcfs/internal/status"
 )
 
 // TestWentBack tells people once that the masters have gone back, with the times if the leader
 // knows them, and keeps these for lcfs status.
 func TestWentBack(t *testing.T) {
 	l := &log{told: map[string]string{}}
-	seen := cluster(Alive)
+	seen := cluster(status.Alive)
 	seen.Incarnation = 1
 	l.lead(noon).see(seen, time.Minute)
 	if lost := ParseLost(l.told[Incarnation]); lost != nil {

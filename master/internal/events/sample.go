@@ -6,28 +6,28 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// Minute is what the cluster did in one minute, and how full it was at its end.
+// Minute holds the cluster's work in one minute, and its use of space at the end of that minute.
 type Minute struct {
-	At time.Time // its end
+	At time.Time // end of the minute
 	Work
 	Room
 }
 
-// Work is what programs did at all mounts.
+// Work sums up the operations of programs in all mounts.
 type Work struct {
 	Read, Written uint64 // bytes
 	Operations    uint64
-	Median, Slow  uint64 // ns that an operation took; one in a hundred took longer than Slow
+	Median, Slow  uint64 // duration of an operation in ns: median and 99th percentile
 }
 
-// Room is what there is on the disks of all chunkservers that live.
+// Room sums up the disks of all live chunkservers.
 type Room struct {
 	Used, Capacity uint64 // bytes
-	Missing        uint64 // chunks with fewer copies than are wanted
+	Missing        uint64 // chunks with too few replicas
 }
 
-// numbers are what a state.Sample has, in this order. Later ones follow at the end: a sample of an
-// older leader has fewer, and those are 0.
+// numbers lists the values of a state.Sample in their stored order. Add new values at the end: a
+// sample of an older leader is shorter, and the missing values read as 0.
 func (m *Minute) numbers() []*uint64 {
 	return []*uint64{&m.Read, &m.Written, &m.Operations, &m.Median, &m.Slow,
 		&m.Used, &m.Capacity, &m.Missing}
@@ -41,8 +41,9 @@ func (m *Minute) sample() state.Sample {
 	return s
 }
 
-// Minutes returns those since then, at most a day's, the oldest first. Some may be missing:
-// nobody led then, or for less than five minutes nothing happened and nothing was different.
+// Minutes returns the samples since the given time, at most a day's, the oldest first. A minute has
+// no sample if no master led, or if the cluster was idle and had a sample within the last five
+// minutes.
 func Minutes(v *state.View, since time.Time) []Minute {
 	samples := state.Samples(v, since)
 	minutes := make([]Minute, len(samples))

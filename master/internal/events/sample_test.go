@@ -22,8 +22,8 @@ func TestNumbers(t *testing.T) {
 
 type programs struct{ operations uint64 }
 
-func (programs) See() *ClusterView { return nil }
-func (p programs) Work() Work      { return Work{Operations: p.operations} }
+func (programs) View() *ClusterView { return nil }
+func (p programs) Work() Work       { return Work{Operations: p.operations} }
 
 // TestIdle: each minute is kept in which something happens, and of others one now and then.
 func TestIdle(t *testing.T) {

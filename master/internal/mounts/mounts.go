@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
@@ -94,15 +95,15 @@ type Mounts struct {
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
 	tallies tallies
-	news    MountEvents
+	news    status.MountEvents
 	gate    chan struct{} // closed and replaced when waiting requests should try again
 }
 
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
-		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*Tally{}},
-		news:    MountEvents{Ended: map[string]string{}, Undone: map[string]Undone{}},
+		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
+		news:    status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
 		recalls: map[locks.File]lockRecall{},
 		gate:    make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
@@ -138,44 +139,6 @@ func (all *Mounts) connected() []*mountStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return slices.Collect(maps.Values(all.byID))
-}
-
-// Info describes a session.
-type Info struct {
-	state.Session
-	State            string // "live", "late" or "lost"
-	Volume           bool   // the session has the lease on the whole volume
-	Leases, Recalled int    // directory leases that it has, and that it has yet to return
-	Pending          uint32 // unanswered batches of changes, from the last keep-alive
-	Oldest           time.Duration
-	Tally            Tally
-	Forgeable        bool // the mount is connected, and its release writes extents that do not name their key
-}
-
-// ListSessions returns the Info of every session.
-func (all *Mounts) ListSessions() (out []Info) {
-	all.term.View(func(v *state.View) {
-		for _, s := range v.Sessions() {
-			out = append(out, Info{Session: s})
-		}
-	})
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	now := time.Now()
-	for i := range out {
-		s := &out[i]
-		s.State, s.Volume = all.table.State(now, s.SID), all.table.Writer(lcfs.WholeVolume) == s.SID
-		s.Leases, s.Recalled = all.table.Leases(s.SID)
-		if done := all.tallies.of[s.SID]; done != nil {
-			s.Tally = *done
-		}
-		if t := all.byID[s.SID]; t != nil {
-			told := t.told.Load()
-			s.Forgeable = !t.bindsKeys
-			s.Pending, s.Oldest = told.GetPending(), time.Duration(told.GetOldest())*time.Millisecond
-		}
-	}
-	return out
 }
 
 // Changes returns a counter that grows whenever a session begins, ends or gets a new stream.

@@ -3,6 +3,7 @@ package mounts
 import (
 	"maps"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/wire"
 )
@@ -12,23 +13,11 @@ const (
 	removedKey = "its key does not open the volume any more"
 )
 
-// MountEvents holds the events of mounts that this leader knows and that people should see.
-type MountEvents struct {
-	Ended  map[string]string // by session: why the masters ended it
-	Undone map[string]Undone // by HOST:PATH: the latest undo
-}
-
-// Undone says that a mount had to undo changes, and saved them in lost+found.
-type Undone struct {
-	At      int64 // by the clock of the mount
-	Changes uint32
-}
-
 // MountEvents returns a copy of the events.
-func (all *Mounts) MountEvents() MountEvents {
+func (all *Mounts) MountEvents() status.MountEvents {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return MountEvents{maps.Clone(all.news.Ended), maps.Clone(all.news.Undone)}
+	return status.MountEvents{Ended: maps.Clone(all.news.Ended), Undone: maps.Clone(all.news.Undone)}
 }
 
 // keep adds an event. If the map is full, keep first drops all earlier events.
@@ -48,5 +37,5 @@ func (t *mountStream) tellUndone(k *wire.KeepAlive) {
 	t.term.View(func(v *state.View) { s, _ = v.Session(t.sid) })
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	keep(t.all.news.Undone, s.Place(), Undone{k.Undone, k.Changes})
+	keep(t.all.news.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
 }

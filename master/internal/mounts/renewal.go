@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/pkg/wire"
 )
 
@@ -35,19 +36,8 @@ func (r *renewal) note(asked *wire.Older, answer *wire.OlderReply) {
 	r.at = time.Now()
 }
 
-// KeyRenewal describes an unfinished key renewal. A renewal is unfinished as long as records and
-// names sealed with earlier keys of the volume are accepted.
-type KeyRenewal struct {
-	Epoch  uint32 `json:"epoch"`  // of the current key
-	Looked uint64 `json:"looked"` // inodes that this pass has resealed or found up to date
-	Inodes uint64 `json:"inodes"`
-	// Behind counts the mounts that may still send data sealed with an old key, as they are away.
-	Behind uint32 `json:"behind"`
-	Waits  bool   `json:"waits"` // the renewal waits for a mount on the machine that made the volume
-}
-
 // KeyRenewal returns the progress of the key renewal, or nil if none is unfinished.
-func (all *Mounts) KeyRenewal(inodes uint64) *KeyRenewal {
+func (all *Mounts) KeyRenewal(inodes uint64) *status.KeyRenewal {
 	k := all.ring.Load()
 	if k == nil {
 		return nil
@@ -59,6 +49,6 @@ func (all *Mounts) KeyRenewal(inodes uint64) *KeyRenewal {
 	behind := all.members().Behind
 	all.renewal.mu.Lock()
 	defer all.renewal.mu.Unlock()
-	return &KeyRenewal{Epoch: epoch, Looked: min(all.renewal.looked, inodes), Inodes: inodes, Behind: behind,
+	return &status.KeyRenewal{Epoch: epoch, Looked: min(all.renewal.looked, inodes), Inodes: inodes, Behind: behind,
 		Waits: time.Since(all.renewal.at) > renewalPause}
 }

@@ -1,8 +1,7 @@
 package mounts
 
 import (
-	"time"
-
+	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
@@ -11,15 +10,7 @@ import (
 // every ten seconds. Mounts.mu guards it.
 type tallies struct {
 	all tally.Sum // includes mounts that have gone
-	of  map[lcfs.SessionID]*Tally
-}
-
-// Tally sums the activity of programs in one mount since the term began.
-type Tally struct {
-	Read, Written uint64                     // bytes
-	Failed        uint64                     // operations that ended with an input/output error
-	Count         [tally.Kinds]uint64        // operations
-	Time          [tally.Kinds]time.Duration // total duration of those operations
+	of  map[lcfs.SessionID]*status.Tally
 }
 
 // tell adds the activity that the mount reports.
@@ -31,24 +22,15 @@ func (t *mountStream) tell(s *tally.Sum) {
 	}
 }
 
-// Add adds the activity in o to t.
-func (t *Tally) Add(o *Tally) {
-	t.Read, t.Written, t.Failed = t.Read+o.Read, t.Written+o.Written, t.Failed+o.Failed
-	for k := range t.Count {
-		t.Count[k] += o.Count[k]
-		t.Time[k] += o.Time[k]
-	}
-}
-
 // add adds a mount's report to its own tally and to the total.
 func (t *tallies) add(sid lcfs.SessionID, s *tally.Sum) {
 	t.all.Add(s)
 	m := t.of[sid]
 	if m == nil {
-		m = &Tally{}
+		m = &status.Tally{}
 		t.of[sid] = m
 	}
-	more := Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, Time: s.Time}
+	more := status.Tally{Read: s.Read, Written: s.Written, Failed: s.Failed, Time: s.Time}
 	for k := range tally.Kinds {
 		more.Count[k] = s.Count(k)
 	}

@@ -1,0 +1,133 @@
+package status
+
+import (
+	"slices"
+	"strings"
+
+	"lcfs/pkg/lcfs"
+)
+
+// The levels of health.
+const (
+	Healthy     = "HEALTHY"
+	Degraded    = "DEGRADED"    // a part has failed, or chunks have too few replicas
+	AtRisk      = "AT RISK"     // one more failure may lose data or stop the cluster
+	Unavailable = "UNAVAILABLE" // no master leads, or chunks have no live replica
+)
+
+// Severity ranks a level of health: 0 for Healthy up to 3 for Unavailable.
+func Severity(health string) int {
+	return slices.Index([]string{Healthy, Degraded, AtRisk, Unavailable}, health)
+}
+
+// Cluster is the condition of a cluster at one moment. `lcfs status --json` prints it.
+type Cluster struct {
+	Health       string        `json:"health"`
+	Masters      []Master      `json:"masters"`
+	Chunkservers []Chunkserver `json:"chunkservers"`
+	Chunks       Chunks        `json:"chunks"`
+	Repair       Repair        `json:"recopies"`
+	Balance      Balance       `json:"balance"`
+	Snapshots    Snapshots     `json:"snapshots"`
+	Mounts       []Mount       `json:"sessions"`
+	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
+	Reasons      []Reason      `json:"reasons"` // the worst first
+
+	LeftMasters []lcfs.ServerID `json:"-"` // a chunkserver that has left stays in Chunkservers
+	ShutOut     []lcfs.ServerID `json:"-"` // clients
+}
+
+// New returns a Cluster with empty lists, since programs loop over them and JSON's null is no list.
+func New() *Cluster {
+	return &Cluster{Masters: []Master{}, Chunkservers: []Chunkserver{}, Mounts: []Mount{}, Reasons: []Reason{},
+		Chunks: Chunks{ByReplicas: []uint64{}}, Repair: Repair{Waits: []Wait{}},
+		Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}}}
+}
+
+// Leader returns the name of the master that leads, or "".
+func (c *Cluster) Leader() lcfs.ServerID {
+	for _, m := range c.Masters {
+		if m.Leader {
+			return m.ID
+		}
+	}
+	return ""
+}
+
+// Reason is one finding that the operator should know, with its remedy.
+type Reason struct {
+	Health string        `json:"health"` // the level that follows from the finding; Healthy for a mere hint
+	Server lcfs.ServerID `json:"server,omitempty"`
+	Disk   string        `json:"disk,omitempty"`
+	What   string        `json:"what"`
+	Remedy string        `json:"remedy"`
+}
+
+// Chunks counts the chunks of the volume.
+type Chunks struct {
+	// ByReplicas counts the chunks with 0, 1, 2 … readable replicas. The last element includes
+	// chunks with more.
+	ByReplicas      []uint64 `json:"by_copies"`
+	Wanted          int      `json:"wanted_copies"`
+	Total           uint64   `json:"total"`
+	Healthy         uint64   `json:"healthy"`
+	UnderReplicated uint64   `json:"under_replicated"`
+	Damaged         uint64   `json:"damaged"` // on all replicas
+}
+
+// Repair is the progress of the copies that replace missing replicas.
+type Repair struct {
+	Running       int    `json:"running"` // copies on all chunkservers, including those of rebalancing
+	Queued        uint64 `json:"queued"`
+	VerifiedBytes uint64 `json:"verified_bytes_total"`
+
+	Chunks  int64  `json:"left_chunks"` // chunks that lack a replica for which a server exists
+	Bytes   int64  `json:"left_bytes"`
+	Rate    uint64 `json:"bytes_per_second"` // 0: unknown
+	Seconds int64  `json:"seconds_left"`     // 0: unknown, or some chunks wait for more than their turn
+	Waits   []Wait `json:"waits"`
+}
+
+// Wait says why some chunks are not being repaired.
+type Wait struct {
+	Chunks int64  `json:"chunks"`
+	Why    string `json:"why"`
+}
+
+// Balance is the progress of rebalancing, which makes all chunkservers equally full.
+type Balance struct {
+	Setting string          `json:"setting"`
+	Moving  int             `json:"moving"` // chunks
+	From    []lcfs.ServerID `json:"from"`
+	To      []lcfs.ServerID `json:"to"`
+	Bytes   int64           `json:"left_bytes"`   // an estimate
+	Seconds int64           `json:"seconds_left"` // 0: unknown
+}
+
+// JoinIDs lists the names of servers with commas.
+func JoinIDs(servers []lcfs.ServerID) string {
+	all := make([]string, len(servers))
+	for i, id := range servers {
+		all[i] = string(id)
+	}
+	return strings.Join(all, ", ")
+}
+
+// Snapshots sums up the snapshots of the volume.
+type Snapshots struct {
+	Total int   `json:"total"`
+	Bytes int64 `json:"bytes"` // in chunks that only snapshots use
+	// Yielded counts the snapshots that this leader deleted early because disks were full. It is 0
+	// a day after the last deletion.
+	Yielded int `json:"yielded"`
+}
+
+// KeyRenewal is the progress of sealing all metadata with a new key of the volume. It exists while
+// mounts still accept records and names that are sealed with an older key.
+type KeyRenewal struct {
+	Epoch  uint32 `json:"epoch"`  // of the present key
+	Looked uint64 `json:"looked"` // inodes that this pass has sealed again or found up to date
+	Inodes uint64 `json:"inodes"`
+	Behind uint32 `json:"behind"` // absent mounts that may still send rows sealed with an old key
+	Waits  bool   `json:"waits"`  // for a mount on the machine that made the volume
+}

@@ -1,0 +1,62 @@
+package status
+
+import (
+	"time"
+
+	"lcfs/pkg/tally"
+)
+
+// Mount is the condition of one mount and its session.
+type Mount struct {
+	ID         string `json:"id"`     // of the session
+	Client     string `json:"client"` // the machine's name, for 'lcfs server remove'
+	MountPoint string `json:"mount"`
+	Host       string `json:"host"`
+	State      string `json:"state"` // "live", "late" or "lost"
+
+	VolumeLease bool `json:"volume_lease"`    // no other mount works on the volume
+	Leases      int  `json:"leases"`          // on directories
+	Recalled    int  `json:"recalled_leases"` // leases that other mounts wait for
+	// Unsettled counts the batches of changes that wait for the masters, as of the last keep-alive.
+	Unsettled uint32  `json:"unsettled"`
+	Oldest    float64 `json:"oldest_unsettled_s"` // age of the oldest such batch, in seconds
+	// Forgeable marks a connected mount of an older release. A removed member can forge the data
+	// that such a mount reads and writes.
+	Forgeable bool `json:"forgeable"`
+	Certificate
+
+	Began int64 `json:"-"` // start of the session, in Unix nanoseconds
+	Tally Tally `json:"-"`
+}
+
+// Place returns HOST:PATH.
+func (m *Mount) Place() string { return m.Host + ":" + m.MountPoint }
+
+// Tally counts the work of programs in one mount since the leader's term began.
+type Tally struct {
+	Read, Written uint64                     // bytes
+	Failed        uint64                     // operations that ended with an input/output error
+	Count         [tally.Kinds]uint64        // operations
+	Time          [tally.Kinds]time.Duration // total duration of the operations
+}
+
+// Add adds o to t.
+func (t *Tally) Add(o *Tally) {
+	t.Read, t.Written, t.Failed = t.Read+o.Read, t.Written+o.Written, t.Failed+o.Failed
+	for k := range t.Count {
+		t.Count[k] += o.Count[k]
+		t.Time[k] += o.Time[k]
+	}
+}
+
+// MountEvents holds the incidents of mounts that this leader has seen.
+type MountEvents struct {
+	Ended  map[string]string // by session: why the masters ended it
+	Undone map[string]Undone // by HOST:PATH: the last time that the mount undid changes
+}
+
+// Undone says that a mount had to undo changes, and has saved them in lost+found.
+type Undone struct {
+	At      int64 // by the mount's clock
+	Changes uint32
+}

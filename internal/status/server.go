@@ -1,0 +1,121 @@
+package status
+
+import (
+	"crypto/x509"
+	"encoding/json"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+// Master is the condition of one master.
+type Master struct {
+	ID     lcfs.ServerID `json:"id"`
+	Addr   string        `json:"addr"`
+	Leader bool          `json:"leader"`
+	Alive  bool          `json:"alive"`
+	Votes  bool          `json:"votes"` // false: the master only follows, or has never run
+	Disk
+	Parted
+	Certificate
+}
+
+// UnmarshalJSON reads a Master. Early releases do not report "votes"; their masters count as
+// voters.
+func (m *Master) UnmarshalJSON(b []byte) error {
+	type fields Master
+	m.Votes = true
+	return json.Unmarshal(b, (*fields)(m))
+}
+
+// Disk is the space on the disk of a master's data directory, in bytes. The zero value means
+// unknown.
+type Disk struct {
+	Free uint64 `json:"disk_free"`
+	Size uint64 `json:"disk_size"`
+}
+
+// Parted describes changes that a master has, or had, and that the other masters lack.
+type Parted struct {
+	Kept  string     `json:"kept_state,omitempty"` // the newest file that holds such changes
+	Until *time.Time `json:"kept_until,omitempty"` // time of the last change in that file
+	// Unkept is set while the master's state differs. It says why no file holds the changes yet.
+	Unkept string `json:"-"`
+}
+
+// The states of a Chunkserver.
+const (
+	Alive    = "alive"
+	Suspect  = "suspect" // alive in the log, but silent
+	Draining = "draining"
+	Dead     = "dead"
+	Left     = "left" // for good
+)
+
+// Chunkserver is the condition of one chunkserver.
+type Chunkserver struct {
+	ID          lcfs.ServerID `json:"id"`
+	State       string        `json:"state"`
+	Addr        string        `json:"addr"`
+	Zone        string        `json:"zone"`
+	Chunks      uint64        `json:"chunks"`
+	Used        uint64        `json:"used"`
+	Capacity    uint64        `json:"capacity"`
+	FailedDisks uint32        `json:"failed_disks"` // disks that take no new data
+	Trouble     string        `json:"trouble"`      // names the failed disks that may recover by themselves
+	Sick        []SickDisk    `json:"sick_disks"`   // the failed disks; an older chunkserver lists none
+	Certificate
+
+	NeverServed bool   `json:"-"` // the server has joined and never attached; its State is Dead
+	Reported    bool   `json:"-"` // the server has reported its disks to this leader
+	Leaving     bool   `json:"-"` // a drain is under way, whatever the State
+	Silence     string `json:"-"` // the result of the leader's last probe, if that failed
+}
+
+// SickDisk is a disk of a chunkserver that takes no new data.
+type SickDisk struct {
+	Dir    string `json:"dir"`
+	Failed bool   `json:"failed"` // the disk stays out until the operator repairs it
+	Why    string `json:"why"`
+}
+
+// Certificate is the last certificate that a server or mount has shown to the leader. The zero
+// value means that the leader has seen none.
+type Certificate struct {
+	Ends *time.Time        `json:"certificate_ends,omitempty"`
+	Leaf *x509.Certificate `json:"-"`
+	// Fingerprints has every certificate that the holder has shown or received since it connected.
+	Fingerprints [][32]byte `json:"-"`
+}
+
+// NewCertificate describes leaf.
+func NewCertificate(leaf *x509.Certificate, fingerprints [][32]byte) Certificate {
+	return Certificate{&leaf.NotAfter, leaf, fingerprints}
+}
+
+// Holder is a server or a machine with mounts, as the holder of a certificate.
+type Holder struct {
+	Certificate
+	Server lcfs.ServerID // "" for a machine with mounts
+	Name   string        // for messages
+}
+
+// Holders lists all members of the cluster that hold a certificate.
+func (c *Cluster) Holders() (all []Holder) {
+	for _, m := range c.Masters {
+		all = append(all, Holder{m.Certificate, m.ID, string(m.ID)})
+	}
+	for _, s := range c.Chunkservers {
+		if s.State != Left {
+			all = append(all, Holder{s.Certificate, s.ID, string(s.ID)})
+		}
+	}
+	listed := map[string]bool{} // a machine has one certificate for all its mounts
+	for _, m := range c.Mounts {
+		if !listed[m.Client] {
+			all = append(all, Holder{m.Certificate, "", "the mount " + m.MountPoint + " on " + m.Host})
+		}
+		listed[m.Client] = true
+	}
+	return all
+}

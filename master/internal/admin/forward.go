@@ -1,0 +1,106 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const retryEvery = time.Second // between two attempts of followLeader
+
+// method is a method of wire.AdminClient, such as wire.AdminClient.Status.
+type method[Q, R any] func(wire.AdminClient, context.Context, Q, ...grpc.CallOption) (R, error)
+
+// askLeader answers a call with own if this master leads. Otherwise it forwards the call of the
+// control socket or of a client to the leader. It never forwards the call of another master, so no
+// call travels in a circle.
+func askLeader[Q, R any](ctx context.Context, s *Service, call method[Q, R], q Q,
+	own func(*Leader) (R, error)) (r R, err error) {
+	l, err := s.Leader()
+	if err == nil {
+		r, err = own(l)
+		return r, wire.ToStatus(err)
+	}
+	addr := s.leaderAddr()
+	if greeted := s.Greeted(); greeted != "" && len(s.Self.Node.Members()) == 0 {
+		addr = greeted // new masters become members one at a time, and hear of no leader until then
+	}
+	role, _, _ := wire.Peer(ctx)
+	if !s.Local && role != lcfs.RoleClient || addr == "" {
+		return r, wire.ToStatus(err)
+	}
+	conn, err := s.Self.Dial(addr)
+	if err != nil {
+		return r, wire.ToStatus(err)
+	}
+	defer conn.Close()
+	return call(wire.NewAdminClient(conn), ctx, q)
+}
+
+// leaderAddr returns the address of the master that raft has elected, or "". That may be this
+// master, if its term has yet to begin.
+func (s *Service) leaderAddr() string {
+	id, _, _ := s.Self.Node.Leader()
+	return s.Self.MasterAddr(id)
+}
+
+// progress is one message of a long call. The last message has Done set.
+type progress[P any] interface {
+	*P
+	GetDone() bool
+}
+
+// relay is askLeader for a long call, which sends its progress. It forwards only the calls of the
+// control socket.
+func relay[Q, P any, M progress[P]](ctx context.Context, s *Service, call method[Q, grpc.ServerStreamingClient[P]],
+	q Q, send func(*P) error, own func(*Leader, func(*P) error) error) error {
+	l, err := s.Leader()
+	if err == nil {
+		return wire.ToStatus(own(l, send))
+	}
+	addr := s.leaderAddr()
+	if !s.Local || addr == "" {
+		return wire.ToStatus(err)
+	}
+	conn, err := s.Self.Dial(addr)
+	if err != nil {
+		return wire.ToStatus(err)
+	}
+	defer conn.Close()
+	from, err := call(wire.NewAdminClient(conn), ctx, q)
+	for err == nil {
+		var p *P
+		if p, err = from.Recv(); err == nil {
+			if err = send(p); err == nil && M(p).GetDone() {
+				return nil
+			}
+		}
+	}
+	return err
+}
+
+// followLeader is relay for work that outlasts a term. Once a leader has begun the work, which its
+// first message shows, the operator's master repeats the call whenever it loses that leader.
+func followLeader[Q, P any, M progress[P]](s *Service, call method[Q, grpc.ServerStreamingClient[P]], q Q,
+	stream grpc.ServerStreamingServer[P], own func(*Leader, func(*P) error) error) (begun bool, err error) {
+	send := func(p *P) error {
+		begun = true
+		return stream.Send(p)
+	}
+	for {
+		err = relay[Q, P, M](stream.Context(), s, call, q, send, own)
+		kind := lcfs.KindOf(wire.FromStatus(err))
+		if err == nil || !s.Local || !begun || kind != lcfs.Unavailable && kind != lcfs.Unknown {
+			return begun, err
+		}
+		select {
+		case <-time.After(retryEvery):
+		case <-stream.Context().Done():
+			return begun, err
+		}
+	}
+}

@@ -1,0 +1,140 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"strings"
+
+	"lcfs/master/internal/access"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// Remove takes a server out at once, or shuts a client out. It is for machines that are lost or
+// stolen. The leader repairs a chunkserver's chunks from their other replicas.
+//
+// Kinds: NotFound, also if the server has left before; Invalid if the server is the leader, if too
+// few masters would stay, or if a chunk would lose its only replica and force is false.
+func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wire.RemoveReply, error) {
+	const op = "remove"
+	row, _ := l.Self.Server(id)
+	switch {
+	case row.ID == "":
+		return l.shutOut(id)
+	case row.State == state.ServerLeft && !l.Self.IsMember(id):
+		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s is out already", id)
+	case id == l.Term.ID:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s leads the masters; 'lcfs drain %s' has another one lead", id, id)
+	case row.Role == lcfs.RoleMaster:
+		if err := l.CheckMajority(ctx, id); err != nil {
+			return nil, err
+		}
+	}
+	r := &wire.RemoveReply{Role: uint32(row.Role)}
+	if r.Chunks, r.Lost = l.countReplicas(id); r.Lost > 0 && !force {
+		chunks := "chunks"
+		if r.Lost == 1 {
+			chunks = "chunk"
+		}
+		return nil, lcfs.Errorf(op, lcfs.Invalid,
+			"%s has the only copy of %d %s; bring it back and drain it, or lose their files with --force",
+			id, r.Lost, chunks)
+	}
+	return r, l.takeOut(ctx, id)
+}
+
+// countReplicas counts the chunks with a replica on a server, and the chunks among them that have
+// no other replica.
+func (l *Leader) countReplicas(id lcfs.ServerID) (all, only uint64) {
+	left := map[lcfs.ServerID]bool{} // the state may still list replicas on servers that have left
+	for _, s := range l.Self.Servers() {
+		left[s.ID] = s.State == state.ServerLeft
+	}
+	for after, more := lcfs.ChunkID(0), true; more; {
+		var page []state.Chunk
+		l.Term.View(func(v *state.View) { page = v.ChunksOn(id, after, term.PageSize) })
+		more = len(page) == term.PageSize
+		for i := range page {
+			c := &page[i]
+			after = c.ID
+			here, others := false, 0
+			for _, p := range c.Replicas {
+				switch {
+				case p.State != state.ReplicaGood && p.State != state.ReplicaWriting, left[p.Server]:
+				case p.Server == id:
+					here = true
+				default:
+					others++
+				}
+			}
+			if here && c.State != state.ChunkDoomed {
+				all++
+				if others == 0 {
+					only++
+				}
+			}
+		}
+	}
+	return all, only
+}
+
+// RefuseMachine shuts out the machine of a member whose key was removed from the volume. It reports
+// whether the machine is shut out now.
+func (l *Leader) RefuseMachine(machine string) bool {
+	id := lcfs.ServerID(machine)
+	row, _ := l.Self.Server(id)
+	if row.State == state.ServerLeft {
+		return true
+	}
+	_, err := l.shutOut(id)
+	if err != nil {
+		l.Term.Log.Warn("a machine is not shut out", "client", machine, "err", err)
+	}
+	return err == nil
+}
+
+// shutOut refuses a client from now on, and ends its sessions. The client gets the row of a master
+// that has left, since older masters know no other kind of row and ignore this kind.
+func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
+	// A client has no row until it is removed, so only the form of the name can reveal a typo.
+	number, is := strings.CutPrefix(string(id), access.ClientPrefix)
+	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
+		return nil, lcfs.Errorf("remove", lcfs.NotFound,
+			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.Text(string(id)))
+	}
+	if err := l.Issuer.AddServer(state.Server{ID: id, Role: lcfs.RoleMaster}); err != nil {
+		return nil, err
+	}
+	if _, err := l.Term.Propose(&state.PutServer{Server: state.Server{ID: id, Role: lcfs.RoleMaster,
+		State: state.ServerLeft}}); err != nil {
+		return nil, err
+	}
+	l.Term.Log.Info("machine shut out", "client", id)
+	r := &wire.RemoveReply{Role: uint32(lcfs.RoleClient)}
+	var all []state.Session
+	l.Term.View(func(v *state.View) { all = v.Sessions() })
+	for _, s := range all {
+		if s.Client == string(id) {
+			r.Mounts++
+			l.Mounts.End(s.SID, "its machine was shut out")
+		}
+	}
+	return r, nil
+}
+
+// Dismiss takes out a server that has enrolled and never served. With an empty id it takes out all
+// such chunkservers.
+func (l *Leader) Dismiss(id lcfs.ServerID) error {
+	for _, row := range l.Self.Servers() {
+		if row.State != state.ServerEnrolled || row.ID != id && (id != "" || row.Role != lcfs.RoleChunkserver) {
+			continue
+		}
+		row.State = state.ServerLeft
+		if _, err := l.Term.Propose(&state.PutServer{Server: row}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"context"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/client"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// openToMembers lists the calls that chunkservers and clients may make. They may not delete
+// snapshots or change the schedule, since snapshots are the last defence after a client was broken
+// into.
+var openToMembers = map[string]bool{
+	wire.Admin_Status_FullMethodName:        true,
+	wire.Admin_Events_FullMethodName:        true,
+	wire.Admin_ListSnapshots_FullMethodName: true,
+	wire.Admin_TakeSnapshot_FullMethodName:  true, // see CheckWriter
+}
+
+// InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin
+// service. It passes the calls of other services. Every server but the control socket's needs it.
+func (s *Service) InterceptCall(ctx context.Context, q any, info *grpc.UnaryServerInfo,
+	answer grpc.UnaryHandler) (any, error) {
+	if err := s.checkRight(ctx, info.FullMethod); err != nil {
+		return nil, wire.ToStatus(err)
+	}
+	return answer(ctx, q)
+}
+
+// InterceptStream is InterceptCall for streams.
+func (s *Service) InterceptStream(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo,
+	serve grpc.StreamHandler) error {
+	if err := s.checkRight(stream.Context(), info.FullMethod); err != nil {
+		return wire.ToStatus(err)
+	}
+	return serve(service, stream)
+}
+
+func (s *Service) checkRight(ctx context.Context, method string) error {
+	if !strings.HasPrefix(method, "/"+wire.Admin_ServiceDesc.ServiceName+"/") {
+		return nil
+	}
+	role, id, err := wire.Peer(ctx)
+	switch {
+	case err != nil:
+	case role != lcfs.RoleMaster && !openToMembers[method]:
+		err = lcfs.Errorf("administrate", lcfs.AccessDenied,
+			"%s %s may not do that: use the control socket of a master", role, id)
+	case role == lcfs.RoleClient && method == wire.Admin_TakeSnapshot_FullMethodName:
+		s.Self.State.View(func(v *state.View) { err = CheckWriter(v, id) })
+	}
+	return err
+}
+
+// CheckWriter refuses a machine on which no member may change the volume. If the volume has
+// read-only members, it also refuses a machine that has not mounted yet. Kind AccessDenied.
+func CheckWriter(v *state.View, machine string) error {
+	row, _ := v.Keyring()
+	k, err := keys.ParseKeyring(row.Data)
+	if err != nil || !slices.ContainsFunc(k.Slots(), keys.Slot.OnlyReads) {
+		return nil // there is no volume yet, or all members may write
+	}
+	for _, visit := range v.Visits() {
+		if s, ok := k.Member(visit.MemberKey); ok && !s.OnlyReads() && visit.Client == machine {
+			return nil
+		}
+	}
+	return lcfs.Errorf("take a snapshot", lcfs.AccessDenied, "this machine may only read, or has not mounted the volume yet")
+}
+
+const maxSocketPath = 107 // unix(7)
+
+// ListenLocal opens the control socket with mode 0600. If the path is too long for a socket, it
+// logs a warning and returns nil.
+func ListenLocal(self *local.Master) (net.Listener, error) {
+	const op = "open control socket"
+	path := self.Dir.File(client.ControlSocket)
+	if len(path) > maxSocketPath {
+		self.Log.Warn("no control socket: its path would be too long", "path", path)
+		return nil, nil
+	}
+	if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
+		return nil, lcfs.E(op, lcfs.KindOf(err), err)
+	}
+	l, err := net.Listen("unix", path)
+	if err != nil {
+		return nil, lcfs.E(op, lcfs.KindOf(err), err)
+	}
+	if err := os.Chmod(path, 0o600); err != nil { // until then, the directory's mode keeps other users out
+		l.Close()
+		return nil, lcfs.E(op, lcfs.KindOf(err), err)
+	}
+	return l, nil
+}

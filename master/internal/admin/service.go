@@ -1,0 +1,214 @@
+package admin
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/access"
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/mounts"
+	"lcfs/master/internal/replicas"
+	"lcfs/master/internal/report"
+	"lcfs/master/internal/snapshots"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+// Service implements wire.AdminServer. It checks no rights: its interceptors do. It is safe for
+// concurrent use once its fields are set.
+type Service struct {
+	wire.UnimplementedAdminServer
+	Self      *local.Master
+	Authority *access.Authority
+	Web       *report.Web
+	// Leader returns this master's present term, or Kind Unavailable if the master does not lead.
+	Leader func() (*Leader, error)
+	// Greeted returns the address of the leader at which this master has registered, or "".
+	Greeted func() string
+	// Local is set for the service on the control socket.
+	Local bool
+}
+
+// Leader carries out the operator's commands during one term.
+type Leader struct {
+	Term      *term.Term
+	Self      *local.Master
+	Mounts    *mounts.Mounts
+	Replicas  *replicas.Manager
+	Snapshots *snapshots.Manager
+	Issuer    *access.Issuer
+	Reporter  *report.Reporter
+	// SupportsCommand reports whether all masters know a command.
+	SupportsCommand func(state.Command) bool
+	// ServerLeft tells all members that a server has left, and changes the gossip key.
+	ServerLeft func()
+}
+
+// Status answers with the JSON of a status.Cluster. Without a leader, this master reports its own
+// view to the control socket, and to callers that ask for that.
+func (s *Service) Status(ctx context.Context, r *wire.StatusRequest) (*wire.StatusReply, error) {
+	encode := func(c *status.Cluster) (*wire.StatusReply, error) {
+		b, err := json.Marshal(c)
+		return &wire.StatusReply{Json: b}, err
+	}
+	reply, err := askLeader(ctx, s, wire.AdminClient.Status, r, func(l *Leader) (*wire.StatusReply, error) {
+		return encode(l.Reporter.Status())
+	})
+	if (s.Local || r.Alone) && err != nil && lcfs.KindOf(wire.FromStatus(err)) == lcfs.Unavailable {
+		reply, err = encode(report.WithoutLeader(ctx, s.Self))
+		return reply, wire.ToStatus(err)
+	}
+	return reply, err
+}
+
+// Events returns a page of events. Every master has them in its state, so the call needs no leader.
+func (s *Service) Events(_ context.Context, r *wire.EventsRequest) (*wire.EventsReply, error) {
+	reply := &wire.EventsReply{}
+	s.Self.State.View(func(v *state.View) {
+		newest := state.LastEvent(v)
+		if r.Last > 0 {
+			r.After = max(r.After, newest-min(newest, uint64(r.Last)))
+		}
+		for _, e := range state.Events(v, r.After, term.PageSize) {
+			if reply.Next = e.Number; e.At >= r.Since {
+				reply.Events = append(reply.Events, &wire.Event{Number: e.Number, At: e.At, Kind: e.Kind,
+					Server: string(e.Server), Object: e.Object, Text: e.Text})
+			}
+		}
+		if reply.Next == newest {
+			reply.Next = 0
+		}
+	})
+	return reply, nil
+}
+
+// Understands tells another master this master's version and condition.
+func (s *Service) Understands(context.Context, *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
+	return s.Self.Answer(), nil
+}
+
+// Dashboard returns links to this master's dashboard.
+func (s *Service) Dashboard(context.Context, *wire.DashboardRequest) (*wire.DashboardReply, error) {
+	r, err := s.Web.DashboardLinks()
+	return r, wire.ToStatus(err)
+}
+
+// CreateToken makes a token with which a machine joins the cluster.
+func (s *Service) CreateToken(ctx context.Context, r *wire.CreateTokenRequest) (*wire.CreateTokenReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.CreateToken, r, func(l *Leader) (*wire.CreateTokenReply, error) {
+		token, err := l.Issuer.CreateToken(lcfs.Role(r.Role), time.Duration(r.Ttl))
+		return &wire.CreateTokenReply{Token: token}, err
+	})
+}
+
+// Set changes settings of the cluster. It answers with all settings, even if it changes none.
+func (s *Service) Set(ctx context.Context, r *wire.SetRequest) (*wire.SetReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.Set, r, func(l *Leader) (*wire.SetReply, error) {
+		if err := l.ChangeSettings(r.Values); err != nil {
+			return nil, err
+		}
+		return &wire.SetReply{Values: l.Settings()}, nil
+	})
+}
+
+// Remove takes a server out at once, or shuts a client out.
+func (s *Service) Remove(ctx context.Context, r *wire.RemoveRequest) (*wire.RemoveReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.Remove, r, func(l *Leader) (*wire.RemoveReply, error) {
+		return l.Remove(ctx, lcfs.ServerID(r.Name), r.Force)
+	})
+}
+
+// Drain moves a server's replicas elsewhere and takes the server out for good.
+func (s *Service) Drain(r *wire.DrainRequest, stream grpc.ServerStreamingServer[wire.DrainProgress]) error {
+	begun, err := followLeader(s, wire.AdminClient.Drain, r, stream,
+		func(l *Leader, send func(*wire.DrainProgress) error) error {
+			return l.Drain(stream.Context(), lcfs.ServerID(r.Server), send)
+		})
+	// NotFound: the previous leader has finished, but could not answer. Unauthenticated: this
+	// master was the one to drain, and the others refuse it now.
+	if kind := lcfs.KindOf(wire.FromStatus(err)); err != nil && begun && s.Local &&
+		(kind == lcfs.NotFound || kind == lcfs.Unauthenticated && r.Server == string(s.Self.ID)) {
+		return stream.Send(&wire.DrainProgress{Done: true})
+	}
+	return err
+}
+
+// ReplaceAuthority gives the cluster a new certificate authority. The operator's master names the
+// old one, so that a later leader can tell whether the work is done.
+func (s *Service) ReplaceAuthority(r *wire.ReplaceAuthorityRequest,
+	stream grpc.ServerStreamingServer[wire.ReplaceAuthorityProgress]) error {
+	if err := s.Authority.ReadSecrets(); err != nil {
+		return wire.ToStatus(err)
+	}
+	if secrets := s.Authority.Secrets(); s.Local && secrets != nil {
+		old := secrets.CA.Fingerprint()
+		if secrets.Replacing() {
+			old = pki.Fingerprint(secrets.Former.CA)
+		}
+		r.Old = old[:]
+	}
+	_, err := followLeader(s, wire.AdminClient.ReplaceAuthority, r, stream,
+		func(l *Leader, send func(*wire.ReplaceAuthorityProgress) error) error {
+			return l.Issuer.ReplaceAuthority(stream.Context(), r, send)
+		})
+	return err
+}
+
+// Scrub has every replica of a closed chunk read from its disk. The leader repairs damaged replicas
+// as usual.
+func (s *Service) Scrub(r *wire.ScrubRequest, stream grpc.ServerStreamingServer[wire.ScrubProgress]) error {
+	return relay(stream.Context(), s, wire.AdminClient.Scrub, r, stream.Send,
+		func(l *Leader, send func(*wire.ScrubProgress) error) error {
+			return l.Replicas.Scrub(stream.Context(), send)
+		})
+}
+
+// Backup streams a backup of this master's state.
+func (s *Service) Backup(_ *wire.BackupRequest, stream grpc.ServerStreamingServer[wire.BackupPart]) error {
+	out := bufio.NewWriterSize(partSender{stream}, backupPart)
+	err := Backup(s.Self, out)
+	if err == nil {
+		err = out.Flush()
+	}
+	return wire.ToStatus(err)
+}
+
+// ListSnapshots returns the snapshots and their schedule.
+func (s *Service) ListSnapshots(ctx context.Context, r *wire.ListSnapshotsRequest) (*wire.ListSnapshotsReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.ListSnapshots, r, func(l *Leader) (*wire.ListSnapshotsReply, error) {
+		return &wire.ListSnapshotsReply{Snapshots: snapshots.List(l.Term), Schedule: l.Snapshots.Schedule()}, nil
+	})
+}
+
+// TakeSnapshot takes a snapshot of the volume.
+func (s *Service) TakeSnapshot(ctx context.Context, r *wire.TakeSnapshotRequest) (*wire.TakeSnapshotReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.TakeSnapshot, r, func(l *Leader) (*wire.TakeSnapshotReply, error) {
+		snapshot, without, err := l.Snapshots.Take(ctx, r.Name)
+		return &wire.TakeSnapshotReply{Snapshot: snapshot, Without: without}, err
+	})
+}
+
+// DeleteSnapshot deletes a snapshot.
+func (s *Service) DeleteSnapshot(ctx context.Context,
+	r *wire.DeleteSnapshotRequest) (*wire.DeleteSnapshotReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.DeleteSnapshot, r, func(l *Leader) (*wire.DeleteSnapshotReply, error) {
+		return &wire.DeleteSnapshotReply{}, l.Snapshots.Delete(r.Name)
+	})
+}
+
+// ScheduleSnapshots changes the schedule of snapshots.
+func (s *Service) ScheduleSnapshots(ctx context.Context,
+	r *wire.ScheduleSnapshotsRequest) (*wire.ScheduleSnapshotsReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.ScheduleSnapshots, r,
+		func(l *Leader) (*wire.ScheduleSnapshotsReply, error) {
+			return &wire.ScheduleSnapshotsReply{}, l.Snapshots.SetSchedule(r.Values)
+		})
+}

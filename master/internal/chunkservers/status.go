@@ -1,0 +1,39 @@
+package chunkservers
+
+import (
+	"lcfs/internal/status"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+)
+
+// Describe returns the condition of each chunkserver among rows. known is the result of
+// ListServers, or nil on a master that does not lead. draining names the server that is being
+// drained, if any.
+func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.ServerID) []status.Chunkserver {
+	all := []status.Chunkserver{}
+	for _, row := range rows {
+		if row.Role != lcfs.RoleChunkserver {
+			continue
+		}
+		info := known[row.ID]
+		c := status.Chunkserver{ID: row.ID, State: row.State.String(), Addr: row.Addr, Zone: row.Zone,
+			Capacity: row.Capacity, Sick: []status.SickDisk{}, Leaving: row.ID == draining, Silence: info.Silent}
+		switch {
+		case row.State == state.ServerEnrolled:
+			c.State, c.NeverServed = status.Dead, true
+		case row.State == state.ServerAlive && info.Suspect:
+			c.State = status.Suspect
+		case row.State == state.ServerAlive && c.Leaving:
+			c.State = status.Draining
+		}
+		if u := info.Usage; u != nil {
+			c.Reported, c.Chunks, c.Used, c.Capacity = true, u.Chunks, u.Used, u.Capacity
+			c.FailedDisks, c.Trouble = u.FailedDisks, info.Trouble
+			for _, d := range u.Sick {
+				c.Sick = append(c.Sick, status.SickDisk{Dir: d.Dir, Failed: d.Failed, Why: d.Why})
+			}
+		}
+		all = append(all, c)
+	}
+	return all
+}

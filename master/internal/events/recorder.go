@@ -1,0 +1,132 @@
+package events
+
+import (
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+)
+
+const (
+	lookEvery  = 2 * time.Second
+	againAfter = 20 * time.Second // after a failed command, or if a master is older
+	replayed   = 1000             // events that a new leader reads
+	idleEvery  = 5 * time.Minute  // at most between two samples; idle disks should rest
+)
+
+// Cluster is the source of a Recorder.
+type Cluster interface {
+	// View returns the present condition of the cluster.
+	View() *ClusterView
+	// Work returns the work of programs since the last call.
+	Work() Work
+}
+
+// Config configures a Recorder.
+type Config struct {
+	Term    *term.Term
+	Cluster Cluster
+	// Understood reports whether the log may have a command, and asks the other masters if need be.
+	Understood func(state.Command) bool
+}
+
+// Recorder puts events and samples into the log during one term.
+type Recorder struct {
+	Config
+	book  *book     // nil: the next round reads it from the state
+	later time.Time // no round runs before this time
+	saw   time.Time // ClusterView.MountsListed of this book's last round
+	at    time.Time // end of the last minute, or start of the term
+	last  Minute    // the last recorded minute
+}
+
+// New returns a Recorder that has yet to be started.
+func New(c Config) *Recorder { return &Recorder{Config: c} }
+
+// Start watches the cluster until the term ends.
+func (r *Recorder) Start() {
+	r.at = time.Now()
+	r.Term.Go(func() {
+		tick := time.NewTicker(lookEvery)
+		defer tick.Stop()
+		for {
+			select {
+			case <-r.Term.Done():
+				return
+			case <-tick.C:
+			}
+			if now := time.Now(); now.After(r.later) && r.may(now) {
+				r.round(now)
+			}
+		}
+	})
+}
+
+// may reports whether all masters know the command for events.
+func (r *Recorder) may(now time.Time) (yes bool) {
+	note := &state.RecordEvents{}
+	r.Term.View(func(v *state.View) { yes = v.SupportsCommand(note) })
+	if !yes {
+		yes = r.Understood(note)
+	}
+	if !yes {
+		r.later = now.Add(againAfter)
+	}
+	return yes
+}
+
+// round records the changes since the last round. If a command fails, a later round finds the same
+// changes again; only the count of repetitions is lost.
+func (r *Recorder) round(now time.Time) {
+	if r.book == nil {
+		r.saw = time.Time{}
+		r.Term.View(func(v *state.View) {
+			last := state.LastEvent(v)
+			r.book = newBook(state.AllTold(v), state.Events(v, last-min(last, replayed), replayed))
+		})
+	}
+	seen := r.Cluster.View()
+	seen.sameMounts, r.saw = !r.saw.IsZero() && r.saw.Equal(seen.MountsListed), seen.MountsListed
+	all := notes(r.book.read(seen.facts(r.book.known, now), now))
+	if m := r.minute(now, seen.Room); m != nil {
+		all = append(all, &state.RecordEvents{Sample: m.sample()})
+	}
+	for _, note := range all {
+		if err := r.note(note); err != nil {
+			if !r.Term.Over() {
+				r.Term.Log.Warn("events not noted", "err", err)
+			}
+			r.book, r.later = nil, now.Add(againAfter)
+			return
+		}
+	}
+}
+
+// minute returns the sample of a minute that has just ended. It returns nil within a minute, and
+// for most idle minutes.
+func (r *Recorder) minute(now time.Time, room Room) *Minute {
+	if !now.Truncate(state.SampleEvery).After(r.at) {
+		return nil
+	}
+	r.at = now
+	m := Minute{At: now, Work: r.Cluster.Work(), Room: room}
+	if m.Work == (Work{}) && m.Room == r.last.Room && !now.Truncate(idleEvery).After(r.last.At) {
+		return nil
+	}
+	r.last = m
+	return &m
+}
+
+// note proposes a command. The log refuses it if its disk is nearly full, which keeps the remaining
+// space for mounts.
+func (r *Recorder) note(n *state.RecordEvents) error {
+	entry, err := state.Encode(time.Now().UnixNano(), n)
+	if err != nil {
+		return err
+	}
+	answer, err := r.Term.Node.Propose(r.Term.Context(), entry)
+	if err != nil {
+		return err
+	}
+	return answer.(*state.Result).Err()
+}

@@ -1,0 +1,100 @@
+package local
+
+import (
+	"log/slog"
+	"slices"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/consensus"
+	"lcfs/master/internal/datadir"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/client"
+	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
+)
+
+// Master is the master in this process. Package master fills the fields while it starts, before it
+// serves a request.
+type Master struct {
+	ID      lcfs.ServerID
+	Addr    string // under which other processes reach this master
+	Dir     *datadir.Dir
+	State   *state.Machine
+	Node    *consensus.Node
+	Network client.Network
+	Log     *slog.Logger
+	Private bool                 // the cluster belongs to one mount, on one machine
+	Parted  func() status.Parted // describes this master's changes that the others lack
+
+	Copied   atomic.Uint64 // bytes of replicas that were copied and verified since the start
+	BackedUp atomic.Int64  // Unix time of the last backup since the start; 0: none
+
+	room disk.Room // of Dir
+}
+
+// CID returns the cluster's id.
+func (m *Master) CID() lcfs.ClusterID { return m.Dir.Identity.CID }
+
+// Servers returns the rows of all servers. The caller must not change them.
+func (m *Master) Servers() (rows []state.Server) {
+	m.State.View(func(v *state.View) { rows = v.Servers() })
+	return rows
+}
+
+// Server returns the row of a server, and whether the state has one.
+func (m *Master) Server(id lcfs.ServerID) (row state.Server, ok bool) {
+	m.State.View(func(v *state.View) { row, ok = v.Server(id) })
+	return row, ok
+}
+
+// IsMember reports whether a master takes part in the consensus, with or without a vote.
+func (m *Master) IsMember(id lcfs.ServerID) bool {
+	return slices.ContainsFunc(m.Node.Members(), func(m consensus.Member) bool { return m.ID == id })
+}
+
+// Votes reports whether the master with this raft name has a vote.
+func (m *Master) Votes(peer string) bool {
+	return slices.ContainsFunc(m.Node.Members(), func(m consensus.Member) bool { return m.Peer == peer && m.Voter })
+}
+
+// MasterAddr returns the address of a master, or "" if the state has none.
+func (m *Master) MasterAddr(id lcfs.ServerID) string {
+	if row, ok := m.Server(id); ok && row.Role == lcfs.RoleMaster {
+		return row.Addr
+	}
+	return ""
+}
+
+// LeaderAddr returns the leader's address. It returns "" if this master leads or knows no leader.
+func (m *Master) LeaderAddr() string {
+	id, self, _ := m.Node.Leader()
+	if id == "" || self {
+		return ""
+	}
+	return m.MasterAddr(id)
+}
+
+// OtherMasters returns the addresses of the other masters. Until the state has any, it returns the
+// addresses from the time when this master joined.
+func (m *Master) OtherMasters() (addrs []string) {
+	for _, s := range m.Servers() {
+		if s.Role == lcfs.RoleMaster && s.ID != m.ID && s.State != state.ServerLeft && s.Addr != "" {
+			addrs = append(addrs, s.Addr)
+		}
+	}
+	if len(addrs) == 0 {
+		return m.Dir.Masters
+	}
+	return addrs
+}
+
+// Masters returns the addresses of all masters, this master's first.
+func (m *Master) Masters() []string { return append([]string{m.Addr}, m.OtherMasters()...) }
+
+// Dial returns a gRPC connection to another master. The caller closes it.
+func (m *Master) Dial(addr string) (*grpc.ClientConn, error) {
+	return m.Network.DialMaster(addr, m.Dir.Identity)
+}

@@ -1,0 +1,100 @@
+package local
+
+import (
+	"context"
+	"crypto/tls"
+	"sync"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	// AskTimeout is the time that another master has to answer Ask.
+	AskTimeout   = 5 * time.Second
+	probeTimeout = 500 * time.Millisecond // for a connection and its handshake
+)
+
+// ProbeMasters describes all masters among rows. It connects to each other master to see whether
+// that master is alive and which certificate it shows. For this master, it relies on what the
+// others have reported: a leader is alive if they can reach it.
+func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []state.Server) []status.Master {
+	votes := map[lcfs.ServerID]bool{}
+	for _, member := range m.Node.Members() {
+		votes[member.ID] = member.Voter
+	}
+	all := []status.Master{}
+	for _, row := range rows {
+		if row.Role == lcfs.RoleMaster && row.State != state.ServerLeft {
+			all = append(all, status.Master{ID: row.ID, Addr: row.Addr, Leader: row.ID == leader, Votes: votes[row.ID]})
+		}
+	}
+	var probes sync.WaitGroup
+	for i := range all {
+		s := &all[i]
+		if s.ID != m.ID {
+			probes.Go(func() { m.probe(ctx, s) })
+			continue
+		}
+		s.Alive, s.Disk, s.Parted = m.Node.Reachable(), m.diskSpace(), m.Parted()
+		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
+	}
+	probes.Wait()
+	return all
+}
+
+func (m *Master) probe(ctx context.Context, other *status.Master) {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	raw, err := m.Network.Dial(ctx, other.Addr)
+	if err != nil {
+		return
+	}
+	defer raw.Close()
+	other.Alive = true
+	conn := tls.Client(raw, m.Dir.Identity.ClientTLS(lcfs.RoleMaster, string(other.ID)))
+	if conn.HandshakeContext(ctx) == nil {
+		other.Certificate = status.NewCertificate(conn.ConnectionState().PeerCertificates[0], nil)
+	}
+}
+
+func (m *Master) diskSpace() status.Disk {
+	st := m.room.Of(m.Dir.Path)
+	return status.Disk{Free: st.Bavail * uint64(st.Bsize), Size: (st.Blocks - st.Bfree + st.Bavail) * uint64(st.Bsize)}
+}
+
+// Ask asks another master for its version and its condition.
+func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, error) {
+	conn, err := m.Dial(addr)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	return wire.NewAdminClient(conn).Understands(ctx, &wire.UnderstandsRequest{})
+}
+
+// Answer returns this master's reply to Ask.
+func (m *Master) Answer() *wire.UnderstandsReply {
+	space, parted := m.diskSpace(), m.Parted()
+	r := &wire.UnderstandsReply{Newest: uint32(state.Newest), DiskFree: space.Free, DiskSize: space.Size,
+		Kept: parted.Kept, Parted: parted.Unkept}
+	if parted.Until != nil {
+		r.KeptUntil = parted.Until.UnixNano()
+	}
+	return r
+}
+
+// ReadAnswer copies a master's reply to Ask into its description. r may be nil.
+func ReadAnswer(s *status.Master, r *wire.UnderstandsReply) {
+	s.Disk = status.Disk{Free: r.GetDiskFree(), Size: r.GetDiskSize()}
+	s.Parted = status.Parted{Kept: r.GetKept(), Unkept: r.GetParted()}
+	if r.GetKeptUntil() != 0 {
+		until := time.Unix(0, r.KeptUntil)
+		s.Until = &until
+	}
+}

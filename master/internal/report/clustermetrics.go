@@ -1,0 +1,231 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/tally"
+)
+
+// maxLabelled is the number of mounts that get metrics of their own. Each has some thirty series.
+const maxLabelled = 200
+
+// clusterMetrics show the status of the cluster and the work of programs in all mounts. Only the
+// leader has them, so that a scraper of all masters counts nothing twice.
+type clusterMetrics struct {
+	described
+	leading func() *Reporter
+
+	health, servers, up, certificate           emitter
+	chunks, wanted, missing, damaged           emitter
+	capacity, used, replicas, failed           emitter
+	recopies, left, recopied, balance, yielded emitter
+	masterFree, masterSize                     emitter
+	mounts                                     emitter
+	leases, recalled, unsettled, oldest        emitter
+	mountCount, mountTime, mountRead, wrote    emitter
+	mountErrors                                emitter
+
+	tally *tally.Metrics
+}
+
+func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
+	c := &clusterMetrics{leading: leading, tally: tally.NewMetrics("lcfs_cluster_",
+		"in all mounts since this master began to lead. Mounts tell it every 10 s.")}
+	c.health = c.gauge("lcfs_cluster_health",
+		"What 'lcfs status' says: 0 HEALTHY, 1 DEGRADED, 2 AT RISK, 3 UNAVAILABLE.")
+	c.servers = c.gauge("lcfs_cluster_servers", "Masters and chunkservers, by state.", "role", "state")
+	c.up = c.gauge("lcfs_cluster_server_up", "1 for a master or chunkserver that answers, 0 for one that should.",
+		"server", "role")
+	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
+		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
+	c.chunks = c.gauge("lcfs_cluster_chunks",
+		"Chunks by the number of copies that can be read; the last number also has those with more.", "copies")
+	c.wanted = c.gauge("lcfs_cluster_wanted_copies", "Copies of each chunk that there should be.")
+	c.missing = c.gauge("lcfs_cluster_under_replicated_chunks", "Chunks with fewer copies than that.")
+	c.damaged = c.gauge("lcfs_cluster_damaged_chunks",
+		"Chunks that are damaged on all copies: 'lcfs verify' names the files.")
+	c.capacity = c.gauge("lcfs_cluster_server_capacity_bytes", "Size of a chunkserver's disks.", "server", "zone")
+	c.used = c.gauge("lcfs_cluster_server_used_bytes", "What is used on a chunkserver's disks.", "server", "zone")
+	c.replicas = c.gauge("lcfs_cluster_server_chunks", "Chunks of which a chunkserver has a copy.", "server", "zone")
+	c.failed = c.gauge("lcfs_cluster_server_failed_disks",
+		"Disks of a chunkserver that get nothing new, for a while or until they are repaired.", "server", "zone")
+	c.masterFree = c.gauge("lcfs_cluster_master_disk_free_bytes",
+		"Room on the disk of a master, without which no names can be changed.", "server")
+	c.masterSize = c.gauge("lcfs_cluster_master_disk_size_bytes", "Size of that disk.", "server")
+	c.recopies = c.gauge("lcfs_cluster_recopies", "Copies that are being made, or wait for their turn.", "state")
+	c.left = c.gauge("lcfs_cluster_missing_bytes", "Bytes that still have to be copied for chunks with too few copies.")
+	c.balance = c.gauge("lcfs_cluster_balance_bytes",
+		"Bytes that would have to move, about, until all chunkservers are equally full.")
+	c.recopied = c.counter("lcfs_cluster_recopied_bytes_total",
+		"Bytes of copies that were made anew or moved, and verified, since this master started.")
+	c.yielded = c.gauge("lcfs_cluster_yielded_snapshots",
+		"Snapshots that have gone before their time within a day, as disks were full.")
+	c.mounts = c.gauge("lcfs_cluster_mounts",
+		"Mounts by state: live, late (silent for 10 s or more) or lost (not connected to this leader).", "state")
+	c.leases = c.gauge("lcfs_master_leases", "Leases on directories. On the master that leads.")
+	c.recalled = c.gauge("lcfs_master_recalled_leases",
+		"Leases on directories that others wait for. On the master that leads.")
+	c.unsettled = c.gauge("lcfs_master_unsettled",
+		"Batches of changes that wait for an answer. On the master that leads.")
+	c.oldest = c.gauge("lcfs_master_oldest_unsettled_seconds",
+		"Age of the oldest of them. On the master that leads.")
+	of := " in one mount since this master began to lead, for the " + strconv.Itoa(maxLabelled) +
+		" that were there first; lcfs_cluster_ without mount_ has all."
+	labels := []string{"client", "host", "mount"}
+	c.mountCount = c.counter("lcfs_cluster_mount_operations_total", "Operations"+of, append(labels, "operation")...)
+	c.mountTime = c.counter("lcfs_cluster_mount_operation_seconds_total",
+		"How long programs have waited for operations"+of, append(labels, "operation")...)
+	c.mountRead = c.counter("lcfs_cluster_mount_read_bytes_total", "Bytes read past the page cache"+of, labels...)
+	c.wrote = c.counter("lcfs_cluster_mount_written_bytes_total", "Bytes written"+of, labels...)
+	c.mountErrors = c.counter("lcfs_cluster_mount_io_errors_total",
+		"Operations that ended with an input/output error"+of, labels...)
+	return c
+}
+
+// Describe lists all metrics.
+func (c *clusterMetrics) Describe(ch chan<- *prometheus.Desc) {
+	c.described.Describe(ch)
+	c.tally.Describe(ch)
+}
+
+// Collect gathers the status once for all metrics. A master that does not lead sends only zeros for
+// the metrics that the first releases had on every master.
+func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
+	r := c.leading()
+	var s *status.Cluster
+	if r != nil {
+		s = r.cachedStatus()
+	}
+	if s == nil {
+		for _, old := range []emitter{c.leases, c.recalled, c.unsettled, c.oldest} {
+			old(ch, 0)
+		}
+		return
+	}
+	c.health(ch, float64(status.Severity(s.Health)))
+	c.collectServers(ch, s)
+	c.collectChunks(ch, s)
+	c.collectMounts(ch, s.Mounts)
+	c.tally.Collect(r.Mounts.Tally(), ch)
+}
+
+func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.Cluster) {
+	count := map[[2]string]int{}
+	for _, is := range []string{"alive", "suspect", "dead", "draining"} {
+		count[[2]string{"chunkserver", is}] = 0
+	}
+	count[[2]string{"master", "alive"}], count[[2]string{"master", "dead"}] = 0, 0
+	server := func(id lcfs.ServerID, role, is string, v status.Certificate) {
+		count[[2]string{role, is}]++
+		up := 1.0
+		if is == status.Dead || is == status.Suspect {
+			up = 0
+		}
+		c.up(ch, up, string(id), role)
+		if v.Ends != nil {
+			c.certificate(ch, inSeconds(*v.Ends), string(id), role)
+		}
+	}
+	for _, m := range s.Masters {
+		is := "dead"
+		if m.Alive {
+			is = "alive"
+		}
+		server(m.ID, "master", is, m.Certificate)
+		if m.Size > 0 { // 0: the master has not answered yet
+			c.masterFree(ch, float64(m.Free), string(m.ID))
+			c.masterSize(ch, float64(m.Size), string(m.ID))
+		}
+	}
+	for _, cs := range s.Chunkservers {
+		if cs.State == status.Left {
+			continue
+		}
+		server(cs.ID, "chunkserver", cs.State, cs.Certificate)
+		for emit, value := range map[*emitter]uint64{&c.capacity: cs.Capacity, &c.used: cs.Used,
+			&c.replicas: cs.Chunks, &c.failed: uint64(cs.FailedDisks)} {
+			(*emit)(ch, float64(value), string(cs.ID), cs.Zone)
+		}
+	}
+	for of, n := range count {
+		c.servers(ch, float64(n), of[0], of[1])
+	}
+}
+
+func (c *clusterMetrics) collectChunks(ch chan<- prometheus.Metric, s *status.Cluster) {
+	for copies, chunks := range s.Chunks.ByReplicas {
+		c.chunks(ch, float64(chunks), strconv.Itoa(copies))
+	}
+	c.wanted(ch, float64(s.Chunks.Wanted))
+	c.missing(ch, float64(s.Chunks.UnderReplicated))
+	c.damaged(ch, float64(s.Chunks.Damaged))
+	c.recopies(ch, float64(s.Repair.Running), "running")
+	c.recopies(ch, float64(s.Repair.Queued), "queued")
+	c.recopied(ch, float64(s.Repair.VerifiedBytes))
+	c.left(ch, float64(s.Repair.Bytes))
+	c.balance(ch, float64(s.Balance.Bytes))
+	c.yielded(ch, float64(s.Snapshots.Yielded))
+}
+
+func (c *clusterMetrics) collectMounts(ch chan<- prometheus.Metric, all []status.Mount) {
+	states := map[string]int{"live": 0, "late": 0, "lost": 0}
+	var leases, recalled, unsettled, oldest float64
+	var first *status.Mount // the mount whose certificate expires first
+	for i := range all {
+		s := &all[i]
+		states[s.State]++
+		leases, recalled = leases+float64(s.Leases), recalled+float64(s.Recalled)
+		unsettled, oldest = unsettled+float64(s.Unsettled), max(oldest, s.Oldest)
+		if s.Ends != nil && (first == nil || s.Ends.Before(*first.Ends)) {
+			first = s
+		}
+	}
+	for is, n := range states {
+		c.mounts(ch, float64(n), is)
+	}
+	c.leases(ch, leases)
+	c.recalled(ch, recalled)
+	c.unsettled(ch, unsettled)
+	c.oldest(ch, oldest)
+	if first != nil {
+		c.certificate(ch, inSeconds(*first.Ends), first.Client, "client")
+	}
+	for at, t := range firstMounts(all) {
+		c.mountRead(ch, float64(t.Read), at[:]...)
+		c.wrote(ch, float64(t.Written), at[:]...)
+		c.mountErrors(ch, float64(t.Failed), at[:]...)
+		for k := tally.None + 1; k < tally.Kinds; k++ {
+			if t.Count[k] > 0 {
+				c.mountCount(ch, float64(t.Count[k]), append(at[:], k.String())...)
+				c.mountTime(ch, t.Time[k].Seconds(), append(at[:], k.String())...)
+			}
+		}
+	}
+}
+
+// firstMounts returns the work of programs in the oldest maxLabelled mounts, by client, host and
+// mount point. A mount that has just replaced another one at the same place is added to that one.
+func firstMounts(all []status.Mount) map[[3]string]status.Tally {
+	all = slices.Clone(all)
+	slices.SortFunc(all, func(a, b status.Mount) int { return cmp.Compare(a.Began, b.Began) })
+	out := map[[3]string]status.Tally{}
+	for _, s := range all {
+		at := [3]string{s.Client, s.Host, s.MountPoint}
+		sum, known := out[at]
+		if !known && len(out) == maxLabelled {
+			continue
+		}
+		sum.Add(&s.Tally)
+		out[at] = sum
+	}
+	return out
+}
+
+func inSeconds(t time.Time) float64 { return float64(t.UnixMilli()) / 1000 }

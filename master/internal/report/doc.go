@@ -1,0 +1,22 @@
+// Package report gathers the condition of the cluster and shows it to operators and their tools.
+//
+// Only the leader knows the condition. Its Reporter fills one status.Cluster (reporter.go,
+// repair.go) and derives the health with its reasons (health.go, forecast.go). All reports read
+// that value:
+//
+//   - `lcfs status` gets it as JSON from package admin;
+//   - clustermetrics.go turns it into the metrics lcfs_cluster_…;
+//   - observer.go hands it to package events;
+//   - page.go hands it to package dashboard.
+//
+// A master that knows no leader reports what its own state says (leaderless.go). Every master
+// serves its own metrics (metrics.go) and the dashboard (web.go).
+//
+// The package changes nothing in the cluster.
+//
+// # Goroutines and locks
+//
+// The Reporter's goroutines end with the term: one asks the other masters every ten seconds, and
+// one at a time refreshes the cached status. Web.Run ends with its context. The cache and the
+// forecast have a lock each, and never hold both.
+package report

@@ -1,0 +1,70 @@
+package report
+
+import (
+	"sync"
+	"time"
+
+	"lcfs/master/internal/events"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+)
+
+const (
+	leastSeen = 6 * time.Hour       // of samples that a forecast needs
+	soon      = 30 * 24 * time.Hour // a later date is not reported
+)
+
+// forecast caches fullOn for the last day. Reading a day's samples keeps the state from applying
+// commands, and tools ask for the status every few seconds; so the forecast reads them only when
+// there may be a new sample.
+type forecast struct {
+	mu   sync.Mutex
+	full time.Time
+	at   time.Time // when full was computed
+}
+
+func (f *forecast) get(t *term.Term) time.Time {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if now := time.Now(); now.Sub(f.at) >= state.SampleEvery {
+		var day []events.Minute
+		t.View(func(v *state.View) { day = events.Minutes(v, now.Add(-24*time.Hour)) })
+		f.full, f.at = fullOn(day), now
+	}
+	return f.full
+}
+
+// fullOn returns when the chunkservers' disks will be full if they go on filling as they did in
+// minutes. It returns the zero time if that is not soon, or if there are too few samples.
+func fullOn(minutes []events.Minute) time.Time {
+	if len(minutes) == 0 {
+		return time.Time{}
+	}
+	last := minutes[len(minutes)-1]
+	first := len(minutes) - 1 // the first sample with the present capacity
+	for first > 0 && minutes[first-1].Capacity == last.Capacity {
+		first--
+	}
+	seen := minutes[first:]
+	if last.At.Sub(seen[0].At) < leastSeen {
+		return time.Time{}
+	}
+	// compare the means of both halves, so that short-lived files count little
+	before, after := mean(seen[:len(seen)/2]), mean(seen[len(seen)/2:])
+	rate := (after.used - before.used) / (after.at - before.at) // bytes a second
+	left := float64(last.Capacity) - float64(last.Used)
+	if rate <= 0 || left/rate > soon.Seconds() {
+		return time.Time{}
+	}
+	return last.At.Add(time.Duration(left / rate * float64(time.Second)))
+}
+
+type point struct{ at, used float64 }
+
+func mean(minutes []events.Minute) (p point) {
+	for _, m := range minutes {
+		p.at += float64(m.At.Unix()) / float64(len(minutes))
+		p.used += float64(m.Used) / float64(len(minutes))
+	}
+	return p
+}

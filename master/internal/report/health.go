@@ -1,0 +1,264 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/replicas"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+const (
+	littleSpace = 10 << 30  // or a twentieth of a master's disk: the operator gets a hint
+	leastSpace  = 256 << 20 // the cluster is degraded
+)
+
+// diagnosis has all facts from which the health of a cluster follows.
+type diagnosis struct {
+	*status.Cluster
+	backlog   *replicas.Backlog
+	replacing bool            // the cluster's authority is being replaced
+	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
+	private   bool            // the cluster belongs to one mount, on one machine
+	rollback  []status.Reason // about changes that the masters have lost
+}
+
+// judge returns the health and its reasons, the worst first.
+func (d *diagnosis) judge() (health string, reasons []status.Reason) {
+	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
+		d.checkChunkservers(), d.checkCertificates())
+	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
+		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
+	})
+	if len(reasons) == 0 {
+		return status.Healthy, []status.Reason{}
+	}
+	return reasons[0].Health, reasons
+}
+
+// about makes a reason that concerns a server, or the whole cluster if server is "".
+func about(server lcfs.ServerID, health, what, remedy string) status.Reason {
+	return status.Reason{Health: health, Server: server, What: what, Remedy: remedy}
+}
+
+func (d *diagnosis) checkChunks() (out []status.Reason) {
+	add := func(health, remedy, what string, args ...any) {
+		out = append(out, status.Reason{Health: health, What: fmt.Sprintf(what, args...), Remedy: remedy})
+	}
+	waits := &d.backlog.Waits
+	comparing := min(uint64(waits[replicas.Compare]), d.Chunks.ByReplicas[0])
+	if comparing > 0 {
+		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", plural(comparing, "chunk"))
+	}
+	if lost := d.Chunks.ByReplicas[0] - comparing; lost > 0 {
+		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
+			"%s without a copy that can be read", plural(lost, "chunk"))
+	}
+	few := uint64(0)
+	for live := 1; live < min(d.Chunks.Wanted, d.alive()); live++ {
+		if few += d.Chunks.ByReplicas[live]; live == 1 && few > 0 {
+			add(status.AtRisk, "wait until they are copied", "%s with only one copy", plural(few, "chunk"))
+		}
+	}
+	switch {
+	case waits[replicas.Room] > 0:
+		add(status.Degraded, "delete files, or add a disk or a chunkserver", "copies wait, as no disk has room for them")
+	case waits[replicas.Half] > 0:
+		add(status.Degraded, "bring them back, or run 'lcfs drain SERVER' for one that will not come: then copies begin",
+			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
+				"only chunks with a single copy left are copied")
+	case few > d.Chunks.ByReplicas[1]:
+		add(status.Degraded, "wait until they are copied", "%s with fewer copies than the %d wanted",
+			plural(few-d.Chunks.ByReplicas[1], "chunk"), d.Chunks.Wanted)
+	}
+	if d.Chunks.Damaged > 0 {
+		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s damaged on all copies", plural(d.Chunks.Damaged, "chunk"))
+	}
+	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
+		add(status.Healthy, "run 'lcfs set balance=gentle' to have it even them out",
+			"some chunkservers are fuller than others, and chunks do not move")
+	}
+	return out
+}
+
+// alive counts the chunkservers that serve.
+func (d *diagnosis) alive() (n int) {
+	for _, c := range d.Chunkservers {
+		if c.State == status.Alive {
+			n++
+		}
+	}
+	return n
+}
+
+func plural(n uint64, what string) string {
+	if n != 1 {
+		what += "s"
+	}
+	return fmt.Sprint(n, " ", what)
+}
+
+// checkSpace reports disks that are nearly full or will be full soon.
+func (d *diagnosis) checkSpace() (out []status.Reason) {
+	if d.Snapshots.Yielded > 0 {
+		out = append(out, status.Reason{Health: status.Healthy,
+			What:   fmt.Sprintf("disks are nearly full: %s had to go before the time", plural(uint64(d.Snapshots.Yielded), "snapshot")),
+			Remedy: "delete files or snapshots, or add a disk or a chunkserver"})
+	}
+	if !d.fullOn.IsZero() {
+		out = append(out, status.Reason{Health: status.Healthy,
+			What:   "at the rate of the last hours all disks will be full on " + d.fullOn.Format(time.DateOnly),
+			Remedy: "add disks or chunkservers before, or delete files"})
+	}
+	for _, m := range d.Masters {
+		if m.Alive && m.Size > 0 && m.Free < max(min(m.Size/20, littleSpace), leastSpace) {
+			r := about(m.ID, status.Healthy,
+				fmt.Sprintf("the disk of %s is nearly full: %d MiB are free", m.ID, m.Free>>20),
+				"make room on it: without any, names cannot be changed")
+			if m.Free < leastSpace {
+				r.Health = status.Degraded
+			}
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+func (d *diagnosis) checkMasters() (out []status.Reason) {
+	voters, down := 0, 0
+	for _, m := range d.Masters {
+		if m.Votes {
+			voters++
+			if !m.Alive {
+				down++
+			}
+		}
+	}
+	health := status.Degraded
+	if down > 0 && down >= (voters-1)/2 {
+		health = status.AtRisk // the next failure stops the cluster
+	}
+	for _, m := range d.Masters {
+		switch {
+		case m.Leader && !m.Alive:
+			out = append(out, about(m.ID, health,
+				fmt.Sprintf("%s leads, but the other masters cannot connect to it", m.ID),
+				"check that "+m.Addr+" is its address, and open in its firewall"))
+		case !m.Alive:
+			r := about(m.ID, health, fmt.Sprintf("%s is dead", m.ID), orDrain(m.ID))
+			if !m.Votes {
+				r.Health, r.What = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
+			}
+			out = append(out, r)
+		case !m.Votes:
+			out = append(out, about(m.ID, status.Degraded, fmt.Sprintf("%s does not vote yet", m.ID),
+				"wait until it has kept up for some seconds"))
+		}
+	}
+	switch {
+	case len(out) > 0:
+	case d.private:
+		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
+			Remedy: "back up what matters, or add machines: see 'Growing' in docs/OPERATIONS.md"})
+	case voters == 1:
+		out = append(out, about(d.Masters[0].ID, status.Healthy,
+			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data all files are lost",
+				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup'"))
+	case voters == 2:
+		out = append(out, status.Reason{Health: status.Healthy, What: "there are two masters: while either is away nothing works",
+			Remedy: "add a third"})
+	}
+	return out
+}
+
+func orDrain(id lcfs.ServerID) string {
+	return fmt.Sprintf("start it, or take it out for good with 'lcfs drain %s'", id)
+}
+
+// checkParted reports masters that have, or had, changes that the others lack.
+func (d *diagnosis) checkParted() (out []status.Reason) {
+	for _, m := range d.Masters {
+		if m.Unkept != "" {
+			out = append(out, about(m.ID, status.Degraded,
+				fmt.Sprintf("%s has changes that other masters lack, and does not follow them: %s", m.ID, m.Unkept),
+				"see 'Masters differ' in docs/TROUBLE.md"))
+		}
+		if m.Kept != "" && m.Until != nil {
+			out = append(out, about(m.ID, status.Degraded,
+				fmt.Sprintf("%s had changes up to %s that the other masters lack", m.ID, m.Until.Format(time.DateTime)),
+				fmt.Sprintf("look whether files are missing: %s on %s has them, see 'Masters differ' in docs/TROUBLE.md. "+
+					"Then remove it", m.Kept, m.ID)))
+		}
+	}
+	return out
+}
+
+func (d *diagnosis) checkChunkservers() (out []status.Reason) {
+	for _, c := range d.Chunkservers {
+		switch c.State {
+		case status.Left:
+			continue
+		case status.Dead:
+			r := about(c.ID, status.Degraded, fmt.Sprintf("%s is dead", c.ID), orDrain(c.ID))
+			if c.NeverServed {
+				r.What = fmt.Sprintf("%s has joined, but never served", c.ID)
+			}
+			out = append(out, r)
+			continue
+		case status.Suspect:
+			out = append(out, about(c.ID, status.Degraded, fmt.Sprintf("%s does not answer", c.ID),
+				"wait, or start it again"))
+		}
+		for _, disk := range c.Sick {
+			r := about(c.ID, status.Degraded, fmt.Sprintf("disk %s of %s has failed: %s", disk.Dir, c.ID, disk.Why),
+				fmt.Sprintf("stop %s, replace or repair the disk, and start it again", c.ID))
+			if r.Disk = disk.Dir; !disk.Failed {
+				r.What, r.Remedy = fmt.Sprintf("disk %s of %s gets nothing new: %s", disk.Dir, c.ID, disk.Why),
+					"see the log of "+string(c.ID)
+			}
+			out = append(out, r)
+		}
+		if len(c.Sick) == 0 && c.FailedDisks > 0 { // an older version does not name the disks
+			out = append(out, about(c.ID, status.Degraded,
+				fmt.Sprintf("%s of %s failed", plural(uint64(c.FailedDisks), "disk"), c.ID),
+				"see the log of "+string(c.ID)))
+		}
+	}
+	switch alive := d.alive(); {
+	case alive == 0:
+		out = append(out, status.Reason{Health: status.Unavailable, What: "no chunkserver serves", Remedy: "start one"})
+	case alive < d.Chunks.Wanted && !d.private:
+		r := status.Reason{Health: status.AtRisk,
+			What: fmt.Sprintf("%d copies of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
+				plural(uint64(alive), "chunkserver")),
+			Remedy: fmt.Sprintf("add some, or run 'lcfs set replicas=%d'", alive)}
+		if slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead }) {
+			r.Remedy = "bring back those that are dead, or add others"
+		}
+		out = append(out, r)
+	}
+	return out
+}
+
+// overdue reports whether a certificate should have been renewed long ago.
+func overdue(c status.Certificate) bool { return c.Leaf != nil && pki.Late(c.Leaf, time.Now()) }
+
+func (d *diagnosis) checkCertificates() (out []status.Reason) {
+	for _, h := range d.Holders() {
+		if overdue(h.Certificate) {
+			out = append(out, about(h.Server, status.Degraded, fmt.Sprintf("the certificate of %s ends on %s", h.Name,
+				h.Ends.Format(time.DateOnly)),
+				"see its log; if its lcfs is older than that of the masters, replace it and start it again"))
+		}
+	}
+	if d.replacing {
+		out = append(out, status.Reason{Health: status.Degraded,
+			What:   "the cluster's authority is being replaced, and the old one still counts",
+			Remedy: "run 'lcfs authority replace' again if it has ended: it goes on"})
+	}
+	return out
+}

@@ -1,0 +1,95 @@
+package report
+
+import (
+	"encoding/hex"
+	"fmt"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/events"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/tally"
+)
+
+const mountsEvery = time.Minute // the observer lists all mounts, even if none has come or gone
+
+// Observer shows the cluster to package events. It is for one goroutine.
+type Observer struct {
+	r      *Reporter
+	before *tally.Sum // at the last call of Work
+
+	mounts  []status.Mount
+	overdue []status.Mount // the mounts whose certificates are overdue; the health needs no others
+	changes uint64         // Mounts.Changes at the last listing
+	listed  time.Time
+}
+
+// NewObserver returns an Observer of r's cluster.
+func NewObserver(r *Reporter) *Observer { return &Observer{r: r} }
+
+// Work returns the work of programs since the last call.
+func (o *Observer) Work() events.Work {
+	now := o.r.Mounts.Tally()
+	s := now.Since(o.before)
+	o.before = now
+	return events.Work{Read: s.Read, Written: s.Written, Operations: s.Count(),
+		Median: uint64(s.Quantile(0.5)), Slow: uint64(s.Quantile(0.99))}
+}
+
+// View returns the present condition of the cluster.
+func (o *Observer) View() *events.ClusterView {
+	r := o.r
+	o.listMounts()
+	s := r.statusWith(o.overdue)
+	s.Mounts = o.mounts
+	authority := r.Term.Secrets().CA.Fingerprint()
+	out := &events.ClusterView{Cluster: s, MountsListed: o.listed, MountEvents: r.Mounts.MountEvents(),
+		Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last, Authority: hex.EncodeToString(authority[:]),
+		Room: sumRoom(s, r.Self.Private), Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
+	r.Term.View(func(v *state.View) {
+		for _, s := range v.Snapshots() {
+			if !s.Scheduled && !s.Going {
+				out.Named = append(out.Named, events.Snapshot{Number: s.Number, Name: s.Name})
+			}
+		}
+		if row, ok := v.Keyring(); ok {
+			if k, err := keys.ParseKeyring(row.Data); err == nil {
+				out.Keyring, out.Keys = fmt.Sprint(k.Generation(), ".", k.Serial()), len(k.Slots())
+			}
+		}
+	})
+	for key, value := range r.Snapshots.Schedule() {
+		out.Settings["snapshot schedule "+key] = value
+	}
+	return out
+}
+
+// listMounts lists the mounts again if they may have changed.
+func (o *Observer) listMounts() {
+	changes := o.r.Mounts.Changes()
+	if changes == o.changes && time.Since(o.listed) < mountsEvery {
+		return
+	}
+	o.changes, o.listed = changes, time.Now()
+	o.mounts, o.overdue = o.r.listMounts(), nil
+	for _, m := range o.mounts {
+		if overdue(m.Certificate) {
+			o.overdue = append(o.overdue, m)
+		}
+	}
+}
+
+// sumRoom adds up the disks of the live chunkservers. A mount's own cluster has one chunkserver, so
+// no replica counts as missing there.
+func sumRoom(s *status.Cluster, private bool) (r events.Room) {
+	for _, c := range s.Chunkservers {
+		if c.State != status.Left && c.State != status.Dead {
+			r.Used, r.Capacity = r.Used+c.Used, r.Capacity+c.Capacity
+		}
+	}
+	if !private {
+		r.Missing = s.Chunks.UnderReplicated
+	}
+	return r
+}

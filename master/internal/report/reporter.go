@@ -1,0 +1,196 @@
+package report
+
+import (
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/access"
+	"lcfs/master/internal/chunkservers"
+	"lcfs/master/internal/events"
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/mounts"
+	"lcfs/master/internal/replicas"
+	"lcfs/master/internal/snapshots"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	askEvery   = 10 * time.Second // the leader asks the other masters for their condition
+	yieldedFor = 24 * time.Hour   // the status counts snapshots that were deleted early
+	cacheWait  = time.Second      // for a fresh status, which needs answers of other masters
+	cacheAge   = time.Minute      // after which a cached status is useless
+)
+
+// Reporter gathers the condition of the cluster during one term of the leader. It is safe for
+// concurrent use once its fields are set.
+type Reporter struct {
+	Term      *term.Term
+	Self      *local.Master
+	Mounts    *mounts.Mounts
+	Servers   *chunkservers.Servers
+	Replicas  *replicas.Manager
+	Snapshots *snapshots.Manager
+	Rollback  Rollback
+	// Certificate describes the certificates of a connected member.
+	Certificate func(role lcfs.Role, id string) status.Certificate
+	// Settings returns the cluster's settings by name.
+	Settings func() map[string]string
+
+	answers  atomic.Pointer[map[lcfs.ServerID]*wire.UnderstandsReply] // the last of each other master
+	cache    statusCache
+	forecast forecast
+}
+
+// Rollback knows whether the masters have gone back to an earlier state.
+type Rollback interface {
+	// Lost returns the period whose changes this leader found missing, or nil.
+	Lost() *events.Lost
+	// Reasons tells the operator about changes that are lost or may be lost.
+	Reasons() []status.Reason
+}
+
+// Start asks the other masters for their condition until the term ends.
+func (r *Reporter) Start() { r.Term.Go(r.askMasters) }
+
+func (r *Reporter) askMasters() {
+	known := map[lcfs.ServerID]*wire.UnderstandsReply{}
+	for {
+		for _, s := range r.Self.Servers() {
+			if s.Role != lcfs.RoleMaster || s.State != state.ServerAlive || s.ID == r.Self.ID {
+				continue
+			}
+			if answer, err := r.Self.Ask(r.Term.Context(), s.Addr); err == nil { // a dead master keeps its last answer
+				known[s.ID] = answer
+			}
+		}
+		now := maps.Clone(known)
+		r.answers.Store(&now)
+		select {
+		case <-r.Term.Done():
+			return
+		case <-time.After(askEvery):
+		}
+	}
+}
+
+// Status returns the present condition of the cluster. It waits up to half a second for masters
+// that do not answer.
+func (r *Reporter) Status() *status.Cluster { return r.statusWith(r.listMounts()) }
+
+// statusWith is Status with a given list of mounts. Listing thousands of mounts is the expensive
+// part.
+func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
+	s := status.New()
+	s.Mounts = mounts
+	var n state.Counters
+	var rows []state.Server
+	r.Term.View(func(v *state.View) { n, rows, s.Snapshots = state.Expected(v), v.Servers(), sumSnapshots(v) })
+	r.addServers(s, rows)
+	s.Chunks = countChunks(&n, r.Term.Cluster().Settings.Replicas)
+	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
+	backlog := r.Replicas.Backlog()
+	r.addRepair(s, backlog)
+	s.KeyRenewal = r.Mounts.KeyRenewal(n.Inodes)
+	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
+		s.Snapshots.Yielded = y.Count
+	}
+	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term), private: r.Self.Private,
+		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons()}
+	s.Health, s.Reasons = d.judge()
+	return s
+}
+
+func (r *Reporter) listMounts() []status.Mount {
+	all := r.Mounts.ListSessions()
+	for i := range all {
+		all[i].Certificate = r.Certificate(lcfs.RoleClient, all[i].Client)
+	}
+	return all
+}
+
+func (r *Reporter) addServers(s *status.Cluster, rows []state.Server) {
+	s.Masters = r.Self.ProbeMasters(r.Term.Context(), r.Self.ID, rows)
+	if answers := r.answers.Load(); answers != nil {
+		for i := range s.Masters {
+			if m := &s.Masters[i]; m.ID != r.Self.ID {
+				local.ReadAnswer(m, (*answers)[m.ID])
+			}
+		}
+	}
+	s.Chunkservers = chunkservers.Describe(rows, r.Servers.ListServers(), r.Replicas.Draining())
+	for i := range s.Chunkservers {
+		c := &s.Chunkservers[i]
+		c.Certificate = r.Certificate(lcfs.RoleChunkserver, string(c.ID))
+	}
+	for _, row := range rows {
+		switch {
+		case row.State != state.ServerLeft || row.Role == lcfs.RoleChunkserver:
+		case strings.HasPrefix(string(row.ID), access.ClientPrefix):
+			s.ShutOut = append(s.ShutOut, row.ID)
+		default:
+			s.LeftMasters = append(s.LeftMasters, row.ID)
+		}
+	}
+}
+
+func countChunks(n *state.Counters, wanted uint8) status.Chunks {
+	c := status.Chunks{ByReplicas: n.Chunks[:], Wanted: int(wanted)}
+	c.Healthy, c.UnderReplicated = n.Healthy(wanted)
+	c.Total = c.Healthy + c.UnderReplicated
+	return c
+}
+
+func sumSnapshots(v *state.View) (s status.Snapshots) {
+	for _, row := range v.Snapshots() {
+		if s.Bytes += row.Bytes; !row.Going {
+			s.Total++
+		}
+	}
+	return s
+}
+
+// statusCache has the last status, for callers that must not wait for the next one.
+type statusCache struct {
+	mu   sync.Mutex
+	next chan struct{} // closed when the running refresh ends; nil: none runs
+	last *status.Cluster
+	at   time.Time // when the refresh that made last began
+}
+
+// cachedStatus returns the present status or, if that takes long, a recent one. It returns nil if
+// it has no recent one.
+func (r *Reporter) cachedStatus() *status.Cluster {
+	g := &r.cache
+	g.mu.Lock()
+	if g.next == nil {
+		next, began := make(chan struct{}), time.Now()
+		g.next = next
+		r.Term.Go(func() {
+			s := r.Status()
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			g.last, g.at, g.next = s, began, nil
+			close(next)
+		})
+	}
+	next := g.next
+	g.mu.Unlock()
+	select {
+	case <-next:
+	case <-time.After(cacheWait):
+	case <-r.Term.Done():
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.at) > cacheAge {
+		return nil
+	}
+	return g.last
+}

@@ -1,0 +1,48 @@
+package master
+
+import (
+	"slices"
+	"testing"
+
+	"google.golang.org/grpc"
+
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// TestAdminRights makes every call of the Admin service, also one that is added later, as a client
+// and as a chunkserver. The master refuses all calls but four.
+func TestAdminRights(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	var methods []string
+	for _, d := range wire.Admin_ServiceDesc.Methods {
+		methods = append(methods, d.MethodName)
+	}
+	for _, d := range wire.Admin_ServiceDesc.Streams {
+		methods = append(methods, d.StreamName)
+	}
+	open := []string{"Status", "Events", "ListSnapshots", "TakeSnapshot"}
+	for _, role := range []lcfs.Role{lcfs.RoleClient, lcfs.RoleChunkserver} {
+		conn, err := client.Network{}.DialMaster(m.Addr(), join(t, m, role, ""))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		for _, method := range methods {
+			s, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true},
+				"/"+wire.Admin_ServiceDesc.ServiceName+"/"+method)
+			if err != nil {
+				t.Fatal(err)
+			}
+			empty := &wire.UnderstandsRequest{} // the same bytes as any other empty request
+			_ = s.SendMsg(empty)                // RecvMsg has the reason if this fails
+			_ = s.CloseSend()
+			err = wire.FromStatus(s.RecvMsg(empty))
+			if refused := lcfs.KindOf(err) == lcfs.AccessDenied; refused == slices.Contains(open, method) {
+				t.Errorf("a %s calls %s: %v", role, method, err)
+			}
+		}
+	}
+}
