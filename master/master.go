@@ -106,7 +106,7 @@ func runOnce(ctx context.Context, cancel func(error), c Config, dir *datadir.Dir
 		select {
 		case err = <-done:
 		case <-limit.C:
-			err = lcfs.Errorf("stop master", lcfs.Other, "it does not end")
+			err = lcfs.Errorf("stop master", lcfs.Other, "the master does not stop in time")
 		}
 	}
 	return err

@@ -183,7 +183,7 @@ func (e enrolment) Enrol(ctx context.Context, r *wire.EnrolRequest) (*wire.Enrol
 func (e enrolment) Renew(ctx context.Context, r *wire.RenewRequest) (*wire.RenewReply, error) {
 	role, id, err := wire.Peer(ctx)
 	if err == nil && role == lcfs.RoleMaster {
-		err = lcfs.Errorf("renew certificate", lcfs.Invalid, "masters make their own")
+		err = lcfs.Errorf("renew certificate", lcfs.Invalid, "a master issues its own certificate")
 	}
 	if err != nil {
 		return nil, wire.ToStatus(err)
@@ -287,7 +287,7 @@ func (s controlService) Stream(stream grpc.BidiStreamingServer[wire.Report, wire
 	}
 	err = l.rollback.check(stream.Context(), a.Position)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated { // a damaged record on its disk must not keep the server out
-		l.log.Warn("what a chunkserver says of the masters' log does not count", "server", id, "err", err)
+		l.log.Warn("a chunkserver's log position has no valid proof and is ignored", "server", id, "err", err)
 		err = nil
 	}
 	if err == nil {

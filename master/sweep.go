@@ -33,7 +33,7 @@ func (l *leader) sweep() {
 		for due() {
 			began := time.Now()
 			if _, err := l.term.Propose(&state.Sweep{}); err != nil {
-				l.log.Warn("chunks not gone through", "err", err)
+				l.log.Warn("the sweep of the chunks failed", "err", err)
 				break
 			}
 			time.Sleep(time.Since(began))

@@ -52,7 +52,7 @@ func (l *rollback) check(ctx context.Context, p *wire.LogPosition) error {
 	}
 	if !l.term.Proven(p) {
 		return lcfs.Errorf(op, lcfs.Unauthenticated,
-			"somebody claims without proof to know command %d of incarnation %d, which these masters lack", p.Index,
+			"a peer claims without proof to know command %d of incarnation %d, which these masters lack", p.Index,
 			p.Incarnation)
 	}
 	if err := l.term.Node.Verify(ctx); err != nil { // another master may lead and have the command
@@ -135,7 +135,7 @@ func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte)
 	}
 	if want := l.term.Secrets().LeaderProof(incarnation, term); !hmac.Equal(proof, want[:]) {
 		return lcfs.Errorf("attach chunkserver", lcfs.Unauthenticated,
-			"it claims without proof to have obeyed a later leader, of incarnation %d and term %d", incarnation, term)
+			"the chunkserver claims without proof to have obeyed a later leader, of incarnation %d and term %d", incarnation, term)
 	}
 	l.log.Warn("a chunkserver has obeyed later masters: this cluster begins a new incarnation", "incarnation",
 		incarnation+1)

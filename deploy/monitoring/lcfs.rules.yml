@@ -12,7 +12,7 @@ groups:
           summary: No master of lcfs leads
           description: >-
             Nothing can be opened or changed, unless it is only Prometheus that reaches no master. More than half of the masters have to
-            run: start those that are dead, and look into their logs.
+            run: start the dead ones, and look into their logs.
 
       - alert: LcfsUnavailable
         expr: max(lcfs_cluster_health) == 3

@@ -51,4 +51,4 @@ tests:
               summary: No master of lcfs leads
               description: >-
                 Nothing can be opened or changed, unless it is only Prometheus that reaches no master. More than half of the masters have to
-                run: start those that are dead, and look into their logs.
+                run: start the dead ones, and look into their logs.

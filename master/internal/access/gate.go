@@ -85,7 +85,7 @@ func (g *Gate) admission(cert *x509.Certificate, check func() error) func() erro
 		if now := g.self.Dir.Identity.Current(); verifiedBy.Load() != now {
 			if now.Trusts(cert, x509.ExtKeyUsageClientAuth) != nil {
 				return lcfs.Errorf("identify peer", lcfs.Unavailable,
-					"its certificate counts no longer: connect again with the new one")
+					"the caller's certificate counts no longer: connect again with the new one")
 			}
 			verifiedBy.Store(now)
 		}

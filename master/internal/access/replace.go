@@ -34,7 +34,7 @@ func (i *Issuer) ReplaceAuthority(ctx context.Context, r *wire.ReplaceAuthorityR
 	send func(*wire.ReplaceAuthorityProgress) error) error {
 	const op = "replace authority"
 	if !i.replacing.TryLock() {
-		return lcfs.Errorf(op, lcfs.Busy, "somebody else is at it")
+		return lcfs.Errorf(op, lcfs.Busy, "another 'lcfs authority replace' is running")
 	}
 	defer i.replacing.Unlock()
 	if len(r.Old) == 0 {

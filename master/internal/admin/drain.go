@@ -83,7 +83,7 @@ func (l *Leader) CheckMajority(ctx context.Context, id lcfs.ServerID) error {
 	if run <= stay/2 {
 		return lcfs.Errorf("drain server", lcfs.Invalid,
 			"without %s only %d of %d masters would run, and nothing works unless more than half do; "+
-				"start the others first, or drain those that are dead", id, run, stay)
+				"start the dead masters first, or drain them", id, run, stay)
 	}
 	return nil
 }

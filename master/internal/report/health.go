@@ -79,7 +79,7 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s damaged on all copies", plural(d.Chunks.Damaged, "chunk"))
 	}
 	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
-		add(status.Healthy, "run 'lcfs set balance=gentle' to have it even them out",
+		add(status.Healthy, "run 'lcfs set balance=gentle' to rebalance them",
 			"some chunkservers are fuller than others, and chunks do not move")
 	}
 	return out
@@ -237,7 +237,7 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 				plural(uint64(alive), "chunkserver")),
 			Remedy: fmt.Sprintf("add some, or run 'lcfs set replicas=%d'", alive)}
 		if slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead }) {
-			r.Remedy = "bring back those that are dead, or add others"
+			r.Remedy = "bring back the dead chunkservers, or add new ones"
 		}
 		out = append(out, r)
 	}

@@ -33,7 +33,7 @@ func whyNoLeader(self *local.Master) status.Reason {
 	if holder, yes := consensus.Lacks(self.Node); yes {
 		return about("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
-			"start that one; if it is gone for good, see 'Masters differ' in docs/TROUBLE.md")
+			"start the master that has the changes; if it is gone for good, see 'Masters differ' in docs/TROUBLE.md")
 	}
 	if consensus.StandingOf(self.Node) == consensus.Differs {
 		return about("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
