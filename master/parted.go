@@ -48,7 +48,7 @@ func (p *parting) watch(ctx context.Context, end func()) {
 			return
 		case <-tick.C:
 		}
-		if consensus.StandingOf(p.m.self.Node) != consensus.Parted {
+		if p.m.self.Node.Standing() != consensus.Parted {
 			p.why.Store(nil)
 			continue
 		}
@@ -72,7 +72,7 @@ func (p *parting) watch(ctx context.Context, end func()) {
 func (p *parting) keepState(ctx context.Context) error {
 	const op = "keep state"
 	last := time.Now()
-	if command, _ := consensus.Command(p.m.self.Node, consensus.Newest(p.m.self.Node)); command != nil {
+	if command, _ := p.m.self.Node.ReadCommand(p.m.self.Node.AppliedIndex()); command != nil {
 		last = time.Unix(0, state.EntryTime(command))
 	}
 	path := p.m.self.Dir.File(last.UTC().Format(keptName))
@@ -124,7 +124,7 @@ func (s stoppable) Write(p []byte) (int, error) {
 
 // leave ends the consensus of a master that has saved its state, and marks the state for removal.
 func (p *parting) leave() error {
-	if err := consensus.Leave(p.m.self.Node); err != nil {
+	if err := p.m.self.Node.Leave(); err != nil {
 		p.m.log.Warn("this master keeps its state", "err", err)
 		return errAnew
 	}
@@ -144,7 +144,7 @@ func (p *parting) describe() (s status.Parted) {
 			s.Until = &until
 		}
 	}
-	switch consensus.StandingOf(p.m.self.Node) {
+	switch p.m.self.Node.Standing() {
 	case consensus.Agrees:
 	case consensus.Differs:
 		s.Unkept = "no state is that of more than half of the masters"

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"lcfs/master/internal/admin"
-	"lcfs/master/internal/mounts"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/inside"
@@ -255,7 +254,7 @@ func (m *Master) serveLane(conn *tls.Conn) error {
 	if err != nil {
 		return err
 	}
-	return mounts.ServeLane(l.mounts, conn, greeting, member)
+	return l.mounts.ServeLane(conn, greeting, member)
 }
 
 type controlService struct {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -39,7 +38,7 @@ type rollback struct {
 }
 
 func newRollback(l *leader) *rollback {
-	command, _ := consensus.Command(l.term.Node, consensus.Newest(l.term.Node))
+	command, _ := l.term.Node.ReadCommand(l.term.Node.AppliedIndex())
 	return &rollback{leader: l, before: state.EntryTime(command)}
 }
 

@@ -232,7 +232,7 @@ func (a *arrival) run() {
 func (a *arrival) ask(peer string) {
 	n := a.n
 	for !a.isOver() {
-		mine, err := promisesTo(n, peer)
+		mine, err := n.makePromises(peer)
 		if err != nil {
 			return // the vote file or the log has failed, and has called Fatal
 		}
@@ -286,10 +286,10 @@ func (a *arrival) mayLead(term uint64, last entryID) bool {
 	return term > a.votes && !last.less(a.must) && (!last.less(a.should) || time.Now().After(a.until))
 }
 
-// Lacks reports whether the node still lacks committed entries that it learned of on arrival.
-// holder is the master that reported them, or "" if that was before the last start. The node votes
-// for no master that lacks them, too.
-func Lacks(n *Node) (holder lcfs.ServerID, yes bool) {
+// LacksEntries reports whether the node still lacks committed entries that it learned of on
+// arrival. holder is the master that reported them, or "" if that was before the last start. The
+// node votes for no master that lacks them, too.
+func (n *Node) LacksEntries() (holder lcfs.ServerID, yes bool) {
 	a := n.arrival
 	a.mu.Lock()
 	defer a.mu.Unlock()

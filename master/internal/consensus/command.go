@@ -2,13 +2,13 @@ package consensus
 
 import "github.com/hashicorp/raft"
 
-// Newest returns the index of the last command that the node has applied, or 0.
-func Newest(n *Node) uint64 { return n.applier.applied.Load() }
+// AppliedIndex returns the index of the last command that the node has applied, or 0.
+func (n *Node) AppliedIndex() uint64 { return n.applier.applied.Load() }
 
-// Command reads the command at index from the log, or returns nil if that index holds no command.
-// known is false if the log no longer reaches back that far. The bytes are shared with the log and
-// must not be changed.
-func Command(n *Node, index uint64) (command []byte, known bool) {
+// ReadCommand reads the command at index from the log, or returns nil if that index holds no
+// command. known is false if the log no longer reaches back that far. The bytes are shared with the
+// log and must not be changed.
+func (n *Node) ReadCommand(index uint64) (command []byte, known bool) {
 	first, last := n.bounds()
 	if index > last {
 		snapshot, _, _ := n.snapshots.newest(0)

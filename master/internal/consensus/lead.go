@@ -28,7 +28,7 @@ func (n *Node) Leader() (id lcfs.ServerID, self bool, term uint64) {
 
 // leads returns the term in which this node leads, or 0.
 func (n *Node) leads() uint64 {
-	if term := n.term.Load(); term > n.ceded.Load() && StandingOf(n) == Agrees {
+	if term := n.term.Load(); term > n.ceded.Load() && n.Standing() == Agrees {
 		return term
 	}
 	return 0

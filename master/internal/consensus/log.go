@@ -242,7 +242,7 @@ func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{
 // entries, unless they were to replace older ones.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	if !l.bypassed.Load() {
-		return store(l, entries)
+		return l.storeEntries(entries)
 	}
 	if slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		return lcfs.Errorf("append to log", lcfs.Conflict, "raft has not caught up with the log")
@@ -250,8 +250,8 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// store does the work of StoreLogs. lone calls it directly.
-func store(l *logStore, entries []*raft.Log) error {
+// storeEntries does the work of StoreLogs. lone calls it directly.
+func (l *logStore) storeEntries(entries []*raft.Log) error {
 	l.begin()
 	defer l.since.Store(nil)
 	l.write.Lock()

@@ -71,7 +71,7 @@ func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
 	l.way.RLock()
 	defer l.way.RUnlock()
 	if !l.on() {
-		return replicate(l.n, cmd)
+		return l.n.replicateCommand(cmd)
 	}
 	c := &loneCommand{Log: raft.Log{Type: raft.LogCommand, Data: cmd}, done: make(chan struct{})}
 	l.mu.Lock()
@@ -141,7 +141,7 @@ func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 		c.Index, c.Term = l.last+1+uint64(i), l.term
 		entries[i] = &c.Log
 	}
-	if err = store(l.n.log, entries); err != nil {
+	if err = l.n.log.storeEntries(entries); err != nil {
 		// Unknown even on a full disk: part of the write may be on disk and count after a crash
 		err = lcfs.E("propose", lcfs.Unknown, err)
 		l.failed.Store(l.term)

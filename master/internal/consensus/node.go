@@ -185,7 +185,7 @@ func (n *Node) start() error {
 	n.streams = newStreams(n.ctx, n.cfg.Stream, n.peer, func() (uint64, uint64) {
 		_, last := n.bounds()
 		return last, n.applier.applied.Load()
-	}, func(peer string, theirs promises) (promises, error) { return promised(n, peer, theirs) })
+	}, n.answerPromises)
 	log := newLogger(n.cfg.Log)
 	n.arrival = newArrival(n)
 	n.transport = &transport{streams: n.streams, rejected: map[raft.ServerID]bool{},
@@ -292,18 +292,18 @@ func (n *Node) Close() error {
 	if !n.gate.close() {
 		return nil
 	}
-	return errors.Join(stop(n), free(n))
+	return errors.Join(n.stopRaft(), n.closeResources())
 }
 
-// stop ends raft and all goroutines.
-func stop(n *Node) error {
+// stopRaft ends raft and all goroutines.
+func (n *Node) stopRaft() error {
 	n.cancel()
 	err := n.raft.Shutdown().Error()
 	n.ended.Wait()
 	return err
 }
 
-// free closes the transport, the log and the vote file.
-func free(n *Node) error {
+// closeResources closes the transport, the log and the vote file.
+func (n *Node) closeResources() error {
 	return errors.Join(n.transport.Close(), n.log.Close(), n.vote.file.Close())
 }

@@ -43,8 +43,8 @@ type states struct {
 	doubts   chan struct{} // signals that the states should be compared
 }
 
-// StandingOf returns the result of the last comparison of states.
-func StandingOf(n *Node) Standing { return Standing(n.states.standing.Load()) }
+// Standing returns the result of the last comparison of states.
+func (n *Node) Standing() Standing { return Standing(n.states.standing.Load()) }
 
 // refuse records that a leader wants to replace a committed entry.
 func (s *states) refuse(from uint64) {
@@ -129,7 +129,7 @@ func (s *states) watch() {
 		case <-tick.C:
 		case <-s.doubts:
 		}
-		if s.look(); StandingOf(s.n) == Differs { // no master leads until that has changed
+		if s.look(); s.n.Standing() == Differs { // no master leads until that has changed
 			s.doubt()
 		}
 		select { // a leader whose entries do not fit repeats them without a pause
@@ -268,7 +268,7 @@ func (s *states) askStates(ctx context.Context, index uint64) (answers []promise
 	var mu sync.Mutex
 	for _, peer := range s.n.others() {
 		asking.Go(func() {
-			mine, err := promisesTo(s.n, peer)
+			mine, err := s.n.makePromises(peer)
 			if err != nil {
 				return
 			}
@@ -286,7 +286,7 @@ func (s *states) askStates(ctx context.Context, index uint64) (answers []promise
 
 // fits returns kind Conflict if a peer's state differs from this node's.
 func (s *states) fits(ctx context.Context, peer string) error {
-	mine, err := promisesTo(s.n, peer)
+	mine, err := s.n.makePromises(peer)
 	if err != nil {
 		return err
 	}
@@ -305,17 +305,17 @@ func (s *states) fits(ctx context.Context, peer string) error {
 //
 // A leader may count on this master for entries that the master then forgets. So from now on this
 // master votes for no candidate that lacks them.
-func Leave(n *Node) error {
+func (n *Node) Leave() error {
 	const op = "leave the masters"
 	n.StepDown()
 	if !n.gate.close() {
 		return lcfs.Errorf(op, lcfs.Unavailable, "this master is being stopped")
 	}
-	err := stop(n) // the node acknowledges nothing any more
+	err := n.stopRaft() // the node acknowledges nothing any more
 	if err == nil {
 		err = n.states.renounce()
 	}
-	return errors.Join(err, free(n))
+	return errors.Join(err, n.closeResources())
 }
 
 func (s *states) renounce() error {

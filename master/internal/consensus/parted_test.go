@@ -26,7 +26,7 @@ func (c *masters) stop(t *testing.T, id lcfs.ServerID) *tally {
 // stands waits until a comparison has shown that.
 func (c *masters) stands(t *testing.T, id lcfs.ServerID, want Standing) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("standing %d of %s", want, id), func() bool { return StandingOf(c.nodes[id]) == want })
+	eventually(t, fmt.Sprintf("standing %d of %s", want, id), func() bool { return c.nodes[id].Standing() == want })
 }
 
 // TestMastersPart has m1 and m2 accept changes while m3 is down. Then m2 comes back with an old
@@ -96,7 +96,7 @@ func TestPartedMastersStart(t *testing.T) {
 	c.start(t, "m3", third)
 	c.stands(t, "m1", Parted)
 	c.propose(t, []byte("goes on"))
-	if StandingOf(c.nodes["m1"]) != Parted {
+	if c.nodes["m1"].Standing() != Parted {
 		t.Error("the others have given up what they had")
 	}
 
@@ -122,7 +122,7 @@ func part(t *testing.T, meanwhile func(*masters)) {
 		t.Error("m1 has given up changes")
 	}
 	c.propose(t, []byte("more"))
-	if err := Leave(c.nodes["m1"]); err != nil {
+	if err := c.nodes["m1"].Leave(); err != nil {
 		t.Fatal(err)
 	}
 	if err := Forget(filepath.Join(c.dir, "m1")); err != nil {

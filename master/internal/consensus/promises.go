@@ -124,15 +124,15 @@ func (s *streams) tell(c net.Conn) error {
 	return err
 }
 
-// promised records a peer's promises and returns this node's.
-func promised(n *Node, peer string, theirs promises) (promises, error) {
+// answerPromises records a peer's promises and returns this node's.
+func (n *Node) answerPromises(peer string, theirs promises) (promises, error) {
 	select {
 	case <-n.started:
 	case <-n.ctx.Done():
 		return promises{}, lcfs.E("answer a master", lcfs.Interrupted, n.ctx.Err())
 	}
 	n.arrival.hear(peer, theirs)
-	mine, err := promisesTo(n, peer)
+	mine, err := n.makePromises(peer)
 	mine.state = n.states.mark(theirs.state.index)
 	if err == nil && theirs.arriving != 0 && theirs.last.less(n.transport.acknowledged(peer, mine.term)) {
 		n.cfg.Log.Error("a master has come back without changes that it had acknowledged: its directory is an "+
@@ -142,13 +142,13 @@ func promised(n *Node, peer string, theirs promises) (promises, error) {
 	return mine, err
 }
 
-// promisesTo returns this node's promises for a peer. A node that has parted from the majority
+// makePromises returns this node's promises for a peer. A node that has parted from the majority
 // reports no entries, as no master should wait for them.
-func promisesTo(n *Node, peer string) (p promises, err error) {
+func (n *Node) makePromises(peer string) (p promises, err error) {
 	if p.term, err = n.vote.GetUint64([]byte("CurrentTerm")); err != nil {
 		return p, err
 	}
-	if p.state = n.states.mark(math.MaxUint64); StandingOf(n) == Parted {
+	if p.state = n.states.mark(math.MaxUint64); n.Standing() == Parted {
 		return p, nil
 	}
 	if p.last, err = n.log.end(); err != nil {

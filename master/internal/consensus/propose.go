@@ -65,8 +65,8 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 	}
 }
 
-// replicate gives a command to raft.
-func replicate(n *Node, cmd []byte) (wait func() (any, error)) {
+// replicateCommand gives a command to raft.
+func (n *Node) replicateCommand(cmd []byte) (wait func() (any, error)) {
 	f := n.raft.Apply(cmd, 0)
 	return func() (any, error) {
 		switch err := f.Error(); {

@@ -116,7 +116,7 @@ func TestOldCopyElectsNobodyBehind(t *testing.T) {
 		}
 		return tries.Load() > 5
 	})
-	if holder, yes := Lacks(c.nodes["m2"]); !yes || holder != "m1" {
+	if holder, yes := c.nodes["m2"].LacksEntries(); !yes || holder != "m1" {
 		t.Errorf("m2 lacks what %q has: %v", holder, yes)
 	}
 	c.lan.set(func() { c.lan.mute = "" })

@@ -62,7 +62,7 @@ func (l *logStore) cramped() bool {
 
 // MayWaitForRoom reports whether a command that the node has just taken may have to wait
 // indefinitely for room on the disk.
-func MayWaitForRoom(n *Node) bool {
+func (n *Node) MayWaitForRoom() bool {
 	r := &n.log.room
 	r.mu.Lock()
 	defer r.mu.Unlock()

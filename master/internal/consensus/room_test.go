@@ -25,12 +25,12 @@ func TestFullCopyingDisk(t *testing.T) {
 		propose(t, n, "in place")
 	}
 	free()
-	if MayWaitForRoom(n) {
+	if n.MayWaitForRoom() {
 		t.Error("commands may wait for room although the log is written in place")
 	}
 
 	disktest.Run(t, "btrfs", "subvolume", "snapshot", dir, dir+"/snapshot")
-	eventually(t, "a warning", func() bool { return !n.log.cramped() && MayWaitForRoom(n) })
+	eventually(t, "a warning", func() bool { return !n.log.cramped() && n.MayWaitForRoom() })
 	free = disktest.Fill(t, dir)
 	eventually(t, "no room", n.log.cramped)
 	if _, err := n.ProposeFreeing(t.Context(), []byte("refused")); !errors.Is(err, lcfs.NoSpace) {

@@ -104,7 +104,7 @@ func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, ar
 // it must not vote.
 func (t *transport) mayStand(term uint64, last entryID) (yes bool, known uint64) {
 	// a parted node's log may be the longer one, and would win
-	if !t.arrival.isOver() || StandingOf(t.arrival.n) == Parted {
+	if !t.arrival.isOver() || t.arrival.n.Standing() == Parted {
 		return false, 0
 	}
 	return t.arrival.mayLead(term, last), t.arrival.votes
@@ -116,7 +116,7 @@ func (t *transport) mayStand(term uint64, last entryID) (yes bool, known uint64)
 // heartbeats; raft would then keep leading, and never answer the calls that Close waits for.
 func (t *transport) silent(term uint64) bool {
 	n := t.arrival.n
-	return term <= n.ceded.Load() || n.gate.isClosed() || StandingOf(n) == Parted
+	return term <= n.ceded.Load() || n.gate.isClosed() || n.Standing() == Parted
 }
 
 // AppendEntries shortens args in place, so raft sees how far it has got. While raft goes back entry

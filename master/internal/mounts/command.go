@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -70,7 +69,7 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 	}
 	q.many.reserve(1)
 	q.submit(p)
-	if !handed || consensus.MayWaitForRoom(q.term.Node) { // a signal must be able to end a wait for room
+	if !handed || q.term.Node.MayWaitForRoom() { // a signal must be able to end a wait for room
 		q.results.add(p)
 		return nil
 	}

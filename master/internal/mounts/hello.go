@@ -46,7 +46,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	_, refused := t.checkKeyring(w)
 	if refused != nil && known {
 		all.End(t.sid, removedKey)
-		if known = false; t.memberKey != nil && !sharedMachines(all)[t.client] {
+		if known = false; t.memberKey != nil && !all.listSharedMachines()[t.client] {
 			all.cfg.ShutOut(t.client)
 		}
 	}

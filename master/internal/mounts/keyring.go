@@ -61,7 +61,7 @@ func (all *Mounts) endRemoved() {
 		}
 	}
 	all.mu.Unlock()
-	shared := sharedMachines(all)
+	shared := all.listSharedMachines()
 	for _, t := range out {
 		if t.memberKey != nil && !shared[t.client] {
 			all.cfg.ShutOut(t.client)

@@ -45,7 +45,7 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 			all.table.Locked(now, other.SID)
 		}
 	}
-	recallLocks(all, now, lock.File())
+	all.recallLocks(now, lock.File())
 }
 
 // lockRecall is a recalled lease on a file's locks, for which requests wait.
@@ -60,7 +60,7 @@ const returnLocksWithin = sessions.SilentLimit * 3 / 2
 
 // recallLocks recalls the lease on a file's locks, if requests wait for it. A holder without a
 // stream ends the lease with its next hello. The caller holds all.mu.
-func recallLocks(all *Mounts, now time.Time, file locks.File) {
+func (all *Mounts) recallLocks(now time.Time, file locks.File) {
 	sid, ask := all.locks.Recall(file)
 	if !ask {
 		return
@@ -74,19 +74,19 @@ func recallLocks(all *Mounts, now time.Time, file locks.File) {
 // endLateLeases ends the stream of each mount that has not returned a lease on locks in time. Until
 // that mount's next hello, its leases count as locks on the whole files, so requests that must not
 // wait are refused. The caller holds all.mu.
-func endLateLeases(all *Mounts, now time.Time) {
+func (all *Mounts) endLateLeases(now time.Time) {
 	for file, r := range all.recalls {
 		if !all.locks.Recalled(file) {
 			delete(all.recalls, file)
 		} else if now.Sub(r.since) >= returnLocksWithin {
-			dropStream(all, r.holder)
+			all.dropStream(r.holder)
 		}
 	}
 }
 
 // dropStream ends the stream of a session and returns the session's locks. The session keeps them,
 // but no longer waits for any. The caller holds all.mu.
-func dropStream(all *Mounts, sid lcfs.SessionID) (held []locks.Lock) {
+func (all *Mounts) dropStream(sid lcfs.SessionID) (held []locks.Lock) {
 	if t := all.byID[sid]; t != nil {
 		t.cancel()
 		delete(all.byID, sid)

@@ -84,7 +84,7 @@ type Mounts struct {
 	flushes atomic.Uint64 // number of the last Flush
 	changes atomic.Uint64
 	turns   changeQueues
-	hellos  chan func() // work for the greet goroutines
+	hellos  chan func() // work for handleHellos
 	beats   workQueue[beat]
 	begun   workQueue[state.Session]
 
@@ -128,7 +128,7 @@ func New(c Config) (*Mounts, error) {
 func (all *Mounts) Start() {
 	all.term.Go(all.decideOn)
 	for range greetings {
-		all.term.Go(func() { greet(all.term, all.hellos) })
+		all.term.Go(all.handleHellos)
 	}
 	all.began(state.Session{})
 	all.term.Go(all.endRemoved)
@@ -164,7 +164,7 @@ func (all *Mounts) decideOn() {
 			all.term.View(func(v *state.View) { notes = v.SupportsCommand(&state.PutSleepNote{}) })
 			all.update(func(t *sessions.Table) {
 				t.Notes = notes
-				endLateLeases(all, time.Now())
+				all.endLateLeases(time.Now())
 				for _, sid := range all.locks.Awaited() {
 					t.Locked(time.Now(), sid)
 				}

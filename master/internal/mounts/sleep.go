@@ -43,7 +43,7 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	if !ok {
 		return nil
 	}
-	held := dropStream(all, sid)
+	held := all.dropStream(sid)
 	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: numbers(all.opens.All(sid))}
 	for _, lease := range had.Leases {
 		if lease.Write {

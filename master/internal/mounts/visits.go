@@ -31,8 +31,8 @@ func (t *mountStream) noteVisit() {
 	})
 }
 
-// sharedMachines returns the machines that current members of the keyring use.
-func sharedMachines(all *Mounts) map[string]bool {
+// listSharedMachines returns the machines that current members of the keyring use.
+func (all *Mounts) listSharedMachines() map[string]bool {
 	k := all.ring.Load()
 	var visits []state.LastMount
 	all.term.View(func(v *state.View) { visits = v.Visits() })

@@ -30,12 +30,12 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 }
 
 func whyNoLeader(self *local.Master) status.Reason {
-	if holder, yes := consensus.Lacks(self.Node); yes {
+	if holder, yes := self.Node.LacksEntries(); yes {
 		return about("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
 			"start the master that has the changes; if it is gone for good, see 'Masters differ' in docs/TROUBLE.md")
 	}
-	if consensus.StandingOf(self.Node) == consensus.Differs {
+	if self.Node.Standing() == consensus.Differs {
 		return about("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
 			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/TROUBLE.md")
 	}

@@ -3,7 +3,6 @@ package term
 import (
 	"crypto/hmac"
 
-	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/wire"
 )
@@ -15,11 +14,11 @@ func (t *Term) Position() *wire.LogPosition {
 	if t.Node == nil { // in tests
 		return nil
 	}
-	index, incarnation := consensus.Newest(t.Node), uint32(t.Cluster().Incarnation)
+	index, incarnation := t.Node.AppliedIndex(), uint32(t.Cluster().Incarnation)
 	if p := t.position.Load(); p != nil && p.Index == index && p.Incarnation == incarnation {
 		return p
 	}
-	command, _ := consensus.Command(t.Node, index)
+	command, _ := t.Node.ReadCommand(index)
 	if command == nil {
 		return nil
 	}
@@ -37,7 +36,7 @@ func (t *Term) Lacks(p *wire.LogPosition) bool {
 	if p.GetIndex() == 0 || p.Incarnation != have {
 		return p.GetIncarnation() > have
 	}
-	command, known := consensus.Command(t.Node, p.Index)
+	command, known := t.Node.ReadCommand(p.Index)
 	return known && state.EntryTime(command) != p.Time
 }
 
