@@ -24,7 +24,7 @@ type beat struct {
 // keptAlive records a keep-alive and queues its answer.
 func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	answer := false
-	t.current(func(table *sessions.Table) { answer = table.Heard(time.Now(), t.sid, k.Returning) })
+	t.current(func(table *sessions.Table) { answer = table.RecordKeepAlive(time.Now(), t.sid, k.Returning) })
 	if k.Tally != nil {
 		t.tell(k.Tally.Sum())
 		k.Tally = nil // the rest of the message is stored below

@@ -110,7 +110,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		}
 		all.byID[t.sid] = t
 		w.Lease = table.Hello(time.Now(), t.sid, claim)
-		w.Slept, noted = table.Wake(t.sid, h.Forgets)
+		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
 		if h.Leases {
 			fits = table.Claim(time.Now(), t.sid, readLeases(h, w.Slept))
 		}

@@ -42,7 +42,7 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 		t.locking[s.Number] = locking{id: id}
 		all.tellLocks(all.locks.Ask(locks.Request{Lock: lock, Number: s.Number, Wait: s.What == wire.SetLock_WAIT}))
 		if other, found := all.locks.Test(lock); found {
-			all.table.Locked(now, other.SID)
+			all.table.RecordLockWait(now, other.SID)
 		}
 	}
 	all.recallLocks(now, lock.File())
@@ -163,7 +163,7 @@ func (all *Mounts) decideLocks() {
 	case all.locks.Closed && all.table.Settled():
 		all.tellLocks(all.locks.Open())
 	case all.locks.Closed && all.locks.Waiting():
-		all.table.Unheard(time.Now())
+		all.table.RecordEarlyLockWait(time.Now())
 	}
 }
 

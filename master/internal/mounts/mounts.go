@@ -166,7 +166,7 @@ func (all *Mounts) decideOn() {
 				t.Notes = notes
 				all.endLateLeases(time.Now())
 				for _, sid := range all.locks.Awaited() {
-					t.Locked(time.Now(), sid)
+					t.RecordLockWait(time.Now(), sid)
 				}
 			})
 		}
@@ -226,7 +226,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	all.cfg.Servers.Refuse(sid) // after the mount is told, so it gets no rows that it cannot use
 	all.update(func(t *sessions.Table) {
 		all.opens.Replace(sid, nil) // requests that were under way may have added some
-		t.Ended(sid)
+		t.ForgetSession(sid)
 	})
 	all.term.Wake()
 }

@@ -44,7 +44,7 @@ func (all *Mounts) freeable(page []state.Orphan) (inos []lcfs.Ino) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, o := range page {
-		if all.opens.Free(o.Ino) {
+		if all.opens.BeginFree(o.Ino) {
 			inos = append(inos, o.Ino)
 		}
 	}
@@ -76,7 +76,7 @@ func (all *Mounts) free(inos []lcfs.Ino) {
 	defer func() {
 		all.mu.Lock()
 		for _, ino := range inos {
-			all.opens.Freed(ino)
+			all.opens.EndFree(ino)
 		}
 		all.mu.Unlock()
 	}()

@@ -31,7 +31,7 @@ func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 	if err != nil {
 		all.log.Warn("the next leader will wait for a session that is silent", "session", sid, "err", err)
 	}
-	all.update(func(t *sessions.Table) { t.Noted(now, sid, err == nil) })
+	all.update(func(t *sessions.Table) { t.FinishSleep(now, sid, err == nil) })
 }
 
 // putToSleep ends the stream of a session and returns its encoded sleep note, or nil if the mount
@@ -39,7 +39,7 @@ func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
 func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	had, ok := all.table.Note(now, sid)
+	had, ok := all.table.BeginSleep(now, sid)
 	if !ok {
 		return nil
 	}
@@ -70,7 +70,7 @@ func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 	all.noting.Unlock()
 	err := wait()
 	if err == nil {
-		all.update(func(t *sessions.Table) { t.Woken(sid) })
+		all.update(func(t *sessions.Table) { t.FinishWake(sid) })
 	}
 	return err
 }
@@ -91,7 +91,7 @@ func (all *Mounts) readNotes(now time.Time) {
 			all.log.Warn("a note of a silent session makes no sense", "session", s.SID, "err", err)
 			continue
 		}
-		all.table.Asleep(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: readLeases(h, false),
+		all.table.AddSleeper(now, s.SID, sessions.SleepNote{Lease: h.Lease, Leases: readLeases(h, false),
 			Forgets: h.Forgets})
 		all.opens.Replace(s.SID, all.withDirs(h.Open))
 		all.locks.Replace(s.SID, held)

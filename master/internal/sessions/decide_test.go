@@ -34,7 +34,7 @@ func TestNothingIsOverlooked(t *testing.T) {
 			var got [2]string
 			for i, tab := range tables {
 				for _, sid := range heard {
-					tab.Heard(now, sid, false)
+					tab.RecordKeepAlive(now, sid, false)
 				}
 				answer := meet(tab, now, sid, event, dir, write)
 				if i == 1 {
@@ -67,7 +67,7 @@ func meet(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []lcfs.In
 	switch {
 	case event < 3 && !t.Overdue(now, sid):
 		t.Hello(now, sid, t.number)
-		t.Wake(sid, write)
+		t.BeginWake(sid, write)
 		t.Claim(now, sid, nil)
 	case event < 7 && t.Admit(now, sid, nil):
 		defer t.Done(sid)
@@ -77,17 +77,17 @@ func meet(t *Table, now time.Time, sid lcfs.SessionID, event int, dirs []lcfs.In
 		}
 		return t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	case event == 7 && known:
-		t.Returned(now, sid, t.number, dirs)
+		t.ReturnLeases(now, sid, t.number, dirs)
 	case event == 8:
-		t.Locked(now, sid)
+		t.RecordLockWait(now, sid)
 	case event == 9 && !t.Settled():
-		t.Unheard(now)
+		t.RecordEarlyLockWait(now)
 	case event == 10:
-		t.Ended(sid)
+		t.ForgetSession(sid)
 	case event == 11:
 		t.Notes = write
-		t.Note(now, sid)
-		t.Noted(now, sid, dirs[0] > 1)
+		t.BeginSleep(now, sid)
+		t.FinishSleep(now, sid, dirs[0] > 1)
 	}
 	return nil
 }
@@ -128,7 +128,7 @@ func idle(mounts int) (tab *Table, beat func(i int)) {
 	tab.Decide(now)
 	return tab, func(i int) {
 		now = now.Add(2 * time.Second / time.Duration(mounts))
-		tab.Heard(now, sid(i%mounts), false)
+		tab.RecordKeepAlive(now, sid(i%mounts), false)
 		tab.Decide(now)
 	}
 }

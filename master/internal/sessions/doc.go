@@ -64,8 +64,8 @@
 //  7. A note is made only after SilentLimit, when the mount trusts nothing (its clock keeps running
 //     while its machine sleeps), and when the leader ignores all further messages on the session's
 //     old stream.
-//  8. A mount that comes back is welcomed only after its note is removed from the log (Wake,
-//     Woken). So a note is true as long as it exists, under any leader: the session has been
+//  8. A mount that comes back is welcomed only after its note is removed from the log (BeginWake,
+//     FinishWake). So a note is true as long as it exists, under any leader: the session has been
 //     granted nothing since.
 //  9. The welcome says that the read leases have ended, and the mount heeds that before it trusts
 //     anything. The mount keeps its write leases: no other session has accessed the inodes that it

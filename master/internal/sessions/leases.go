@@ -272,9 +272,9 @@ func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but in
 	return actions
 }
 
-// Returned records that a session has returned the leases on dirs or, if number is not 0, the
+// ReturnLeases records that a session has returned the leases on dirs or, if number is not 0, the
 // volume lease with that number.
-func (t *Table) Returned(now time.Time, sid lcfs.SessionID, number uint64, dirs []lcfs.Ino) {
+func (t *Table) ReturnLeases(now time.Time, sid lcfs.SessionID, number uint64, dirs []lcfs.Ino) {
 	if number != 0 {
 		if dirs = nil; t.alone == sid && t.number == number {
 			dirs = []lcfs.Ino{lcfs.WholeVolume}

@@ -109,7 +109,7 @@ func (w *world) lead(m *node) {
 	ask := m.up[0]
 	m.up = m.up[1:]
 	if ask.kind == "returned" {
-		w.table.Returned(w.now, m.sid, ask.number, ask.leases)
+		w.table.ReturnLeases(w.now, m.sid, ask.number, ask.leases)
 		for _, dir := range ask.leases {
 			delete(w.wanted, [2]uint64{uint64(m.sid[0]), uint64(dir)})
 		}
@@ -209,7 +209,7 @@ func (w *world) comeAndGo(m *node) {
 		m.there = true
 	case m.asked == nil && !m.retry && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
 		!slices.ContainsFunc(w.visits, func(v visit) bool { return v.from == m }):
-		w.table.Ended(m.sid)
+		w.table.ForgetSession(m.sid)
 		m.begin()
 		m.there = false
 		for lease := range w.wanted {
@@ -310,7 +310,7 @@ func TestMountsSeeOneTruth(t *testing.T) {
 			[]func(*node){w.lead, w.lead, w.hear, w.hear, w.work}[w.rnd.IntN(5)](m)
 			w.pass(time.Duration(w.rnd.IntN(100)) * time.Millisecond)
 			for _, m := range w.mounts {
-				w.table.Heard(w.now, m.sid, false)
+				w.table.RecordKeepAlive(w.now, m.sid, false)
 			}
 			w.tell(w.table.Decide(w.now))
 		}

@@ -95,9 +95,9 @@ func (o *Opens) Elsewhere(dir lcfs.Ino, sid lcfs.SessionID) bool {
 // Held reports whether any session holds the inode open.
 func (o *Opens) Held(ino lcfs.Ino) bool { return o.count[ino] > 0 }
 
-// Free reports whether an inode without names may be freed. If so, no session can open it until
-// Freed is called.
-func (o *Opens) Free(ino lcfs.Ino) bool {
+// BeginFree reports whether an inode without names may be freed. If so, no session can open it
+// until EndFree is called.
+func (o *Opens) BeginFree(ino lcfs.Ino) bool {
 	if o.Held(ino) {
 		return false
 	}
@@ -105,8 +105,8 @@ func (o *Opens) Free(ino lcfs.Ino) bool {
 	return true
 }
 
-// Freed ends the block that Free set, whether or not the inode was freed.
-func (o *Opens) Freed(ino lcfs.Ino) { delete(o.freed, ino) }
+// EndFree ends the block that BeginFree set, whether or not the inode was freed.
+func (o *Opens) EndFree(ino lcfs.Ino) { delete(o.freed, ino) }
 
 // Freeing reports whether the inode is being freed.
 func (o *Opens) Freeing(ino lcfs.Ino) bool {

@@ -26,9 +26,9 @@ type SleepNote struct {
 	Forgets bool    // the read leases have ended and are not listed
 }
 
-// Note returns the sleep note of a session, after a Sleep action. ok is false if the session has
-// been heard since. Otherwise the caller must ignore the session's current stream from now on.
-func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool) {
+// BeginSleep returns the sleep note of a session, after a Sleep action. ok is false if the session
+// has been heard since. Otherwise the caller must ignore the session's current stream from now on.
+func (t *Table) BeginSleep(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool) {
 	s := t.sessions[sid]
 	if s == nil || !s.hello || s.asleep || now.Sub(s.heard) < SilentLimit {
 		return had, false
@@ -46,9 +46,9 @@ func (t *Table) Note(now time.Time, sid lcfs.SessionID) (had SleepNote, ok bool)
 	return had, true
 }
 
-// Noted records whether the log took the note that was made at the given time. If it did, the
+// FinishSleep records whether the log took the note that was made at the given time. If it did, the
 // session's read leases end, unless the session has come back meanwhile.
-func (t *Table) Noted(made time.Time, sid lcfs.SessionID, logged bool) {
+func (t *Table) FinishSleep(made time.Time, sid lcfs.SessionID, logged bool) {
 	s := t.sessions[sid]
 	switch {
 	case s == nil || s.noted != made:
@@ -66,9 +66,9 @@ func (t *Table) Noted(made time.Time, sid lcfs.SessionID, logged bool) {
 	}
 }
 
-// Asleep adds, at the start of a term, a session that has a sleep note in the log. The note
+// AddSleeper adds, at the start of a term, a session that has a sleep note in the log. The note
 // replaces the session's hello; the mount is known to trust none of its leases.
-func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had SleepNote) {
+func (t *Table) AddSleeper(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	s := t.add(sid, now.Add(-SilentLimit))
 	s.hello, s.sleep = true, sleep{forgets: had.Forgets, noted: now, logged: true, asleep: true}
 	t.changed(s)
@@ -80,18 +80,18 @@ func (t *Table) Asleep(now time.Time, sid lcfs.SessionID, had SleepNote) {
 	}
 }
 
-// Wake ends a session's sleep; call it after Hello. slept says that the session's read leases have
-// ended. logged says that the caller must remove the note from the log and call Woken before it
-// welcomes the mount.
-func (t *Table) Wake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
+// BeginWake ends a session's sleep; call it after Hello. slept says that the session's read leases
+// have ended. logged says that the caller must remove the note from the log and call FinishWake
+// before it welcomes the mount.
+func (t *Table) BeginWake(sid lcfs.SessionID, forgets bool) (slept, logged bool) {
 	s := t.sessions[sid]
 	slept, logged = s.asleep && s.forgets, s.logged
 	s.sleep = sleep{forgets: forgets, logged: logged}
 	return slept, logged
 }
 
-// Woken records that the log no longer has a sleep note of the session.
-func (t *Table) Woken(sid lcfs.SessionID) {
+// FinishWake records that the log no longer has a sleep note of the session.
+func (t *Table) FinishWake(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.logged = false
 	}

@@ -18,7 +18,7 @@ func sleeping(silent time.Duration, notes bool) (*Table, time.Time) {
 	t.Notes = notes
 	for _, sid := range []lcfs.SessionID{sleeper, worker} {
 		t.Hello(now, sid, 0)
-		t.Wake(sid, true)
+		t.BeginWake(sid, true)
 		t.Claim(now, sid, nil)
 	}
 	for dir, write := range map[lcfs.Ino]bool{1: false, 2: true} {
@@ -26,7 +26,7 @@ func sleeping(silent time.Duration, notes bool) (*Table, time.Time) {
 		t.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
 	}
 	now = now.Add(silent)
-	t.Heard(now, worker, false)
+	t.RecordKeepAlive(now, worker, false)
 	return t, now
 }
 
@@ -54,7 +54,7 @@ func enters(tab *Table, now time.Time, write bool, dir lcfs.Ino) bool {
 func TestSleeperIsNoted(t *testing.T) {
 	tab, now := sleeping(noteAfter, true)
 	decides(t, tab, now, Sleep)
-	had, ok := tab.Note(now, sleeper)
+	had, ok := tab.BeginSleep(now, sleeper)
 	if want := []Lease{{Dir: 2, Write: true}}; !ok || !slices.Equal(had.Leases, want) || !had.Forgets {
 		t.Fatalf("to be noted: %+v, %v", had, ok)
 	}
@@ -62,12 +62,12 @@ func TestSleeperIsNoted(t *testing.T) {
 		t.Error("a lease to read is over before the log says so")
 	}
 	decides(t, tab, now)
-	tab.Noted(now, sleeper, true)
+	tab.FinishSleep(now, sleeper, true)
 	if !enters(tab, now, true, 1) {
 		t.Error("a lease to read outlives the note")
 	}
 	next := New(now, 8, []lcfs.SessionID{sleeper, worker})
-	next.Asleep(now, sleeper, had)
+	next.AddSleeper(now, sleeper, had)
 	next.Hello(now, worker, 0)
 	if !next.Admit(now, worker, nil) || !enters(next, now, true, 1) {
 		t.Error("the next leader has somebody wait")
@@ -79,7 +79,7 @@ func TestSleeperIsNoted(t *testing.T) {
 		}
 		decides(t, tab, now, End)
 		tab.Hello(now, sleeper, 0)
-		if slept, logged := tab.Wake(sleeper, true); !slept || !logged {
+		if slept, logged := tab.BeginWake(sleeper, true); !slept || !logged {
 			t.Errorf("it comes back: slept %v, logged %v", slept, logged)
 		}
 	}
@@ -89,16 +89,16 @@ func TestSleeperIsNoted(t *testing.T) {
 func TestBackWhileNoted(t *testing.T) {
 	tab, now := sleeping(noteAfter, true)
 	decides(t, tab, now, Sleep)
-	tab.Note(now, sleeper)
+	tab.BeginSleep(now, sleeper)
 	tab.Hello(now, sleeper, 0)
-	if slept, logged := tab.Wake(sleeper, true); slept || !logged {
+	if slept, logged := tab.BeginWake(sleeper, true); slept || !logged {
 		t.Errorf("slept %v, logged %v", slept, logged)
 	}
-	tab.Noted(now, sleeper, true)
+	tab.FinishSleep(now, sleeper, true)
 	if enters(tab, now, true, 1) {
 		t.Error("a lease to read is over though nobody told its mount")
 	}
-	if _, ok := tab.Note(now, sleeper); ok {
+	if _, ok := tab.BeginSleep(now, sleeper); ok {
 		t.Error("one that is awake is to be noted")
 	}
 }
@@ -110,8 +110,8 @@ func TestNoGiftAsleep(t *testing.T) {
 	tab, now := sleeping(noteAfter, true)
 	v, _ := tab.BeginAccess(now, sleeper, false, []lcfs.Ino{3})
 	decides(t, tab, now, Sleep)
-	tab.Note(now, sleeper)
-	tab.Noted(now, sleeper, true)
+	tab.BeginSleep(now, sleeper)
+	tab.FinishSleep(now, sleeper, true)
 	if gifts := tab.EndAccess(now, v, true, func(lcfs.Ino, lcfs.SessionID) bool { return false }); len(gifts) > 0 ||
 		!enters(tab, now, true, 3) {
 		t.Errorf("a session that sleeps gets leases: %+v", gifts)
@@ -130,8 +130,8 @@ func TestSleeperInTheWay(t *testing.T) {
 			continue
 		}
 		decides(t, tab, now, Sleep)
-		tab.Note(now, sleeper)
-		tab.Noted(now, sleeper, false)
+		tab.BeginSleep(now, sleeper)
+		tab.FinishSleep(now, sleeper, false)
 		decides(t, tab, now, End)
 	}
 }
@@ -148,13 +148,13 @@ func TestNotAloneBesideLeases(t *testing.T) {
 			t.Fatal("granted beside the lease of another")
 		}
 		if second == 0 {
-			tab.Note(now, sleeper)
-			tab.Noted(now, sleeper, true)
+			tab.BeginSleep(now, sleeper)
+			tab.FinishSleep(now, sleeper, true)
 		}
 		now = now.Add(time.Second)
-		tab.Heard(now, worker, false)
+		tab.RecordKeepAlive(now, worker, false)
 	}
-	if tab.Ended(sleeper); !granted() {
+	if tab.ForgetSession(sleeper); !granted() {
 		t.Error("not granted to who is alone")
 	}
 }

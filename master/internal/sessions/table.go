@@ -23,8 +23,8 @@ type ActionKind uint8
 const (
 	Grant  ActionKind = iota + 1 // tell the session that it has leases
 	Recall                       // ask the session to return leases
-	End                          // end the session in the log, then call Ended
-	Sleep                        // write the result of Note to the log, then call Noted
+	End                          // end the session in the log, then call ForgetSession
+	Sleep                        // write the result of BeginSleep to the log, then call FinishSleep
 )
 
 // Action is one decision of the table. The table issues each action once; it repeats only End and
@@ -123,10 +123,10 @@ func (t *Table) hold(sid lcfs.SessionID, number uint64) {
 	t.grant(lcfs.WholeVolume, sid, true)
 }
 
-// Heard records a keep-alive, and reports whether to answer it. A mount that keeps recalled leases
-// for too long gets no more answers, so it has stopped trusting them when its session ends.
-// flushing says that the mount is flushing in order to return them.
-func (t *Table) Heard(now time.Time, sid lcfs.SessionID, flushing bool) bool {
+// RecordKeepAlive records a keep-alive, and reports whether to answer it. A mount that keeps
+// recalled leases for too long gets no more answers, so it has stopped trusting them when its
+// session ends. flushing says that the mount is flushing in order to return them.
+func (t *Table) RecordKeepAlive(now time.Time, sid lcfs.SessionID, flushing bool) bool {
 	s := t.sessions[sid]
 	if s == nil {
 		return false
@@ -166,20 +166,20 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 	return false
 }
 
-// Locked records that a request waits for a lock that the session has.
-func (t *Table) Locked(now time.Time, sid lcfs.SessionID) {
+// RecordLockWait records that a request waits for a lock that the session has.
+func (t *Table) RecordLockWait(now time.Time, sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		s.locked = now
 		t.changed(s)
 	}
 }
 
-// Unheard records that a request waits for a lock while some sessions have not reported their locks
-// in this term.
-func (t *Table) Unheard(now time.Time) { t.locked = now }
+// RecordEarlyLockWait records that a request waits for a lock while some sessions have not reported
+// their locks in this term.
+func (t *Table) RecordEarlyLockWait(now time.Time) { t.locked = now }
 
-// Ended removes a session that has ended in the log, with its leases.
-func (t *Table) Ended(sid lcfs.SessionID) {
+// ForgetSession removes a session that has ended in the log, with its leases.
+func (t *Table) ForgetSession(sid lcfs.SessionID) {
 	if s := t.sessions[sid]; s != nil {
 		for ino := range s.leases {
 			t.drop(ino, sid)

@@ -35,7 +35,7 @@ func run(t *testing.T, known, script string) {
 		now := start.Add(time.Duration(at * float64(time.Second)))
 		for beat := last; beat.Before(now); beat = beat.Add(2 * time.Second) {
 			for s := range beating {
-				tab.Heard(beat, sid(s), false)
+				tab.RecordKeepAlive(beat, sid(s), false)
 			}
 		}
 		last = now
@@ -84,9 +84,9 @@ func happen(tab *Table, now time.Time, event string, who lcfs.SessionID, lease s
 			tab.Hello(now, who, 0)
 		}
 	case "beat", "flushing":
-		tab.Heard(now, who, event == "flushing")
+		tab.RecordKeepAlive(now, who, event == "flushing")
 	case "return":
-		tab.Returned(now, who, term<<32+number, nil)
+		tab.ReturnLeases(now, who, term<<32+number, nil)
 	case "claims":
 		got = append(got, fmt.Sprint(tab.Claim(now, who, []Lease{{Dir: 1, Write: lease == "write"}})))
 	case "reads", "writes":
@@ -96,15 +96,15 @@ func happen(tab *Table, now time.Time, event string, who lcfs.SessionID, lease s
 		}
 		got = append(got, fmt.Sprint(visit != nil))
 	case "ended":
-		tab.Ended(who)
+		tab.ForgetSession(who)
 	case "admit":
 		got = append(got, fmt.Sprint(tab.Admit(now, who, nil)))
 	case "done":
 		tab.Done(who)
 	case "locked":
-		tab.Locked(now, who)
+		tab.RecordLockWait(now, who)
 	case "unheard":
-		tab.Unheard(now)
+		tab.RecordEarlyLockWait(now)
 	case "tick", "silent":
 	default:
 		return nil, nil, false
@@ -123,7 +123,7 @@ func TestManyFindANewLeader(t *testing.T) {
 	table := New(now, 1, known)
 	ended := func(after time.Duration) (n int) {
 		for _, sid := range known[:20] {
-			table.Heard(now.Add(after), sid, false)
+			table.RecordKeepAlive(now.Add(after), sid, false)
 		}
 		for _, a := range table.Decide(now.Add(after)) {
 			if a.Kind == End {
@@ -149,7 +149,7 @@ func TestManyFindANewLeader(t *testing.T) {
 		t.Errorf("%d sessions end 11 s after the last found the leader, want 10", n)
 	}
 	for _, sid := range known[20:] {
-		table.Ended(sid)
+		table.ForgetSession(sid)
 	}
 	if !table.Retry() {
 		t.Error("those that wait are not told that all is known")
@@ -389,7 +389,7 @@ func TestNoLeaseBesideOldRequests(t *testing.T) {
 	change, _ := tab.BeginAccess(now, a, true, []lcfs.Ino{7})
 	tab.Hello(now, b, 0)
 	tab.Claim(now, b, nil)
-	tab.Returned(now, a, grant[0].Number, nil)
+	tab.ReturnLeases(now, a, grant[0].Number, nil)
 	nowhere := func(lcfs.Ino, lcfs.SessionID) bool { return false }
 	read := func() []Action {
 		visit, _ := tab.BeginAccess(now, b, false, []lcfs.Ino{7})
@@ -426,15 +426,15 @@ func TestOpens(t *testing.T) {
 	if o.Held(5) || !o.Held(8) || o.Len(b) != 1 || o.Elsewhere(1, a) || !o.Elsewhere(1, b) || !o.Elsewhere(2, a) {
 		t.Error("after Replace")
 	}
-	if o.Free(8) || !o.Free(9) {
-		t.Error("Free")
+	if o.BeginFree(8) || !o.BeginFree(9) {
+		t.Error("BeginFree")
 	}
 	if o.Add(a, in(2, 9)...); o.Held(9) || !o.Freeing(9) {
 		t.Error("opened while it was being freed")
 	}
-	o.Freed(9)
+	o.EndFree(9)
 	if o.Add(a, in(2, 9)...); !o.Held(9) {
-		t.Error("after Freed")
+		t.Error("after EndFree")
 	}
 	o.Replace(a, nil)
 	o.Replace(b, nil)
@@ -462,7 +462,7 @@ func TestWholeTreeAtOnce(t *testing.T) {
 		visit, recalls := tab.BeginAccess(now, reader, false, []lcfs.Ino{l.Dir})
 		for visit == nil {
 			waits++
-			tab.Returned(now, maker, 0, recalls[0].Dirs)
+			tab.ReturnLeases(now, maker, 0, recalls[0].Dirs)
 			visit, recalls = tab.BeginAccess(now, reader, false, []lcfs.Ino{l.Dir})
 		}
 		tab.EndAccess(now, visit, true, func(lcfs.Ino, lcfs.SessionID) bool { return false })
@@ -486,7 +486,7 @@ func TestReturningLease(t *testing.T) {
 	if gifts := change(); len(gifts) > 0 {
 		t.Errorf("given while another is on its way back: %+v", gifts)
 	}
-	tab.Returned(now, sid, 0, []lcfs.Ino{7})
+	tab.ReturnLeases(now, sid, 0, []lcfs.Ino{7})
 	if gifts := change(); len(gifts) != 1 || !gifts[0].Write {
 		t.Errorf("given afterwards: %+v", gifts)
 	}
@@ -506,7 +506,7 @@ func TestReaderGivesWay(t *testing.T) {
 		visit, recalls := tab.BeginAccess(now, who, write, []lcfs.Ino{7})
 		if visit == nil {
 			for _, a := range recalls {
-				tab.Returned(now, other, 0, a.Dirs)
+				tab.ReturnLeases(now, other, 0, a.Dirs)
 			}
 			return false
 		}
@@ -516,8 +516,8 @@ func TestReaderGivesWay(t *testing.T) {
 	changes := 0
 	for range 500 {
 		now = now.Add(10 * time.Millisecond)
-		tab.Heard(now, writer, false)
-		tab.Heard(now, reader, false)
+		tab.RecordKeepAlive(now, writer, false)
+		tab.RecordKeepAlive(now, reader, false)
 		if try(writer, reader, true) {
 			changes++
 		}
