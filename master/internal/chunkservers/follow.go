@@ -189,7 +189,7 @@ func (all *Servers) renew() {
 		}
 	}
 	all.mu.Unlock()
-	next := newList(rows, suspect)
+	next := newServerList(rows, suspect)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if n := len(all.lists); n > 0 && all.lists[n-1].name == next.name &&

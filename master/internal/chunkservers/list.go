@@ -33,8 +33,8 @@ type change struct {
 	servers []int  // indexes in the list of the servers that the change names
 }
 
-// newList builds a list from the state's server rows.
-func newList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
+// newServerList builds a list from the state's server rows.
+func newServerList(rows []state.Server, suspect map[lcfs.ServerID]bool) *serverList {
 	l := &serverList{changes: map[string]*change{}, keys: map[int64][]pki.ServerKey{}}
 	var b []byte
 	for _, s := range rows {

@@ -25,7 +25,7 @@ type proposal struct {
 	began   time.Time
 	command *wire.Command
 	commit  *meta.Commit        // nil unless the command is a commit
-	visit   *sessions.Access    // set for a commit that was proposed
+	access  *sessions.Access    // set for a commit that was proposed
 	leased  bool                // the commit was refused because of other sessions' leases
 	wait    func() (any, error) // returns the result from consensus; call it once
 }
@@ -93,8 +93,8 @@ func (q *commands) submit(p *proposal) {
 		err = lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' state is full")
 	}
 	if err == nil && p.commit != nil {
-		p.visit, _ = q.t.enter(true, dirsOf(p.commit), inodes(p.command.Keep))
-		if p.visit == nil && !q.repeated(p.command.Seq) {
+		p.access, _ = q.t.enter(true, dirsOf(p.commit), inodes(p.command.Keep))
+		if p.access == nil && !q.repeated(p.command.Seq) {
 			p.leased = true
 			err = lcfs.Errorf("commit", lcfs.Conflict, "others have leases on what it changes")
 		}
@@ -257,8 +257,8 @@ func (q *commands) complete(p *proposal) {
 		q.t.tellKeyring()
 	}
 	if err != nil {
-		if p.visit != nil {
-			q.t.leave(p.visit, false)
+		if p.access != nil {
+			q.t.leave(p.access, false)
 		}
 		q.t.out.put(&wire.Down{Id: p.id, Kind: uint32(lcfs.KindOf(err)), Error: err.Error(),
 			Body: &wire.Down_Result{Result: &wire.Result{Leased: p.leased}}})
@@ -270,8 +270,8 @@ func (q *commands) complete(p *proposal) {
 		r = &state.Result{Kind: lcfs.Unknown}
 	}
 	q.t.reply(q.answer(p, r))
-	if p.visit != nil {
-		q.t.leave(p.visit, r.Kind == 0)
+	if p.access != nil {
+		q.t.leave(p.access, r.Kind == 0)
 	}
 	if p.commit != nil && r.Kind == 0 {
 		q.t.all.turns.changed(p.commit)

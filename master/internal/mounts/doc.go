@@ -6,8 +6,8 @@
 // lease; lease.go tells the mounts. Mounts that change the same inodes take turns (turns.go). All
 // messages to a mount pass through one queue (outbox.go). The log stores the leases and locks of
 // silent mounts (sleep.go). The keyring says which member a session belongs to and which members
-// were removed (keyring.go, visits.go); renewal.go tracks how far the mounts are with resealing
-// under the newest key. This package cannot decrypt anything.
+// were removed (keyring.go, lastmounts.go); keyrenewal.go tracks how far the mounts are with
+// resealing under the newest key. This package cannot decrypt anything.
 //
 // # Invariants
 //
@@ -37,11 +37,11 @@
 // # Goroutines and locks
 //
 // Start launches the goroutine that checks the sessions' timeouts until the term ends. Each stream
-// has a reader. While there is work (line.go), the stream also has a goroutine for requests that
-// must wait, and one that sends results and lingers for a moment. All of these end with the stream.
-// The commit of an fsync may arrive in the goroutine of a lane, or of a mount in this process
-// (package lane); that goroutine sends the result itself unless an earlier result is due. One
-// goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
+// has a reader. While there is work (workqueue.go), the stream also has a goroutine for requests
+// that must wait, and one that sends results and lingers for a moment. All of these end with the
+// stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in this
+// process (package lane); that goroutine sends the result itself unless an earlier result is due.
+// One goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
 // almost nothing. Only its own stream waits for a slow mount. The stream's queues are bounded
 // (budget.go): a mount that exceeds them waits or loses the stream.
 //

@@ -110,20 +110,20 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 // rows. Reading may reveal more such directories; tryGet then adds them and reads again.
 func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
 	for {
-		visit, gate := t.enter(g.Alone, dirs.list, nil)
-		if visit == nil {
+		access, gate := t.enter(g.Alone, dirs.list, nil)
+		if access == nil {
 			return gate
 		}
-		rows, found := t.get(g, visit.Alone())
+		rows, found := t.get(g, access.Alone())
 		known := len(dirs.list)
 		for _, ino := range found {
 			dirs.add(ino)
 		}
 		if len(dirs.list) > known {
-			t.leave(visit, false)
+			t.leave(access, false)
 			continue
 		}
-		t.leave(visit, true)
+		t.leave(access, true)
 		t.reply(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: rows}})
 		return nil
 	}

@@ -81,7 +81,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 		all.End(t.sid, removedKey)
 		return w, nil, err
 	}
-	t.noteVisit()
+	t.recordLastMount()
 	w.Now = time.Now().UnixNano()
 	return w, k, nil
 }

@@ -124,15 +124,15 @@ func dirsOf(c *meta.Commit) []lcfs.Ino {
 
 // enter begins an access, see sessions.Table.BeginAccess. If it returns no access, the caller tries
 // again when gate is closed. made are the directories that the request creates.
-func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (visit *sessions.Access, gate <-chan struct{}) {
+func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	visit, actions := t.all.table.BeginAccess(time.Now(), t.sid, write, dirs)
+	access, actions := t.all.table.BeginAccess(time.Now(), t.sid, write, dirs)
 	t.all.tellLeases(actions)
-	if visit != nil {
+	if access != nil {
 		t.all.table.GrantNewDirs(t.sid, made)
 	}
-	return visit, t.all.gate
+	return access, t.all.gate
 }
 
 // leave ends an access that enter began. done says whether the request took effect.

@@ -95,7 +95,7 @@ type Mounts struct {
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
 	tallies tallies
-	news    status.MountEvents
+	events  status.MountEvents
 	gate    chan struct{} // closed and replaced when waiting requests should try again
 }
 
@@ -103,7 +103,7 @@ type Mounts struct {
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
-		news:    status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
+		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
 		recalls: map[locks.File]lockRecall{},
 		gate:    make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
@@ -201,7 +201,7 @@ func (all *Mounts) End(sid lcfs.SessionID, why string) {
 	all.term.View(func(v *state.View) { s, _ = v.Session(sid) })
 	all.log.Warn("ending a session", "session", sid, "mount", s.Place(), "member", s.Client, "why", why)
 	all.mu.Lock()
-	keep(all.news.Ended, sid.String(), why)
+	keep(all.events.Ended, sid.String(), why)
 	all.mu.Unlock()
 	if _, err := all.term.Propose(&state.EndSession{SID: sid}); err != nil {
 		all.log.Warn("session not ended", "session", sid, "err", err)

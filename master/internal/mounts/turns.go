@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	turnLimit = 10 * time.Millisecond // time that a mount has for its change before the next one's turn
-	lineLimit = 5 * time.Second       // longest wait for a turn: some mounts wait for many inodes and change nothing
+	turnLimit  = 10 * time.Millisecond // time that a mount has for its change before the next one's turn
+	queueLimit = 5 * time.Second       // longest wait for a turn: some mounts wait for many inodes and change nothing
 )
 
 // changeQueues orders mounts that want to change the same inodes at the same time. Of all changes
@@ -29,10 +29,10 @@ type inodeQueue struct {
 	users   int           // guarded by changeQueues.mu
 }
 
-// await returns when it is the caller's turn to change the inodes, after lineLimit, or when ctx
+// await returns when it is the caller's turn to change the inodes, after queueLimit, or when ctx
 // ends.
 func (all *changeQueues) await(ctx context.Context, inos []lcfs.Ino) {
-	ctx, cancel := context.WithTimeout(ctx, lineLimit)
+	ctx, cancel := context.WithTimeout(ctx, queueLimit)
 	defer cancel()
 	for _, ino := range inos {
 		all.mu.Lock()

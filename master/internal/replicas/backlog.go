@@ -39,16 +39,16 @@ type Backlog struct {
 	Gone map[lcfs.ServerID]bool
 }
 
-func newMissing() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
+func newBacklog() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
 
 // Stuck counts the chunks that repair cannot fix at present.
-func (s *Backlog) Stuck() uint64 { return uint64(s.Waits[Room] + s.Waits[Retry] + s.Waits[Source]) }
+func (b *Backlog) Stuck() uint64 { return uint64(b.Waits[Room] + b.Waits[Retry] + b.Waits[Source]) }
 
 // Backlog returns the repairs still to do.
-func (k *Manager) Backlog() *Backlog { return k.missing.Load() }
+func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
 
 // count adds a chunk to the backlog if it is closed and lacks replicas.
-func (s *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
+func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	lacks := r.wanted
 	var dead []state.Replica
 	for _, p := range c.Replicas {
@@ -63,13 +63,13 @@ func (s *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
-	s.Chunks++
-	s.Bytes += int64(lacks) * int64(c.Length)
-	s.Waits[why]++
+	b.Chunks++
+	b.Bytes += int64(lacks) * int64(c.Length)
+	b.Waits[why]++
 	// blame the newest replicas; the servers of older ones may have been dead for long
-	slices.SortFunc(dead, func(a, b state.Replica) int { return cmp.Compare(b.Epoch, a.Epoch) })
+	slices.SortFunc(dead, func(x, y state.Replica) int { return cmp.Compare(y.Epoch, x.Epoch) })
 	for _, p := range dead[:min(lacks, len(dead))] {
-		s.Gone[p.Server] = true
+		b.Gone[p.Server] = true
 	}
 }
 
@@ -79,7 +79,7 @@ func (s *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 // That may last for days; a chunk that drops to a single replica does not wait.
 func (r *repair) halfGone() bool {
 	gone := map[lcfs.ServerID]bool{}
-	for _, seen := range []*Backlog{r.found, r.k.Backlog()} {
+	for _, seen := range []*Backlog{r.found, r.m.Backlog()} {
 		for id := range seen.Gone {
 			if !r.alive[id] && id != r.leaving {
 				gone[id] = true

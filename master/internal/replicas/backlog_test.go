@@ -40,7 +40,7 @@ func TestHalfGone(t *testing.T) {
 			chunk("b", "e", "c", "f")}, false, 200},
 	} {
 		r := newRepair(&Manager{})
-		r.k.missing.Store(newMissing())
+		r.m.backlog.Store(newBacklog())
 		r.alive, r.leaving = map[lcfs.ServerID]bool{}, c.leaving
 		for _, id := range c.alive {
 			r.alive[lcfs.ServerID(id)] = true
@@ -59,15 +59,15 @@ func TestHalfGone(t *testing.T) {
 // TestPace: what was copied long ago, and a pause, say nothing about how long the rest takes.
 func TestPace(t *testing.T) {
 	var copied atomic.Uint64
-	k := &Manager{pace: copyRate{copied: &copied}}
+	m := &Manager{rate: copyRate{copied: &copied}}
 	now := time.Unix(0, 0)
 	run := func(seconds int, rate uint64) string {
 		for range seconds {
-			k.pace.note(now, rate > 0)
+			m.rate.note(now, rate > 0)
 			now = now.Add(time.Second)
 			copied.Add(rate)
 		}
-		return fmt.Sprint(k.PerSecond())
+		return fmt.Sprint(m.PerSecond())
 	}
 	got := []string{run(2, 5), run(8, 5), run(60, 100), run(40, 0), run(10, 7)}
 	if want := "[0 5 100 0 7]"; fmt.Sprint(got) != want {

@@ -44,7 +44,7 @@ type Balance struct {
 // server gets an extra replica on an emptier one. Once that replica is verified, trim erases the
 // least needed one, so the chunk never has fewer replicas than wanted. Repair takes priority.
 type balance struct {
-	k     *Manager
+	m     *Manager
 	moves map[lcfs.ChunkID]move
 	after map[lcfs.ServerID]lcfs.ChunkID // the last chunk examined on each server
 	gone  map[lcfs.ServerID]int64        // bytes that each server had yet to erase a round ago
@@ -62,15 +62,15 @@ type move struct {
 }
 
 // balance rebalances until the term ends.
-func (k *Manager) balance() {
-	b := &balance{k: k, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
+func (m *Manager) balance() {
+	b := &balance{m: m, moves: map[lcfs.ChunkID]move{}, after: map[lcfs.ServerID]lcfs.ChunkID{}}
 	for {
 		select {
-		case <-k.term.Done():
+		case <-m.term.Done():
 			return
 		case <-time.After(balanceEvery):
 			b.finish()
-			k.balanced.Store(b.round())
+			m.balanced.Store(b.round())
 		}
 	}
 }
@@ -78,28 +78,28 @@ func (k *Manager) balance() {
 // round starts moves between unequally full servers, unless a drain or a repair is running.
 func (b *balance) round() *Balance {
 	is := &Balance{Setting: Paces[0]}
-	b.k.term.View(func(v *state.View) {
+	b.m.term.View(func(v *state.View) {
 		if s := state.Option(v, OptionBalance); s != "" {
 			is.Setting = s
 		}
 	})
-	if b.k.Draining() == "" && !b.k.repairs() {
-		if all := b.shelves(); all != nil {
+	if b.m.Draining() == "" && !b.m.repairs() {
+		if all := b.listFills(); all != nil {
 			is.Left = uneven(all)
 			if time.Now().After(b.calm) {
 				b.even(all, is.Setting)
 			}
 		}
 	}
-	for _, m := range b.moves {
-		if m.arrived.IsZero() {
+	for _, mv := range b.moves {
+		if mv.arrived.IsZero() {
 			is.Moving++
 		}
-		if !slices.Contains(is.From, m.from) {
-			is.From = append(is.From, m.from)
+		if !slices.Contains(is.From, mv.from) {
+			is.From = append(is.From, mv.from)
 		}
-		if !slices.Contains(is.To, m.to) {
-			is.To = append(is.To, m.to)
+		if !slices.Contains(is.To, mv.to) {
+			is.To = append(is.To, mv.to)
 		}
 	}
 	slices.Sort(is.From)
@@ -109,21 +109,21 @@ func (b *balance) round() *Balance {
 
 // repairs reports whether repair has chunks that it can work on. If repair is stuck for lack of
 // room, moving other chunks may make some.
-func (k *Manager) repairs() bool {
+func (m *Manager) repairs() bool {
 	var under uint64
-	k.term.View(func(v *state.View) {
+	m.term.View(func(v *state.View) {
 		n := v.Counters()
-		_, under = n.Healthy(k.term.Cluster().Settings.Replicas)
+		_, under = n.Healthy(m.term.Cluster().Settings.Replicas)
 	})
-	return under > k.Backlog().Stuck()
+	return under > m.Backlog().Stuck()
 }
 
-// shelves returns the servers that chunks can move between. It returns nil if they are about
+// listFills returns the servers that chunks can move between. It returns nil if they are about
 // equally full, or if one has so much to erase that it is better to wait.
-func (b *balance) shelves() (all []serverFill) {
-	known, streams := b.k.servers.ListServers(), b.k.servers.Streams()
+func (b *balance) listFills() (all []serverFill) {
+	known, streams := b.m.servers.ListServers(), b.m.servers.Streams()
 	least, most := 1.0, 0.0
-	for _, s := range b.k.Candidates() {
+	for _, s := range b.m.Candidates() {
 		u := known[s.ID].Usage
 		if s.Doubt != placement.Trusted || u.GetCapacity() == 0 || streams[s.ID] == nil {
 			continue
@@ -148,12 +148,12 @@ func (b *balance) shelves() (all []serverFill) {
 		if float64(before[s.id]-bytes) > much*float64(s.capacity) {
 			b.calm = time.Now().Add(usageAfter)
 		}
-		for _, m := range b.moves {
+		for _, mv := range b.moves {
 			// a chunk that has just arrived may count twice: better too few moves than a move back
-			if m.from == s.id && !m.left {
-				s.used -= m.length
-			} else if m.to == s.id && !m.settled() {
-				s.used += m.length
+			if mv.from == s.id && !mv.left {
+				s.used -= mv.length
+			} else if mv.to == s.id && !mv.settled() {
+				s.used += mv.length
 			}
 		}
 	}
@@ -171,11 +171,11 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 	after := lcfs.ChunkID(0)
 	for range maxLeaving / term.PageSize {
 		n := 0
-		b.k.term.View(func(v *state.View) {
+		b.m.term.View(func(v *state.View) {
 			page := v.Erases(id, after, term.PageSize)
 			for _, e := range page {
 				after = e.Chunk
-				if m, moves := b.moves[e.Chunk]; !moves || m.from != id || m.left {
+				if mv, moves := b.moves[e.Chunk]; !moves || mv.from != id || mv.left {
 					c, _ := v.Chunk(e.Chunk)
 					bytes += int64(c.Length)
 				}
@@ -191,48 +191,48 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 
 // finish hands arrived chunks to trim, and forgets moves that have ended.
 func (b *balance) finish() {
-	wanted, zones := int(b.k.term.Cluster().Settings.Replicas), b.k.zones()
-	for id, m := range b.moves {
+	wanted, zones := int(b.m.term.Cluster().Settings.Replicas), b.m.zones()
+	for id, mv := range b.moves {
 		var c state.Chunk
-		b.k.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
+		b.m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
 		stay := 0
 		for _, p := range c.Replicas {
 			if _, alive := zones[p.Server]; alive && p.State != state.ReplicaErasing {
 				stay++
 			}
 		}
-		p := c.Replica(m.to)
+		p := c.Replica(mv.to)
 		good := p != nil && p.State == state.ReplicaGood
 		switch {
-		case !good && (p == nil || p.State != state.ReplicaCopying), m.settled() && stay <= wanted,
-			time.Since(m.began) > moveLife:
+		case !good && (p == nil || p.State != state.ReplicaCopying), mv.settled() && stay <= wanted,
+			time.Since(mv.began) > moveLife:
 			delete(b.moves, id)
-			b.k.origins.Delete(id)
-		case good && m.arrived.IsZero():
-			m.arrived = time.Now()
-			b.moves[id] = m
-			b.k.trims.offer(id)
+			b.m.origins.Delete(id)
+		case good && mv.arrived.IsZero():
+			mv.arrived = time.Now()
+			b.moves[id] = mv
+			b.m.trims.offer(id)
 		case good && stay > wanted:
-			b.k.trims.offer(id)
+			b.m.trims.offer(id)
 		case good:
-			m.left = true
-			b.moves[id] = m
+			mv.left = true
+			b.moves[id] = mv
 		}
 	}
 }
 
 // settled reports whether the target server's reported usage includes the chunk by now.
-func (m *move) settled() bool { return !m.arrived.IsZero() && time.Since(m.arrived) > usageAfter }
+func (mv *move) settled() bool { return !mv.arrived.IsZero() && time.Since(mv.arrived) > usageAfter }
 
 // even starts moves from full servers to emptier ones.
 func (b *balance) even(all []serverFill, setting string) {
-	pace, zones := paces[setting], b.k.zones()
+	pace, zones := paces[setting], b.m.zones()
 	slices.SortFunc(all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 	for i := range all {
 		to := &all[i]
 		n := 0
-		for _, m := range b.moves {
-			if m.to == to.id && (m.arrived.IsZero() || time.Since(m.began) < pace.per) {
+		for _, mv := range b.moves {
+			if mv.to == to.id && (mv.arrived.IsZero() || time.Since(mv.began) < pace.per) {
 				n++
 			}
 		}
@@ -253,20 +253,20 @@ func (b *balance) even(all []serverFill, setting string) {
 // begin starts moving one chunk between two servers, and reports whether it found a chunk worth
 // moving.
 func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bool {
-	wanted := int(b.k.term.Cluster().Settings.Replicas)
+	wanted := int(b.m.term.Cluster().Settings.Replicas)
 	var page []state.Chunk
-	b.k.term.View(func(v *state.View) { page = v.ChunksOn(from.id, b.after[from.id], term.PageSize) })
+	b.m.term.View(func(v *state.View) { page = v.ChunksOn(from.id, b.after[from.id], term.PageSize) })
 	for i := range page {
 		c := &page[i]
 		b.after[from.id] = c.ID
 		if _, moving := b.moves[c.ID]; moving || !b.worthMoving(c, from.id, to.id, wanted, zones) {
 			continue
 		}
-		if _, err := b.k.term.Propose(&state.AddReplica{Chunk: c.ID, Server: to.id}); err != nil {
+		if _, err := b.m.term.Propose(&state.AddReplica{Chunk: c.ID, Server: to.id}); err != nil {
 			return false
 		}
-		b.k.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
-		p, s := c.Replica(to.id), b.k.servers.Streams()[to.id]
+		b.m.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
+		p, s := c.Replica(to.id), b.m.servers.Streams()[to.id]
 		if p == nil || s == nil {
 			return false
 		}
@@ -274,7 +274,7 @@ func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bo
 		for id := range zones {
 			alive[id] = true
 		}
-		b.k.origins.Store(c.ID, from.id)
+		b.m.origins.Store(c.ID, from.id)
 		s.Copy(c, *p, alive)
 		b.moves[c.ID] = move{from: from.id, to: to.id, length: int64(c.Length), began: time.Now()}
 		from.used -= int64(c.Length)
@@ -308,6 +308,6 @@ func (b *balance) worthMoving(c *state.Chunk, from, to lcfs.ServerID, wanted int
 	}
 	with := *c
 	with.Replicas = append(slices.Clone(c.Replicas), state.Replica{Server: to, State: state.ReplicaGood})
-	victim, _ := b.k.leastNeeded(&with, zones, from)
+	victim, _ := b.m.leastNeeded(&with, zones, from)
 	return victim != nil && victim.Server == from
 }

@@ -34,21 +34,21 @@ const (
 // reseal the live bytes into another chunk. The state then erases the chunk, as it has no live
 // bytes.
 type compactor struct {
-	k       *Manager
+	m       *Manager
 	refused chan struct{} // signals that a new chunk found no room
 	moving  atomic.Int64  // most bytes that a mount has to move now; 0 if not known yet
 	demand  demand
 	gain    gain
 }
 
-func newCompactor(k *Manager) *compactor { return &compactor{k: k, refused: make(chan struct{}, 1)} }
+func newCompactor(m *Manager) *compactor { return &compactor{m: m, refused: make(chan struct{}, 1)} }
 
 // run compacts until the term ends.
 func (c *compactor) run() {
-	k, asked, tour := c.k, map[lcfs.ChunkID]time.Time{}, &deadTour{c: c}
+	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &deadScan{c: c}
 	for wait := compactSoon; ; {
 		select {
-		case <-k.term.Done():
+		case <-m.term.Done():
 			return
 		case <-c.refused:
 		case <-time.After(wait):
@@ -58,17 +58,17 @@ func (c *compactor) run() {
 			wait = compactSoon
 		}
 		maps.DeleteFunc(asked, func(_ lcfs.ChunkID, at time.Time) bool { return time.Since(at) > compactAgain })
-		chunks := tour.mostlyDead(tight, asked)
-		c.moving.Store(tour.live)
+		chunks := scan.mostlyDead(tight, asked)
+		c.moving.Store(scan.live)
 		var asks *wire.Compact
 		if len(chunks) > 0 {
 			asks = c.windows(chunks)
 		}
-		if asks == nil || !k.mounts.Compact(asks) {
+		if asks == nil || !m.mounts.Compact(asks) {
 			c.pause(lookShare * time.Since(began))
 			continue
 		}
-		if !k.LowOnSpace() || !c.emptied(chunks, asks) {
+		if !m.LowOnSpace() || !c.emptied(chunks, asks) {
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
@@ -81,7 +81,7 @@ func (c *compactor) run() {
 // pause waits for d, or until the term ends.
 func (c *compactor) pause(d time.Duration) {
 	select {
-	case <-c.k.term.Done():
+	case <-c.m.term.Done():
 	case <-time.After(d):
 	}
 }
@@ -96,7 +96,7 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done boo
 	}
 	w := asks.Windows[len(asks.Windows)-1]
 	last := state.Window{Ino: lcfs.Ino(w.Ino), Index: w.Index}
-	before, term := int64(math.MaxInt64), c.k.term
+	before, term := int64(math.MaxInt64), c.m.term
 	moved := time.Now()
 	for asked := moved; !done && time.Since(moved) < compactLate && !term.Over(); c.pause(goneEvery) {
 		live := int64(0)
@@ -114,7 +114,7 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done boo
 			c.demand.nears(now)
 		} else if now.Sub(asked) > askAgain {
 			asked = now
-			c.k.mounts.Compact(c.windows(chunks))
+			c.m.mounts.Compact(c.windows(chunks))
 		}
 		before = live
 	}
@@ -132,7 +132,7 @@ const moveMargin = 4 << 20
 // roomToMove returns how many live bytes fit into a new chunk, which may use the space reserved for
 // compaction.
 func (c *compactor) roomToMove() int64 {
-	return freeOnEach(c.k.candidatesFor(&wire.OpenChunk{Compact: true}), c.k.term.Cluster().Settings.Replicas) -
+	return freeOnEach(c.m.candidatesFor(&wire.OpenChunk{Compact: true}), c.m.term.Cluster().Settings.Replicas) -
 		moveMargin
 }
 
@@ -148,10 +148,10 @@ func freeOnEach(candidates []placement.Server, replicas uint8) int64 {
 // lacksSpace reports whether any server is nearly full, or the cluster is low on space for new
 // chunks.
 func (c *compactor) lacksSpace() bool {
-	if c.k.LowOnSpace() {
+	if c.m.LowOnSpace() {
 		return true
 	}
-	for _, s := range c.k.servers.ListServers() {
+	for _, s := range c.m.servers.ListServers() {
 		if s.Here && s.Usage != nil && s.Usage.Free < s.Usage.Capacity/littleFree {
 			return true
 		}
@@ -166,21 +166,21 @@ const deadPages, noPages = 8, 100
 // mostlyDead scans the next pages and returns the closed chunks with the most garbage. A chunk
 // needs half garbage to qualify, or a tenth if space is tight. It does not qualify if snapshots
 // would keep its live bytes in place anyway: see pins.
-func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
-	k := d.c.k
+func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
+	m := d.c.m
 	if tight != d.tight || d.over() {
-		k.term.View(func(v *state.View) { d.chunkScan = withDead(v, tight) })
+		m.term.View(func(v *state.View) { d.chunkScan = withDead(v, tight) })
 		d.tight, d.pinned = tight, 0
 	}
 	var best []*state.Chunk
 	d.live = lcfs.MaxChunkSize
-	pins, room := k.pins(), int64(lcfs.MaxChunkSize)
+	pins, room := m.pins(), int64(lcfs.MaxChunkSize)
 	if tight {
 		room = d.c.roomToMove()
 	}
-	for n := 0; !d.over() && (n < deadPages || len(best) == 0 && n < noPages) && !k.term.Over(); n++ {
+	for n := 0; !d.over() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
 		var page []state.Chunk
-		k.term.View(func(v *state.View) { page, _ = d.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = d.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
 			if _, asked := but[c.ID]; asked || !worthwhile(c, tight) || c.Live > room {
@@ -194,11 +194,11 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 		}
 	}
 	if d.over() {
-		k.pinned.Store(d.pinned)
+		m.pinned.Store(d.pinned)
 	}
 	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(b.Dead(), a.Dead()) })
 	most := maxCompact
-	if k.LowOnSpace() && len(best) > 0 { // only an emptied chunk makes room for the next
+	if m.LowOnSpace() && len(best) > 0 { // only an emptied chunk makes room for the next
 		most, d.live = 1, best[0].Live
 	}
 	for _, c := range best[:min(len(best), most)] {
@@ -207,8 +207,8 @@ func (d *deadTour) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	return ids
 }
 
-// deadTour is a scan of the chunks with garbage.
-type deadTour struct {
+// deadScan is a scan of the chunks with garbage.
+type deadScan struct {
 	chunkScan
 	c      *compactor
 	tight  bool
@@ -232,14 +232,14 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 		in[id] = true
 	}
 	indexed := false
-	c.k.term.View(func(v *state.View) { indexed = state.Indexed(v) })
+	c.m.term.View(func(v *state.View) { indexed = state.Indexed(v) })
 	if !indexed {
 		asks.Windows = c.search(in)
 		return asks
 	}
 	uses := map[state.Window]bool{}
 	for _, id := range chunks {
-		c.k.term.View(func(v *state.View) {
+		c.m.term.View(func(v *state.View) {
 			for _, w := range state.WindowsUsingChunk(v, id, state.Window{}, maxWindows-len(uses)) {
 				uses[w] = true
 			}
@@ -257,8 +257,8 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 // search scans all extents once, a page at a time, for the windows that use the given chunks.
 func (c *compactor) search(in map[lcfs.ChunkID]bool) (windows []*wire.WindowRef) {
 	var from meta.ExtentKey
-	for more := true; more && len(windows) < maxWindows && !c.k.term.Over(); {
-		c.k.term.View(func(v *state.View) {
+	for more := true; more && len(windows) < maxWindows && !c.m.term.Over(); {
+		c.m.term.View(func(v *state.View) {
 			from, more = v.EachExtent(from, func(ino lcfs.Ino, off int64, chunk lcfs.ChunkID) {
 				index := uint32(off / lcfs.WindowSize)
 				if n := len(windows); in[chunk] && (n == 0 || windows[n-1].Ino != uint64(ino) ||

@@ -54,14 +54,14 @@ func (c *compactor) makesRoom() bool {
 	case c.refused <- struct{}{}:
 	default:
 	}
-	c.k.term.Wake()
+	c.m.term.Wake()
 	var free uint64
-	for _, s := range c.k.servers.ListServers() {
+	for _, s := range c.m.servers.ListServers() {
 		if s.Here && s.Usage != nil {
 			free += s.Usage.Free
 		}
 	}
-	return c.demand.hopes(free, c.k.Erasing() || c.gain.enough(c), time.Now())
+	return c.demand.hopes(free, c.m.Erasing() || c.gain.enough(c), time.Now())
 }
 
 // gain caches whether compaction can make room for a new chunk.
@@ -77,7 +77,7 @@ func (g *gain) enough(c *compactor) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if began := time.Now(); began.After(g.until) {
-		free := freeOnEach(c.k.Candidates(), c.k.term.Cluster().Settings.MinReplicas)
+		free := freeOnEach(c.m.Candidates(), c.m.term.Cluster().Settings.MinReplicas)
 		g.yes = c.canGain(lcfs.MaxChunkSize - free)
 		g.until = time.Now().Add(lookShare * time.Since(began))
 	}
@@ -87,12 +87,12 @@ func (g *gain) enough(c *compactor) bool {
 // canGain reports whether compaction can free this many bytes. That takes enough garbage in
 // compactable chunks, and room for the live bytes of one of them to start with.
 func (c *compactor) canGain(bytes int64) bool {
-	k, t := c.k, chunkScan{}
-	k.term.View(func(v *state.View) { t = withDead(v, true) })
-	pins, room, begins := k.pins(), c.roomToMove(), false
-	for n := 0; n < noPages && !t.over() && !k.term.Over(); n++ {
+	m, t := c.m, chunkScan{}
+	m.term.View(func(v *state.View) { t = withDead(v, true) })
+	pins, room, begins := m.pins(), c.roomToMove(), false
+	for n := 0; n < noPages && !t.over() && !m.term.Over(); n++ {
 		var page []state.Chunk
-		k.term.View(func(v *state.View) { page, _ = t.next(v, term.PageSize) })
+		m.term.View(func(v *state.View) { page, _ = t.next(v, term.PageSize) })
 		for i := range page {
 			chunk := &page[i]
 			if wins, _ := pins.wins(chunk, true); wins && worthwhile(chunk, true) {

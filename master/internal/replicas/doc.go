@@ -4,9 +4,10 @@
 //   - place.go collects the candidates for a new chunk; package placement chooses among them.
 //   - work.go finalizes and verifies the replicas of closed chunks, and erases garbage.
 //   - repair.go copies chunks that have too few replicas. backlog.go counts the pending repairs and
-//     why they wait; pace.go measures the copy rate.
+//     why they wait; copyrate.go measures the copy rate.
 //   - trim.go erases surplus replicas.
-//   - balance.go moves chunks from full servers to emptier ones, until even.go calls them even.
+//   - balance.go moves chunks from full servers to emptier ones, until their fill levels are close
+//     (serverfill.go).
 //   - drain.go moves all chunks off a server that is to leave.
 //   - compact.go asks mounts to compact chunks that are mostly garbage.
 //   - room.go has snapshots dropped when disks run full.

@@ -13,35 +13,35 @@ import (
 
 // DrainServer has all chunks of a server copied to other servers, and sends the progress. It
 // returns when no chunk needs the server any more.
-func (k *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
+func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
-	k.mu.Lock()
-	busy := k.draining != ""
+	m.mu.Lock()
+	busy := m.draining != ""
 	if !busy {
-		k.draining = id
+		m.draining = id
 	}
-	k.mu.Unlock()
+	m.mu.Unlock()
 	if busy {
 		return lcfs.Errorf(op, lcfs.Busy, "a server is being drained already")
 	}
 	defer func() {
-		k.mu.Lock()
-		k.draining = ""
-		k.mu.Unlock()
-		k.term.Wake()
+		m.mu.Lock()
+		m.draining = ""
+		m.mu.Unlock()
+		m.term.Wake()
 	}()
-	d := &emptying{k: k, id: id, proven: map[placed]struct{}{}}
+	d := &drain{m: m, id: id, proven: map[placed]struct{}{}}
 	var cancel context.CancelFunc
-	d.ctx, cancel = context.WithCancel(k.term.Context())
+	d.ctx, cancel = context.WithCancel(m.term.Context())
 	defer cancel()
-	k.term.Go(d.prove)
+	m.term.Go(d.prove)
 	for empty := 0; ; {
 		began := time.Now()
 		// The server must be seen empty twice: by then a chunk that was being placed when the drain
 		// began is in the state.
-		wanted := int(k.term.Cluster().Settings.Replicas)
+		wanted := int(m.term.Cluster().Settings.Replicas)
 		others := 0 // counted from the state: they may not have attached to a new leader yet
-		k.term.View(func(v *state.View) {
+		m.term.View(func(v *state.View) {
 			for _, s := range v.Servers() {
 				if s.Role == lcfs.RoleChunkserver && s.State == state.ServerAlive && s.ID != id {
 					others++
@@ -64,12 +64,12 @@ func (k *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		if err := send(&wire.DrainProgress{Left: left}); err != nil {
 			return err
 		}
-		k.term.Wake()
+		m.term.Wake()
 		select {
 		case <-time.After(max(progressEvery, lookShare*time.Since(began))):
 		case <-ctx.Done():
 			return lcfs.E(op, lcfs.KindOf(ctx.Err()), ctx.Err())
-		case <-k.term.Done():
+		case <-m.term.Done():
 			return lcfs.Errorf(op, lcfs.Unavailable, "another master leads now")
 		}
 	}
@@ -82,9 +82,9 @@ const (
 	lookShare = 5
 )
 
-// emptying is the drain of one chunkserver.
-type emptying struct {
-	k   *Manager
+// drain is the drain of one chunkserver.
+type drain struct {
+	m   *Manager
 	id  lcfs.ServerID
 	ctx context.Context // ends with the drain
 
@@ -99,12 +99,12 @@ type placed struct {
 }
 
 // each calls f for every chunk on the server, with its good replicas on other live servers.
-func (d *emptying) each(f func(c *state.Chunk, good []state.Replica)) {
+func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
 	for after, more := lcfs.ChunkID(0), true; more && d.ctx.Err() == nil; {
 		var page []state.Chunk
 		alive := map[lcfs.ServerID]bool{}
-		streams := d.k.servers.Streams()
-		d.k.term.View(func(v *state.View) {
+		streams := d.m.servers.Streams()
+		d.m.term.View(func(v *state.View) {
 			page = v.ChunksOn(d.id, after, term.PageSize)
 			for _, s := range v.Servers() {
 				alive[s.ID] = s.ID != d.id && s.State == state.ServerAlive && streams[s.ID] != nil
@@ -127,7 +127,7 @@ func (d *emptying) each(f func(c *state.Chunk, good []state.Replica)) {
 
 // needing counts the chunks with fewer proven replicas on other servers than wanted. It closes the
 // open ones.
-func (d *emptying) needing(wanted int) (n uint64) {
+func (d *drain) needing(wanted int) (n uint64) {
 	d.each(func(c *state.Chunk, good []state.Replica) {
 		proven := 0
 		for _, p := range good {
@@ -140,11 +140,11 @@ func (d *emptying) needing(wanted int) (n uint64) {
 		}
 		n++
 		if c.State == state.ChunkOpen {
-			if _, err := d.k.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
-				d.k.log.Warn("chunk on a server that is to leave not closed", "chunk", c.ID, "err", err)
+			if _, err := d.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
+				d.m.log.Warn("chunk on a server that is to leave not closed", "chunk", c.ID, "err", err)
 			}
 		} else if len(good) < wanted {
-			d.k.CheckSoon(c.ID)
+			d.m.CheckSoon(c.ID)
 		}
 	})
 	return n
@@ -153,11 +153,11 @@ func (d *emptying) needing(wanted int) (n uint64) {
 // prove has the other servers show that their disks hold the chunks as committed, until the drain
 // ends. Each server proves about one replica at a time. The proof is needed because a replica that
 // is GOOD in the state may have rotted since it was last read.
-func (d *emptying) prove() {
+func (d *drain) prove() {
 	for d.ctx.Err() == nil {
 		began, idle := time.Now(), true
 		var running sync.WaitGroup
-		slots := make(chan struct{}, max(len(d.k.servers.Streams()), 1))
+		slots := make(chan struct{}, max(len(d.m.servers.Streams()), 1))
 		d.each(func(c *state.Chunk, good []state.Replica) {
 			for _, p := range good {
 				if c.State != state.ChunkClosed || d.isProven(c, p) {
@@ -183,12 +183,12 @@ func (d *emptying) prove() {
 	}
 }
 
-func (d *emptying) proveOne(c *state.Chunk, p state.Replica) {
+func (d *drain) proveOne(c *state.Chunk, p state.Replica) {
 	if d.ctx.Err() != nil {
 		return
 	}
-	if err := d.k.servers.Prove(c, p, wire.LeavesProven); err != nil {
-		d.k.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
+	if err := d.m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+		d.m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
 		return
 	}
 	d.mu.Lock()
@@ -196,7 +196,7 @@ func (d *emptying) proveOne(c *state.Chunk, p state.Replica) {
 	d.proven[placed{c.ID, p}] = struct{}{}
 }
 
-func (d *emptying) isProven(c *state.Chunk, p state.Replica) bool {
+func (d *drain) isProven(c *state.Chunk, p state.Replica) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, ok := d.proven[placed{c.ID, p}]

@@ -22,11 +22,11 @@ const attachAfter = 8 * time.Second
 func keptFree(capacity uint64) int64 { return int64(min(2*lcfs.MaxChunkSize, capacity/16)) }
 
 // ReportFailures records in d the servers on which a mount's chunk has failed, and has them probed.
-func (k *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
-	k.servers.Suspect(servers)
+func (m *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
+	m.servers.Suspect(servers)
 	var row state.Chunk
-	k.term.View(func(v *state.View) { row, _ = v.Chunk(chunk) })
-	known := k.servers.ListServers()
+	m.term.View(func(v *state.View) { row, _ = v.Chunk(chunk) })
+	known := m.servers.ListServers()
 	for _, id := range servers {
 		if _, ok := known[lcfs.ServerID(id)]; ok {
 			d.Failed(time.Now(), lcfs.ServerID(id), time.Unix(0, row.Changed))
@@ -40,55 +40,55 @@ func (k *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placem
 // so that the retries end. OpenChunk blocks for at most a second, and only if o avoids servers.
 // Kinds: Busy if there are too few servers, or space is being freed; NoSpace if the servers are
 // full.
-func (k *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
+func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
 	const op = "open chunk"
 	if len(o.Salt) != 16 || len(o.Vid) != 16 || o.Suite > 255 {
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "salt of %d bytes, volume of %d, suite %d", len(o.Salt), len(o.Vid),
 			o.Suite)
 	}
-	k.servers.Suspect(o.Avoid)
-	s := k.term.Cluster().Settings
+	m.servers.Suspect(o.Avoid)
+	s := m.term.Cluster().Settings
 	wish := placement.Wish{Replicas: int(s.Replicas), Least: int(s.MinReplicas), Size: lcfs.MaxChunkSize}
-	if n := k.compactor.moving.Load(); o.Compact && n > 0 {
+	if n := m.compactor.moving.Load(); o.Compact && n > 0 {
 		wish.Size = min(wish.Size, n+moveMargin)
 	}
-	candidates := k.candidatesFor(o)
-	if len(candidates) < wish.Replicas && k.awaitsServers() {
+	candidates := m.candidatesFor(o)
+	if len(candidates) < wish.Replicas && m.awaitsServers() {
 		return nil, lcfs.Errorf(op, lcfs.Busy, "%d chunkservers have found the new leader, others are on their way",
 			len(candidates))
 	}
-	k.applyDoubts(candidates, o.Avoid, d, wish)
+	m.applyDoubts(candidates, o.Avoid, d, wish)
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid)}
-	if err := k.choose(open, o, candidates, wish); err != nil {
-		return nil, k.refusal(op, err)
+	if err := m.choose(open, o, candidates, wish); err != nil {
+		return nil, m.refusal(op, err)
 	}
 	return open, nil
 }
 
 // choose sets the servers of a chunk. It takes only the doubts from doubted, and reads the free
 // space again: other chunks may have taken it meanwhile.
-func (k *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
+func (m *Manager) choose(open *state.OpenChunk, o *wire.OpenChunk, doubted []placement.Server,
 	wish placement.Wish) (err error) {
 	doubts := make(map[lcfs.ServerID]placement.Doubt, len(doubted))
 	for i := range doubted {
 		doubts[doubted[i].ID] = doubted[i].Doubt
 	}
-	k.opened.choosing.Lock()
-	defer k.opened.choosing.Unlock()
-	candidates := k.candidatesFor(o)
+	m.opened.choosing.Lock()
+	defer m.opened.choosing.Unlock()
+	candidates := m.candidatesFor(o)
 	for i := range candidates {
 		c := &candidates[i]
 		c.Doubt = max(c.Doubt, doubts[c.ID])
 	}
 	if open.Servers, err = placement.Choose(candidates, wish, rand.Uint64()); err == nil {
-		k.opened.add(open, o.Compact)
+		m.opened.add(open, o.Compact)
 	}
 	return err
 }
 
 // candidatesFor returns the candidates, each with the free space that this chunk may use.
-func (k *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
-	candidates := k.Candidates()
+func (m *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
+	candidates := m.Candidates()
 	if o.Compact { // compaction frees more than it takes
 		for i := range candidates {
 			candidates[i].Free += candidates[i].Kept
@@ -98,7 +98,7 @@ func (k *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
 }
 
 // applyDoubts sets the doubts of the candidates that the mount avoids or shuns.
-func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *placement.Doubts, wish placement.Wish) {
+func (m *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *placement.Doubts, wish placement.Wish) {
 	if len(avoid) == 0 {
 		return
 	}
@@ -122,7 +122,7 @@ func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *
 	for i := range candidates {
 		if c := &candidates[i]; c.Doubt == placement.Avoided || c.Doubt == placement.Shunned {
 			probes.Go(func() {
-				if err := k.servers.PingServer(c.ID); err != nil {
+				if err := m.servers.PingServer(c.ID); err != nil {
 					c.Doubt = placement.Suspect
 				}
 			})
@@ -133,13 +133,13 @@ func (k *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *
 
 // awaitsServers reports whether the term has just begun and chunkservers have yet to attach.
 // Without them a chunk would have too few replicas from the start.
-func (k *Manager) awaitsServers() bool {
-	if k.term.Now().Sub(k.term.Began) > attachAfter {
+func (m *Manager) awaitsServers() bool {
+	if m.term.Now().Sub(m.term.Began) > attachAfter {
 		return false
 	}
 	var rows []state.Server
-	k.term.View(func(v *state.View) { rows = v.Servers() })
-	known := k.servers.ListServers()
+	m.term.View(func(v *state.View) { rows = v.Servers() })
+	known := m.servers.ListServers()
 	return slices.ContainsFunc(rows, func(row state.Server) bool {
 		return row.Role == lcfs.RoleChunkserver && row.State == state.ServerAlive && !known[row.ID].Attached
 	})
@@ -149,19 +149,19 @@ func (k *Manager) awaitsServers() bool {
 // server reports its free space up to a second late, so Candidates subtracts the bytes written
 // since, the copies under way, and the possible growth of open chunks. It reads a limited number of
 // open chunks, as it runs for each new chunk.
-func (k *Manager) Candidates() []placement.Server {
+func (m *Manager) Candidates() []placement.Server {
 	var rows []state.Server
 	var open map[lcfs.ServerID]int
 	var promised map[lcfs.ServerID]int64
 	// before the state is read, so that no write is missed in between
-	known, draining := k.servers.ListServers(), k.Draining()
-	written, streams := map[lcfs.ServerID]int64{}, k.servers.Streams()
-	k.term.View(func(v *state.View) {
+	known, draining := m.servers.ListServers(), m.Draining()
+	written, streams := map[lcfs.ServerID]int64{}, m.servers.Streams()
+	m.term.View(func(v *state.View) {
 		rows = v.Servers()
 		for _, row := range rows {
 			written[row.ID] = v.Written(row.ID) - known[row.ID].Written
 		}
-		promised, open = k.opened.promised(v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList))
+		promised, open = m.opened.promised(v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList))
 	})
 	var out []placement.Server
 	for _, row := range rows {
@@ -192,9 +192,9 @@ func (k *Manager) Candidates() []placement.Server {
 }
 
 // StatFS returns the cluster's capacity and free space, in bytes of file content.
-func (k *Manager) StatFS() *wire.StatFSReply {
+func (m *Manager) StatFS() *wire.StatFSReply {
 	r := &wire.StatFSReply{}
-	k.term.View(func(v *state.View) {
+	m.term.View(func(v *state.View) {
 		n := v.Counters()
 		r.Inodes = n.Inodes
 		for _, s := range v.Snapshots() {
@@ -204,7 +204,7 @@ func (k *Manager) StatFS() *wire.StatFSReply {
 		}
 	})
 	alive := 0
-	for _, s := range k.servers.ListServers() {
+	for _, s := range m.servers.ListServers() {
 		if s.Here && s.Usage != nil {
 			alive++
 			r.Capacity += s.Usage.Capacity
@@ -212,7 +212,7 @@ func (k *Manager) StatFS() *wire.StatFSReply {
 			r.Available += uint64(max(0, int64(s.Usage.Free)-keptFree(s.Usage.Capacity)))
 		}
 	}
-	if copies := uint64(min(alive, int(k.term.Cluster().Settings.Replicas))); copies > 1 {
+	if copies := uint64(min(alive, int(m.term.Cluster().Settings.Replicas))); copies > 1 {
 		r.Capacity /= copies
 		r.Free /= copies
 		r.Available /= copies

@@ -23,7 +23,7 @@ const (
 
 const (
 	repairPage = 1000            // chunks examined in one round
-	tourPause  = 5 * time.Minute // between scans while the counters show no work
+	scanPause  = 5 * time.Minute // between scans while the counters show no work
 	idlePause  = 5 * time.Second // between scans while there is work, but none can be done now
 	maxCopies  = 8               // most copies under way to one chunkserver
 	maxShort   = 1 << 20         // most chunks whose waiting time is tracked; further ones wait anew
@@ -38,8 +38,8 @@ const (
 // It scans such chunks a page at a time, as long as the state's counters show any. It examines the
 // chunks passed to CheckSoon first.
 type repair struct {
-	k       *Manager
-	tour    chunkScan
+	m       *Manager
+	scan    chunkScan
 	rested  time.Time // when the last scan ended
 	acted   bool      // this scan has placed a replica or closed a chunk
 	found   *Backlog  // the backlog found by this scan
@@ -84,26 +84,26 @@ func (w *shortage) failures(c *state.Chunk) (n int) {
 	return n
 }
 
-func newRepair(k *Manager) *repair {
-	return &repair{k: k, found: newMissing(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
+func newRepair(m *Manager) *repair {
+	return &repair{m: m, found: newBacklog(), short: map[lcfs.ChunkID]*shortage{}, damaged: map[lcfs.ChunkID]int{}}
 }
 
 // CheckSoon makes repair examine a chunk in its next round.
-func (k *Manager) CheckSoon(id lcfs.ChunkID) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.urgent) < maxUrgent { // the scan will find the rest
-		k.urgent[id] = struct{}{}
+func (m *Manager) CheckSoon(id lcfs.ChunkID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.urgent) < maxUrgent { // the scan will find the rest
+		m.urgent[id] = struct{}{}
 	}
 }
 
 func (r *repair) round() {
-	k := r.k
-	r.candidates, r.streams, r.alive = k.Candidates(), k.servers.Streams(), map[lcfs.ServerID]bool{}
-	r.replicas = int(k.term.Cluster().Settings.Replicas)
+	m := r.m
+	r.candidates, r.streams, r.alive = m.Candidates(), m.servers.Streams(), map[lcfs.ServerID]bool{}
+	r.replicas = int(m.term.Cluster().Settings.Replicas)
 	before := r.wanted
 	if r.wanted = max(1, min(r.replicas, len(r.candidates))); r.wanted > before {
-		r.grown = k.term.Now()
+		r.grown = m.term.Now()
 	}
 	for i := range r.candidates {
 		if c := &r.candidates[i]; c.Doubt == placement.Shunned {
@@ -111,31 +111,31 @@ func (r *repair) round() {
 			c.Doubt = placement.Suspect
 		}
 	}
-	k.mu.Lock()
-	urgent := k.urgent
-	k.urgent = map[lcfs.ChunkID]struct{}{}
-	r.leaving = k.draining
-	k.mu.Unlock()
+	m.mu.Lock()
+	urgent := m.urgent
+	m.urgent = map[lcfs.ChunkID]struct{}{}
+	r.leaving = m.draining
+	m.mu.Unlock()
 	var first, page []state.Chunk
 	var list reason
-	k.term.View(func(v *state.View) {
+	m.term.View(func(v *state.View) {
 		for _, s := range v.Servers() {
 			r.alive[s.ID] = s.State == state.ServerAlive
 		}
 		n := v.Counters()
-		if r.tour.over() && r.due(&n) {
-			r.tour = r.wanting(v)
+		if r.scan.over() && r.due(&n) {
+			r.scan = r.wanting(v)
 			r.rested = time.Time{}
 			r.number++
 		}
-		if !r.tour.over() {
-			page, list = r.tour.next(v, repairPage)
+		if !r.scan.over() {
+			page, list = r.scan.next(v, repairPage)
 		} else if _, under := n.Healthy(uint8(r.wanted)); under == 0 && r.leaving == "" {
-			k.missing.Store(newMissing())
+			m.backlog.Store(newBacklog())
 		}
 	})
 	for id := range urgent {
-		k.term.View(func(v *state.View) {
+		m.term.View(func(v *state.View) {
 			if c, ok := v.Chunk(id); ok {
 				first = append(first, c)
 			} else {
@@ -153,16 +153,16 @@ func (r *repair) round() {
 			r.found.count(r, &page[i], why)
 		}
 	}
-	if !r.tour.over() {
-		k.term.Wake()
+	if !r.scan.over() {
+		m.term.Wake()
 	} else if r.rested.IsZero() {
 		r.rested = time.Now()
-		k.missing.Store(r.found)
-		r.found = newMissing()
+		m.backlog.Store(r.found)
+		r.found = newBacklog()
 		maps.DeleteFunc(r.short, func(_ lcfs.ChunkID, w *shortage) bool { return w.met != r.number })
 		maps.DeleteFunc(r.damaged, func(_ lcfs.ChunkID, met int) bool { return met != r.number })
 	}
-	k.damaged.Store(int64(len(r.damaged)))
+	m.damaged.Store(int64(len(r.damaged)))
 }
 
 // due reports whether it is time for another scan.
@@ -173,7 +173,7 @@ func (r *repair) due(n *state.Counters) bool {
 		over, _ = n.Healthy(uint8(r.replicas + 1))
 	}
 	rested, now := time.Since(r.rested), situation{n.Chunks, r.replicas, r.wanted}
-	due := rested > tourPause || (under+over+r.copying > 0 || r.leaving != "") &&
+	due := rested > scanPause || (under+over+r.copying > 0 || r.leaving != "") &&
 		(r.acted || now != r.seen || rested > idlePause)
 	if due {
 		r.acted, r.seen, r.copying = false, now, 0
@@ -200,7 +200,7 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 	}
 	w := r.short[c.ID]
 	_, known := r.damaged[c.ID]
-	if !known && (copying || w != nil && w.failures(c) == 0 && r.k.term.Now().Sub(w.since) < compareFor) {
+	if !known && (copying || w != nil && w.failures(c) == 0 && r.m.term.Now().Sub(w.since) < compareFor) {
 		return Compare
 	}
 	r.damaged[c.ID] = r.number
@@ -227,29 +227,29 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 			}
 		}
 	}
-	if r.outgrown(c, live, r.k.term.Now()) {
+	if r.outgrown(c, live, r.m.term.Now()) {
 		r.acted = true // the mount continues in another chunk, and this one gets copied
-		if _, err := r.k.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
-			r.k.log.Warn("chunk with few replicas not closed", "chunk", c.ID, "err", err)
+		if _, err := r.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
+			r.m.log.Warn("chunk with few replicas not closed", "chunk", c.ID, "err", err)
 		}
 		return Nothing
 	}
 	if c.State != state.ChunkClosed || live >= r.wanted {
 		delete(r.short, c.ID)
 		if c.State == state.ChunkClosed && (live > r.replicas || live == r.replicas && stale > 0) {
-			r.k.trims.offer(c.ID)
+			r.m.trims.offer(c.ID)
 		}
 		return Nothing
 	}
 	w := r.short[c.ID]
 	if w == nil {
-		w = &shortage{since: r.k.term.Now(), tried: map[lcfs.ServerID]int{}}
+		w = &shortage{since: r.m.term.Now(), tried: map[lcfs.ServerID]int{}}
 		if len(r.short) < maxShort {
 			r.short[c.ID] = w
 		}
 	}
 	w.met = r.number
-	if r.needsRedo(c) && (!r.finish(c) || r.k.term.Now().Sub(w.since) < RepairDelay) {
+	if r.needsRedo(c) && (!r.finish(c) || r.m.term.Now().Sub(w.since) < RepairDelay) {
 		return Nothing
 	}
 	now := time.Now()
@@ -351,7 +351,7 @@ func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, o
 	} else if !readable {
 		return Source, false
 	}
-	if until := w.since.Add(RepairDelay); err != nil && away != "" && live > 1 && r.k.term.Now().Before(until) {
+	if until := w.since.Add(RepairDelay); err != nil && away != "" && live > 1 && r.m.term.Now().Before(until) {
 		r.found.Server, r.found.Until = away, until
 		return Return, false
 	}
@@ -370,11 +370,11 @@ func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, o
 	if live <= 1 {
 		r.risky = time.Now()
 	}
-	if _, err := r.k.term.Propose(&state.AddReplica{Chunk: c.ID, Server: target[0]}); err != nil {
-		r.k.log.Warn("no new replica placed", "chunk", c.ID, "server", target[0], "err", err)
+	if _, err := r.m.term.Propose(&state.AddReplica{Chunk: c.ID, Server: target[0]}); err != nil {
+		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", target[0], "err", err)
 		return Nothing, false
 	}
-	r.k.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
+	r.m.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
 	p := c.Replica(target[0])
 	if p == nil || p.State != state.ReplicaCopying {
 		return Nothing, false

@@ -20,30 +20,30 @@ func spare(capacity uint64) int64 {
 
 // LowOnSpace reports whether so many chunkservers are nearly full that new chunks could soon get
 // fewer replicas than wanted, or none.
-func (k *Manager) LowOnSpace() bool {
-	known := k.servers.ListServers()
+func (m *Manager) LowOnSpace() bool {
+	known := m.servers.ListServers()
 	full, others := 0, 0
-	for _, s := range k.Candidates() {
+	for _, s := range m.Candidates() {
 		if u := known[s.ID].Usage; u != nil && s.Free < spare(u.Capacity) {
 			full++
 		} else {
 			others++
 		}
 	}
-	return full > 0 && others < int(k.term.Cluster().Settings.Replicas)
+	return full > 0 && others < int(m.term.Cluster().Settings.Replicas)
 }
 
 // Erasing reports whether any attached chunkserver still has replicas to erase.
-func (k *Manager) Erasing() (yes bool) {
-	for id := range k.servers.Streams() {
-		k.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
+func (m *Manager) Erasing() (yes bool) {
+	for id := range m.servers.Streams() {
+		m.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
 	}
 	return yes
 }
 
 // Pinned returns the bytes of garbage in chunks that would be worth compacting without the
 // scheduled snapshots: see pins.
-func (k *Manager) Pinned() int64 { return k.pinned.Load() }
+func (m *Manager) Pinned() int64 { return m.pinned.Load() }
 
 // pins says how snapshots limit compaction. If a chunk was closed before a snapshot was taken, the
 // snapshot has its files, too. Resealing them elsewhere would store them twice as long as the
@@ -58,8 +58,8 @@ func (p pins) wins(c *state.Chunk, tight bool) (now, later bool) {
 	return later && c.Kept == 0 && (!tight || c.Changed > p.goes), later
 }
 
-func (k *Manager) pins() (p pins) {
-	k.term.View(func(v *state.View) {
+func (m *Manager) pins() (p pins) {
+	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if s.Scheduled || s.Going {
 				p.goes = s.Taken
@@ -73,9 +73,9 @@ func (k *Manager) pins() (p pins) {
 
 // refusal turns the error for a new chunk into Busy, which the mount does not pass on to programs,
 // if servers or space may be available soon.
-func (k *Manager) refusal(op string, err error) error {
+func (m *Manager) refusal(op string, err error) error {
 	kind := lcfs.KindOf(err)
-	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (k.compactor.makesRoom() || k.snapshots.Yield()) {
+	if kind == lcfs.Unavailable || kind == lcfs.NoSpace && (m.compactor.makesRoom() || m.snapshots.Yield()) {
 		// the master itself is available: retrying on another stream would not help
 		kind = lcfs.Busy
 	}

@@ -23,7 +23,7 @@ const (
 
 // scrubbing is one run of Scrub.
 type scrubbing struct {
-	k                                 *Manager
+	m                                 *Manager
 	ctx                               context.Context
 	places                            chan struct{}                   // semaphore: one element per read
 	queues                            map[lcfs.ServerID]chan scrubbed // used only by the goroutine that runs all
@@ -36,20 +36,20 @@ type scrubbed struct {
 	replica state.Replica
 }
 
-func newScrubbing(ctx context.Context, k *Manager) *scrubbing {
-	return &scrubbing{k: k, ctx: ctx, places: make(chan struct{}, scrubAtOnce),
+func newScrubbing(ctx context.Context, m *Manager) *scrubbing {
+	return &scrubbing{m: m, ctx: ctx, places: make(chan struct{}, scrubAtOnce),
 		queues: map[lcfs.ServerID]chan scrubbed{}}
 }
 
 // Scrub has all disks of all chunkservers read back their replicas in parallel, and sends the
 // progress. It stops early if ctx or the term ends.
-func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) error) error {
+func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(k.term.Context(), cancel)()
-	s := newScrubbing(ctx, k)
+	defer context.AfterFunc(m.term.Context(), cancel)()
+	s := newScrubbing(ctx, m)
 	var n state.Counters
-	k.term.View(func(v *state.View) { n = v.Counters() })
+	m.term.View(func(v *state.View) { n = v.Counters() })
 	var total uint64
 	for live, chunks := range n.Chunks {
 		total += uint64(live) * chunks
@@ -79,7 +79,7 @@ func (k *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 				return err
 			}
 		case <-done:
-			if k.term.Over() {
+			if m.term.Over() {
 				return lcfs.Errorf("scrub", lcfs.Unavailable, "another master leads now")
 			}
 			return send(progress(true))
@@ -93,7 +93,7 @@ func (s *scrubbing) all() {
 	defer s.end()
 	for after, more := lcfs.ChunkID(0), true; more && s.ctx.Err() == nil; {
 		var page []state.Chunk
-		s.k.term.View(func(v *state.View) { page = v.Chunks(after, term.PageSize) })
+		s.m.term.View(func(v *state.View) { page = v.Chunks(after, term.PageSize) })
 		more = len(page) == term.PageSize
 		for _, c := range page {
 			after = c.ID
@@ -116,7 +116,7 @@ func (s *scrubbing) queue(id lcfs.ServerID) chan<- scrubbed {
 	if q == nil {
 		q = make(chan scrubbed, scrubQueue)
 		s.queues[id] = q
-		disks := min(max(s.k.servers.ListServers()[id].Usage.GetDisks(), 1), scrubQueue)
+		disks := min(max(s.m.servers.ListServers()[id].Usage.GetDisks(), 1), scrubQueue)
 		for range scrubPerDisk * disks {
 			s.readers.Go(func() { s.each(q) })
 		}
@@ -144,7 +144,7 @@ func (s *scrubbing) one(r *scrubbed) {
 	if s.ctx.Err() != nil {
 		return
 	}
-	err := s.k.servers.Prove(&r.chunk, r.replica, wire.LeavesAnew)
+	err := s.m.servers.Prove(&r.chunk, r.replica, wire.LeavesAnew)
 	kind := lcfs.KindOf(err)
 	switch {
 	case err == nil:
@@ -153,7 +153,7 @@ func (s *scrubbing) one(r *scrubbed) {
 		s.damaged.Add(1)
 	default:
 		var now state.Chunk
-		s.k.term.View(func(v *state.View) { now, _ = v.Chunk(r.chunk.ID) })
+		s.m.term.View(func(v *state.View) { now, _ = v.Chunk(r.chunk.ID) })
 		if p := now.Replica(r.replica.Server); p == nil || *p != r.replica {
 			return // erased or replaced meanwhile
 		} else if kind == lcfs.NotFound {

@@ -23,14 +23,14 @@ func (t trims) offer(id lcfs.ChunkID) {
 }
 
 // trim erases surplus replicas until the term ends.
-func (k *Manager) trim() {
+func (m *Manager) trim() {
 	for {
 		select {
-		case <-k.term.Done():
+		case <-m.term.Done():
 			return
-		case id := <-k.trims:
-			if err := k.trimOne(id); err != nil && !k.term.Over() {
-				k.log.Warn("surplus replica stays", "chunk", id, "err", err)
+		case id := <-m.trims:
+			if err := m.trimOne(id); err != nil && !m.term.Over() {
+				m.log.Warn("surplus replica stays", "chunk", id, "err", err)
 			}
 		}
 	}
@@ -39,23 +39,23 @@ func (k *Manager) trim() {
 // trimOne erases one replica of a chunk, once the wanted number of other servers have proven in
 // this term that their disks hold the committed root. Without those proofs the state refuses the
 // command.
-func (k *Manager) trimOne(id lcfs.ChunkID) error {
+func (m *Manager) trimOne(id lcfs.ChunkID) error {
 	var c state.Chunk
-	k.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
-	victim, proven := k.surplus(&c, k.zones(), int(k.term.Cluster().Settings.Replicas))
+	m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
+	victim, proven := m.surplus(&c, m.zones(), int(m.term.Cluster().Settings.Replicas))
 	if victim == nil {
 		return nil
 	}
-	_, err := k.term.Propose(&state.EraseReplica{Chunk: c.ID, Server: victim.Server, Epoch: victim.Epoch,
+	_, err := m.term.Propose(&state.EraseReplica{Chunk: c.ID, Server: victim.Server, Epoch: victim.Epoch,
 		Proven: proven})
-	k.term.Wake()
+	m.term.Wake()
 	return err
 }
 
 // zones returns the zone of each live server.
-func (k *Manager) zones() map[lcfs.ServerID]string {
+func (m *Manager) zones() map[lcfs.ServerID]string {
 	zones := map[lcfs.ServerID]string{}
-	k.term.View(func(v *state.View) {
+	m.term.View(func(v *state.View) {
 		for _, s := range v.Servers() {
 			if s.State == state.ServerAlive {
 				zones[s.ID] = s.Zone
@@ -66,26 +66,26 @@ func (k *Manager) zones() map[lcfs.ServerID]string {
 }
 
 // origin returns the server that a chunk is moving away from, or "".
-func (k *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
-	from, _ := k.origins.Load(id)
+func (m *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
+	from, _ := m.origins.Load(id)
 	s, _ := from.(lcfs.ServerID)
 	return s
 }
 
 // surplus returns a surplus replica, or nil, and the servers that have proven that they hold the
 // chunk. alive maps the live servers to their zones.
-func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
+func (m *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
 	wanted int) (*state.Replica, []lcfs.ServerID) {
-	victim, others := k.leastNeeded(c, alive, k.origin(c.ID))
+	victim, others := m.leastNeeded(c, alive, m.origin(c.ID))
 	if victim == nil || c.State != state.ChunkClosed || len(others) < wanted {
 		return nil, nil
 	}
 	var proven []lcfs.ServerID
 	for _, p := range others {
-		if err := k.servers.Prove(c, p, wire.LeavesProven); err != nil {
-			k.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
+		if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+			m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
 		} else if proven = append(proven, p.Server); len(proven) == wanted {
-			if slices.Contains(proven, k.Draining()) { // a replica on a draining server does not count
+			if slices.Contains(proven, m.Draining()) { // a replica on a draining server does not count
 				return nil, nil
 			}
 			return victim, proven
@@ -97,12 +97,12 @@ func (k *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
 // leastNeeded returns the replica to give up, and the good replicas that would remain. It prefers a
 // STALE replica, then one in the zone with the most replicas, then the one on the server from, then
 // the one on the fullest server. victim is nil if no live server has a replica.
-func (k *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
+func (m *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
 	victim *state.Replica, others []state.Replica) {
 	zones := map[string]int{}
 	full := map[lcfs.ServerID]float64{}
 	var choice []state.Replica
-	known := k.servers.ListServers()
+	known := m.servers.ListServers()
 	for _, p := range c.Replicas {
 		if zone, ok := alive[p.Server]; ok && (p.State == state.ReplicaGood || p.State == state.ReplicaStale) {
 			choice = append(choice, p)

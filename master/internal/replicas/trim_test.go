@@ -28,15 +28,15 @@ func (h honest) Prove(*state.Chunk, state.Replica, uint32) error { return nil }
 // TestTrimWhileDraining: what a server has that is to leave does not make another's replica
 // superfluous.
 func TestTrimWhileDraining(t *testing.T) {
-	k := &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"cs-0": 100, "cs-1": 0}}}
+	m := &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"cs-0": 100, "cs-1": 0}}}
 	c := &state.Chunk{State: state.ChunkClosed, Replicas: []state.Replica{
 		{Server: "cs-0", State: state.ReplicaGood}, {Server: "cs-1", State: state.ReplicaGood}}}
 	alive := map[lcfs.ServerID]string{"cs-0": "", "cs-1": ""}
-	if victim, proven := k.surplus(c, alive, 1); victim == nil || victim.Server != "cs-1" || len(proven) != 1 {
+	if victim, proven := m.surplus(c, alive, 1); victim == nil || victim.Server != "cs-1" || len(proven) != 1 {
 		t.Fatalf("%v is not needed, as %v have it: want the one without room", victim, proven)
 	}
-	k.draining = "cs-0"
-	if victim, proven := k.surplus(c, alive, 1); victim != nil {
+	m.draining = "cs-0"
+	if victim, proven := m.surplus(c, alive, 1); victim != nil {
 		t.Errorf("%v goes, and %v have the chunk", victim, proven)
 	}
 }
@@ -44,7 +44,7 @@ func TestTrimWhileDraining(t *testing.T) {
 // TestWorthMoving: a chunk moves from a full server to an empty one unless another replica would go
 // for it, as where only that keeps it in two zones, or if it is not whole, or mostly dead.
 func TestWorthMoving(t *testing.T) {
-	b := &balance{k: &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"full": 1, "half": 50, "empty": 100}}}}
+	b := &balance{m: &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"full": 1, "half": 50, "empty": 100}}}}
 	chunk := func() *state.Chunk {
 		return &state.Chunk{State: state.ChunkClosed, Length: 100, Synced: 100, Live: 90, Replicas: []state.Replica{
 			{Server: "full", State: state.ReplicaGood}, {Server: "half", State: state.ReplicaGood}}}

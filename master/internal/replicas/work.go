@@ -20,37 +20,37 @@ const (
 // Reconcile runs one round of comparing the wanted replicas with the present ones, and gives the
 // resulting orders. The leader calls it in a loop, so a lost message, a restart or a new leader
 // changes nothing. Calls must not overlap.
-func (k *Manager) Reconcile() {
+func (m *Manager) Reconcile() {
 	busy := false
-	for _, s := range k.servers.Streams() {
+	for _, s := range m.servers.Streams() {
 		busy = busy || s.Copying() > 0
 	}
-	k.pace.note(time.Now(), busy)
-	k.finalize()
-	if now := time.Now(); now.After(k.erases) { // erase scans all erase orders, also those not due yet
+	m.rate.note(time.Now(), busy)
+	m.finalize()
+	if now := time.Now(); now.After(m.erases) { // erase scans all erase orders, also those not due yet
 		pause := eraseEvery
-		if k.erase() {
+		if m.erase() {
 			pause = 0
 		}
-		k.erases = now.Add(max(pause, lookShare*time.Since(now)))
+		m.erases = now.Add(max(pause, lookShare*time.Since(now)))
 	}
-	k.repair.round()
-	if time.Since(k.looked) >= idleEvery {
-		k.looked = time.Now()
-		k.idle = k.closeIdle(k.idle)
+	m.repair.round()
+	if time.Since(m.looked) >= idleEvery {
+		m.looked = time.Now()
+		m.idle = m.closeIdle(m.idle)
 	}
 }
 
 // finalize has the replicas of closed chunks brought to their final length and verified.
-func (k *Manager) finalize() {
-	streams := k.servers.Streams()
+func (m *Manager) finalize() {
+	streams := m.servers.Streams()
 	if len(streams) == 0 {
 		return
 	}
 	room, seen := true, 0
-	for after, more := lcfs.ChunkID(0), true; more && (room || seen < maxUnanswered) && !k.term.Over(); {
+	for after, more := lcfs.ChunkID(0), true; more && (room || seen < maxUnanswered) && !m.term.Over(); {
 		var page []state.Chunk
-		k.term.View(func(v *state.View) { page = v.Unfinalized(after, term.PageSize) })
+		m.term.View(func(v *state.View) { page = v.Unfinalized(after, term.PageSize) })
 		more = len(page) == term.PageSize
 		seen += len(page)
 		for i := range page {
@@ -68,16 +68,16 @@ func (k *Manager) finalize() {
 // erase has garbage replicas deleted after a grace period, in which mounts may still read them.
 // There is no grace period if the chunk is empty or space is low. erase reports whether space is
 // low.
-func (k *Manager) erase() (short bool) {
-	known := k.servers.ListServers()
-	short = k.LowOnSpace()
-	for id, s := range k.servers.Streams() {
+func (m *Manager) erase() (short bool) {
+	known := m.servers.ListServers()
+	short = m.LowOnSpace()
+	for id, s := range m.servers.Streams() {
 		usage := known[id].Usage
 		now := time.Now().UnixNano()
 		hurry := short || usage != nil && usage.Free < usage.Capacity/nearlyFull
-		for after, more := lcfs.ChunkID(0), true; more && !k.term.Over(); {
+		for after, more := lcfs.ChunkID(0), true; more && !m.term.Over(); {
 			var due []state.EraseOrder
-			k.term.View(func(v *state.View) {
+			m.term.View(func(v *state.View) {
 				page := v.Erases(id, after, term.PageSize)
 				more = len(page) == term.PageSize
 				for _, e := range page {
@@ -105,11 +105,11 @@ type idleness struct {
 
 // closeIdle closes open chunks that have not grown for idleAfter, so that they can be verified and
 // copied.
-func (k *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
+func (m *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]idleness {
 	now := map[lcfs.ChunkID]idleness{}
-	for last, more := (state.Chunk{}), true; more && !k.term.Over(); {
+	for last, more := (state.Chunk{}), true; more && !m.term.Over(); {
 		var page []state.Chunk
-		k.term.View(func(v *state.View) { page = v.OpenChunks(last.Session, last.ID, term.PageSize) })
+		m.term.View(func(v *state.View) { page = v.OpenChunks(last.Session, last.ID, term.PageSize) })
 		more = len(page) == term.PageSize
 		for _, c := range page {
 			last = c
@@ -119,8 +119,8 @@ func (k *Manager) closeIdle(before map[lcfs.ChunkID]idleness) map[lcfs.ChunkID]i
 			}
 			if time.Since(was.since) < idleAfter {
 				now[c.ID] = was
-			} else if _, err := k.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
-				k.log.Warn("idle chunk not closed", "chunk", c.ID, "err", err)
+			} else if _, err := m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
+				m.log.Warn("idle chunk not closed", "chunk", c.ID, "err", err)
 			}
 		}
 	}

@@ -60,21 +60,21 @@ func onWire(s state.Snapshot) *wire.Snapshot {
 // the mounts in without, which did not flush in time. Kinds: Exist; Invalid, the name is impossible
 // or misleading; Limit, there are too many snapshots; NotFound, there is no volume yet;
 // Unsupported, a master is of an older release.
-func (k *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
-	if !k.isVolume() {
+func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
+	if !m.isVolume() {
 		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet; the first mount makes it")
 	}
-	_, all := k.look()
+	_, all := m.look()
 	if err := mayTake(all, name); err != nil {
 		return nil, nil, err
 	}
-	if err := k.understood(); err != nil {
+	if err := m.understood(); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushFor)
 	defer cancel()
-	without = k.Mounts.Flush(ctx)
-	s, err := k.take(name, false, time.Now())
+	without = m.Mounts.Flush(ctx)
+	s, err := m.take(name, false, time.Now())
 	return onWire(s), without, err
 }
 
@@ -123,8 +123,8 @@ func checkName(name string) error {
 
 // take proposes a snapshot. An unnamed snapshot is named after the time, plus a number if that name
 // is taken.
-func (k *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
-	if err := k.understood(); err != nil {
+func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
+	if err := m.understood(); err != nil {
 		return s, err
 	}
 	wish := &state.TakeSnapshot{Name: name, Scheduled: scheduled}
@@ -134,32 +134,32 @@ func (k *Manager) take(name string, scheduled bool, now time.Time) (s state.Snap
 				wish.Name = fmt.Sprint(wish.Name, "-", n)
 			}
 		}
-		if _, err = k.Term.Propose(wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {
+		if _, err = m.Term.Propose(wish); name != "" || lcfs.KindOf(err) != lcfs.Exist {
 			break
 		}
 	}
 	if err != nil {
 		return s, err
 	}
-	s, err = k.find(wish.Name)
+	s, err = m.find(wish.Name)
 	if err == nil {
-		k.log.Info("snapshot taken", "name", s.Name, "by_itself", scheduled)
+		m.log.Info("snapshot taken", "name", s.Name, "by_itself", scheduled)
 	}
 	return s, err
 }
 
 // understood returns an error unless all masters support the snapshot commands. An older master
 // would stop at them.
-func (k *Manager) understood() error {
-	if k.Understood(&state.SetSchedule{}) { // the newest of these commands
+func (m *Manager) understood() error {
+	if m.Understood(&state.SetSchedule{}) { // the newest of these commands
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,
 		"a master is of an older release, or has not answered since this one leads")
 }
 
-func (k *Manager) find(name string) (state.Snapshot, error) {
-	_, all := k.look()
+func (m *Manager) find(name string) (state.Snapshot, error) {
+	_, all := m.look()
 	for _, s := range all {
 		if s.Name == name && !s.Going {
 			return s, nil
@@ -169,26 +169,26 @@ func (k *Manager) find(name string) (state.Snapshot, error) {
 }
 
 // Delete drops a manual or scheduled snapshot. Kind NotFound.
-func (k *Manager) Delete(name string) error {
-	s, err := k.find(name)
+func (m *Manager) Delete(name string) error {
+	s, err := m.find(name)
 	if err != nil {
 		return err
 	}
-	return k.drop(s)
+	return m.drop(s)
 }
 
 // Schedule returns the schedule in the form that SetSchedule takes.
-func (k *Manager) Schedule() map[string]string {
-	s, _ := k.look()
+func (m *Manager) Schedule() map[string]string {
+	s, _ := m.look()
 	return map[string]string{"hourly": fmt.Sprint(s.Hourly), "daily": fmt.Sprint(s.Daily),
 		"weekly": fmt.Sprint(s.Weekly), "dir": s.Dir}
 }
 
 // SetSchedule changes the schedule. The keys hourly, daily and weekly say how many snapshots to
 // keep; dir names the directory that shows them. Kinds: Invalid, Unsupported.
-func (k *Manager) SetSchedule(values map[string]string) error {
+func (m *Manager) SetSchedule(values map[string]string) error {
 	const op = "change schedule"
-	s, _ := k.look()
+	s, _ := m.look()
 	counts := map[string]*uint32{"hourly": &s.Hourly, "daily": &s.Daily, "weekly": &s.Weekly}
 	for key, value := range values {
 		if n := counts[key]; n != nil {
@@ -208,9 +208,9 @@ func (k *Manager) SetSchedule(values map[string]string) error {
 	if n := uint64(s.Hourly) + uint64(s.Daily) + uint64(s.Weekly); n > maxScheduled {
 		return lcfs.Errorf(op, lcfs.Invalid, "%d snapshots: at most %d are kept", n, maxScheduled)
 	}
-	if err := k.understood(); err != nil {
+	if err := m.understood(); err != nil {
 		return err
 	}
-	_, err := k.Term.Propose(&state.SetSchedule{Schedule: s})
+	_, err := m.Term.Propose(&state.SetSchedule{Schedule: s})
 	return err
 }

@@ -40,8 +40,8 @@ type Yielded struct {
 }
 
 // Yielded returns the count of snapshots that were dropped early.
-func (k *Manager) Yielded() Yielded {
-	if y := k.yielded.Load(); y != nil {
+func (m *Manager) Yielded() Yielded {
+	if y := m.yielded.Load(); y != nil {
 		return *y
 	}
 	return Yielded{}
@@ -49,26 +49,26 @@ func (k *Manager) Yielded() Yielded {
 
 // Yield is called when an allocation fails for lack of space. It arranges for the oldest scheduled
 // snapshots to be dropped early, and reports whether space may become free soon.
-func (k *Manager) Yield() bool {
-	_, all := k.look()
-	if !k.gain(all) && k.sinceFreed() > tellEvery {
+func (m *Manager) Yield() bool {
+	_, all := m.look()
+	if !m.gain(all) && m.sinceFreed() > tellEvery {
 		return false
 	}
-	k.refused.Store(true)
+	m.refused.Store(true)
 	return true
 }
 
 // sinceFreed returns the time since a snapshot was last freed, at most since the Manager was
 // created.
-func (k *Manager) sinceFreed() time.Duration {
-	return time.Since(k.began) - time.Duration(k.freed.Load())
+func (m *Manager) sinceFreed() time.Duration {
+	return time.Since(m.began) - time.Duration(m.freed.Load())
 }
 
 // gain reports whether enough space becomes free when the scheduled and the already dropped
 // snapshots go. Bytes are charged to the newest snapshot that holds them, so bytes charged to a
 // manual snapshot stay.
-func (k *Manager) gain(all []state.Snapshot) bool {
-	bytes, some := k.Room.Pinned(), false
+func (m *Manager) gain(all []state.Snapshot) bool {
+	bytes, some := m.Room.Pinned(), false
 	for _, s := range all {
 		if s.Scheduled || s.Going {
 			bytes, some = bytes+s.Bytes, true
@@ -80,18 +80,18 @@ func (k *Manager) gain(all []state.Snapshot) bool {
 // makeRoom drops the oldest scheduled snapshot if space is low and none is about to become free
 // anyway. That includes the masters' own disks, where the names that only snapshots hold take
 // space.
-func (k *Manager) makeRoom(now time.Time) error {
-	refused, full := k.refused.Swap(false), k.Term.State.Full()
-	if !refused && !full && !k.Room.LowOnSpace() {
-		k.short = time.Time{}
+func (m *Manager) makeRoom(now time.Time) error {
+	refused, full := m.refused.Swap(false), m.Term.State.Full()
+	if !refused && !full && !m.Room.LowOnSpace() {
+		m.short = time.Time{}
 		return nil
 	}
-	if k.short.IsZero() {
-		k.short = now
+	if m.short.IsZero() {
+		m.short = now
 	}
-	_, all := k.look()
-	if waited := now.Sub(k.short); !(full && waited >= fullFor) &&
-		(!k.gain(all) || k.sinceFreed() < tellEvery || k.Room.Erasing() && waited < eraseFor) {
+	_, all := m.look()
+	if waited := now.Sub(m.short); !(full && waited >= fullFor) &&
+		(!m.gain(all) || m.sinceFreed() < tellEvery || m.Room.Erasing() && waited < eraseFor) {
 		return nil
 	}
 	var oldest *state.Snapshot
@@ -106,8 +106,8 @@ func (k *Manager) makeRoom(now time.Time) error {
 	if oldest == nil {
 		return nil
 	}
-	k.log.Warn("disks run full: a snapshot goes before its time", "name", oldest.Name)
-	k.short = now
-	k.yielded.Store(&Yielded{k.Yielded().Count + 1, now})
-	return k.drop(*oldest)
+	m.log.Warn("disks run full: a snapshot goes before its time", "name", oldest.Name)
+	m.short = now
+	m.yielded.Store(&Yielded{m.Yielded().Count + 1, now})
+	return m.drop(*oldest)
 }

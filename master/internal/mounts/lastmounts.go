@@ -5,10 +5,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// noteVisit records in the log where a member has mounted the volume. The record shows people whose
-// a keyring slot is, and lets the leader find the sessions of a member that is removed while it is
-// away.
-func (t *mountStream) noteVisit() {
+// recordLastMount records in the log where a member has mounted the volume. The record shows people
+// whose a keyring slot is, and lets the leader find the sessions of a member that is removed while
+// it is away.
+func (t *mountStream) recordLastMount() {
 	if t.memberKey == nil || t.all.ring.Load() == nil {
 		return
 	}
@@ -34,10 +34,10 @@ func (t *mountStream) noteVisit() {
 // listSharedMachines returns the machines that current members of the keyring use.
 func (all *Mounts) listSharedMachines() map[string]bool {
 	k := all.ring.Load()
-	var visits []state.LastMount
-	all.term.View(func(v *state.View) { visits = v.Visits() })
+	var lastMounts []state.LastMount
+	all.term.View(func(v *state.View) { lastMounts = v.Visits() })
 	machines := map[string]bool{}
-	for _, v := range visits {
+	for _, v := range lastMounts {
 		if checkMember(k, &v.MemberKey) == nil {
 			machines[v.Client] = true
 		}
@@ -56,10 +56,10 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 // It spares the machines in shared: current members use them too, and the sessions may be theirs.
 func (all *Mounts) endAway(shared map[string]bool) {
 	k := all.ring.Load()
-	var visits []state.LastMount
+	var lastMounts []state.LastMount
 	var known []state.Session
-	all.term.View(func(v *state.View) { visits, known = v.Visits(), v.Sessions() })
-	for _, v := range visits {
+	all.term.View(func(v *state.View) { lastMounts, known = v.Visits(), v.Sessions() })
+	for _, v := range lastMounts {
 		if checkMember(k, &v.MemberKey) == nil {
 			continue
 		}
@@ -88,11 +88,11 @@ func (all *Mounts) endAway(shared map[string]bool) {
 // release are served: the session may belong to one.
 func (all *Mounts) members() *wire.MembersReply {
 	r := &wire.MembersReply{}
-	var visits []state.LastMount
+	var lastMounts []state.LastMount
 	var known []state.Session
-	all.term.View(func(v *state.View) { visits, known = v.Visits(), v.Sessions() })
+	all.term.View(func(v *state.View) { lastMounts, known = v.Visits(), v.Sessions() })
 	k, present, named := all.ring.Load(), map[[32]byte]bool{}, map[string]bool{}
-	for _, v := range visits {
+	for _, v := range lastMounts {
 		named[v.Client] = true
 	}
 	for _, s := range known {
@@ -111,7 +111,7 @@ func (all *Mounts) members() *wire.MembersReply {
 		}
 		r.Places = append(r.Places, p)
 	}
-	for _, v := range visits {
+	for _, v := range lastMounts {
 		if !present[v.MemberKey] {
 			r.Places = append(r.Places, &wire.Place{Member: v.MemberKey[:], Host: v.Host, Mount: v.MountPoint,
 				At: v.At})

@@ -24,78 +24,78 @@ type workQueue[T any] struct {
 	more    chan struct{} // signals added work; capacity 1
 }
 
-func (l *workQueue[T]) add(v T) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.todo = append(l.todo, v)
-	l.wake()
+func (q *workQueue[T]) add(v T) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.todo = append(q.todo, v)
+	q.wake()
 }
 
 // lend is like add, but if the queue is idle it leaves the work on v to the caller, which must run
 // rest. Later work waits for rest.
-func (l *workQueue[T]) lend(v T) (rest func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.working || len(l.todo) > 0 {
-		l.todo = append(l.todo, v)
+func (q *workQueue[T]) lend(v T) (rest func()) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.working || len(q.todo) > 0 {
+		q.todo = append(q.todo, v)
 		return nil
 	}
-	l.working = true
+	q.working = true
 	return func() {
-		l.work([]T{v})
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.working = false
-		l.wake()
+		q.work([]T{v})
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.working = false
+		q.wake()
 	}
 }
 
 // wake starts or signals the worker if there is work and none is running. The caller holds mu.
-func (l *workQueue[T]) wake() {
+func (q *workQueue[T]) wake() {
 	switch {
-	case !l.due():
-	case !l.there:
-		l.there, l.more = true, make(chan struct{}, 1)
-		l.run(l.all)
+	case !q.due():
+	case !q.there:
+		q.there, q.more = true, make(chan struct{}, 1)
+		q.run(q.all)
 	default:
 		select {
-		case l.more <- struct{}{}:
+		case q.more <- struct{}{}:
 		default:
 		}
 	}
 }
 
-func (l *workQueue[T]) due() bool { return len(l.todo) > 0 && !l.working }
+func (q *workQueue[T]) due() bool { return len(q.todo) > 0 && !q.working }
 
-func (l *workQueue[T]) all() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for l.due() || l.done != nil && l.await() {
-		todo := l.todo
-		l.todo, l.working = nil, true
-		l.mu.Unlock()
-		l.work(todo)
-		l.mu.Lock()
-		l.working = false
+func (q *workQueue[T]) all() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for q.due() || q.done != nil && q.await() {
+		todo := q.todo
+		q.todo, q.working = nil, true
+		q.mu.Unlock()
+		q.work(todo)
+		q.mu.Lock()
+		q.working = false
 	}
-	l.there = false
+	q.there = false
 }
 
 // await reports whether more work arrives within a moment. The caller holds mu; await releases it
 // while waiting.
-func (l *workQueue[T]) await() bool {
+func (q *workQueue[T]) await() bool {
 	late := time.NewTimer(stays)
 	defer late.Stop()
-	for wait := true; wait && !l.due(); {
-		l.mu.Unlock()
+	for wait := true; wait && !q.due(); {
+		q.mu.Unlock()
 		select {
-		case <-l.more:
+		case <-q.more:
 		case <-late.C:
 			wait = false
-		case <-l.done:
+		case <-q.done:
 			wait = false
 		}
-		l.mu.Lock()
+		q.mu.Lock()
 	}
-	return l.due()
+	return q.due()
 }

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	maxNews    = 1000 // most events of each kind
+	maxEvents  = 1000 // most events of each kind
 	removedKey = "its key does not open the volume any more"
 )
 
@@ -17,15 +17,15 @@ const (
 func (all *Mounts) MountEvents() status.MountEvents {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return status.MountEvents{Ended: maps.Clone(all.news.Ended), Undone: maps.Clone(all.news.Undone)}
+	return status.MountEvents{Ended: maps.Clone(all.events.Ended), Undone: maps.Clone(all.events.Undone)}
 }
 
 // keep adds an event. If the map is full, keep first drops all earlier events.
-func keep[V any](news map[string]V, key string, v V) {
-	if len(news) >= maxNews {
-		clear(news)
+func keep[V any](events map[string]V, key string, v V) {
+	if len(events) >= maxEvents {
+		clear(events)
 	}
-	news[key] = v
+	events[key] = v
 }
 
 // tellUndone records a new undo. The mount reports its latest undo in every keep-alive.
@@ -37,5 +37,5 @@ func (t *mountStream) tellUndone(k *wire.KeepAlive) {
 	t.term.View(func(v *state.View) { s, _ = v.Session(t.sid) })
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	keep(t.all.news.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+	keep(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
 }

@@ -49,10 +49,10 @@ type Manager struct {
 	compactor *compactor
 	opened    opened
 
-	missing  atomic.Pointer[Backlog]
+	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
 	origins  sync.Map // for each chunk that balance moves: the server that is to lose its replica
-	pace     copyRate
+	rate     copyRate
 
 	// Only Reconcile uses these.
 	repair         *repair
@@ -67,31 +67,31 @@ type Manager struct {
 // New returns a Manager that is not started yet. copied is the counter of the bytes that
 // chunkservers have copied.
 func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Manager {
-	k := &Manager{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
-		pace: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
-	k.missing.Store(newMissing())
-	k.balanced.Store(&Balance{Setting: Paces[0]})
-	k.repair, k.compactor = newRepair(k), newCompactor(k)
-	return k
+	m := &Manager{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
+		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
+	m.backlog.Store(newBacklog())
+	m.balanced.Store(&Balance{Setting: Paces[0]})
+	m.repair, m.compactor = newRepair(m), newCompactor(m)
+	return m
 }
 
 // Start trims, compacts and rebalances until the term ends.
-func (k *Manager) Start(mounts Mounts, snapshots Snapshots) {
-	k.mounts, k.snapshots = mounts, snapshots
-	k.term.Go(k.trim)
-	k.term.Go(k.compactor.run)
-	k.term.Go(k.balance)
+func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
+	m.mounts, m.snapshots = mounts, snapshots
+	m.term.Go(m.trim)
+	m.term.Go(m.compactor.run)
+	m.term.Go(m.balance)
 }
 
 // Damaged returns the number of chunks without an intact replica, as far as repair has scanned.
-func (k *Manager) Damaged() int64 { return k.damaged.Load() }
+func (m *Manager) Damaged() int64 { return m.damaged.Load() }
 
 // Balance returns the progress of rebalancing.
-func (k *Manager) Balance() *Balance { return k.balanced.Load() }
+func (m *Manager) Balance() *Balance { return m.balanced.Load() }
 
 // Draining returns the server that is being drained, or "".
-func (k *Manager) Draining() lcfs.ServerID {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.draining
+func (m *Manager) Draining() lcfs.ServerID {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.draining
 }

@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// TestLine adds work to a line again and again, and counts the goroutines that do it.
-func TestLine(t *testing.T) {
+// TestWorkQueue adds work to a queue again and again, and counts the goroutines that do it.
+func TestWorkQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running sync.WaitGroup
 		var did []int
 		started, done := 0, make(chan struct{})
-		l := &workQueue[int]{done: done, work: func(v []int) { did = append(did, v...) },
+		q := &workQueue[int]{done: done, work: func(v []int) { did = append(did, v...) },
 			run: func(f func()) { started++; running.Go(f) }}
 		var want []int
 		for i, step := range []struct {
@@ -22,8 +22,8 @@ func TestLine(t *testing.T) {
 			started int
 		}{{0, 1}, {stays / 2, 1}, {stays / 2, 1}, {2 * stays, 2}} {
 			time.Sleep(step.pause)
-			l.add(2 * i)
-			l.add(2*i + 1)
+			q.add(2 * i)
+			q.add(2*i + 1)
 			synctest.Wait()
 			if want = append(want, 2*i, 2*i+1); !slices.Equal(did, want) || started != step.started {
 				t.Errorf("%d goroutines did %v, want %d and %v", started, did, step.started, want)
@@ -35,7 +35,7 @@ func TestLine(t *testing.T) {
 		if time.Since(began) > 0 {
 			t.Error("the goroutine stays after the end")
 		}
-		l.add(8)
+		q.add(8)
 		running.Wait()
 		if !slices.Contains(did, 8) {
 			t.Error("what is added after the end is not done")
@@ -43,15 +43,15 @@ func TestLine(t *testing.T) {
 	})
 }
 
-// TestLineLends holds that work which is lent keeps its place: later work waits for it, and is not
-// lent itself.
-func TestLineLends(t *testing.T) {
+// TestWorkQueueLends holds that work which is lent keeps its place: later work waits for it, and is
+// not lent itself.
+func TestWorkQueueLends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var did []int
-		l := &workQueue[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
-		rest := l.lend(1)
-		l.add(2)
-		if l.lend(3) != nil {
+		q := &workQueue[int]{work: func(v []int) { did = append(did, v...) }, run: func(f func()) { go f() }}
+		rest := q.lend(1)
+		q.add(2)
+		if q.lend(3) != nil {
 			t.Error("work is lent behind other work")
 		}
 		if synctest.Wait(); len(did) > 0 {

@@ -58,25 +58,25 @@ func New(c Config) *Manager {
 }
 
 // Start follows the schedule and frees dropped snapshots until the term ends.
-func (k *Manager) Start() {
-	k.first = k.Term.Began.Add(firstAfter)
-	if k.isVolume() {
-		k.first = k.Term.Began.Add(firstAfterSoon)
+func (m *Manager) Start() {
+	m.first = m.Term.Began.Add(firstAfter)
+	if m.isVolume() {
+		m.first = m.Term.Began.Add(firstAfterSoon)
 	}
-	k.Term.Go(func() {
+	m.Term.Go(func() {
 		for wait, looked := lookEvery, (time.Time{}); ; {
 			select {
-			case <-k.Term.Done():
+			case <-m.Term.Done():
 				return
-			case <-k.wake:
+			case <-m.wake:
 			case <-time.After(wait):
 			}
 			wait = lookEvery
 			if now := time.Now(); now.Sub(looked) >= lookEvery {
 				looked = now
-				k.attend(now)
+				m.attend(now)
 			}
-			if took := k.free(); took > 0 {
+			if took := m.free(); took > 0 {
 				wait = 3 * took // leave time for other commands
 			}
 		}
@@ -85,40 +85,40 @@ func (k *Manager) Start() {
 
 // attend makes room and follows the schedule. It makes room even while the schedule pauses:
 // programs may be waiting for space.
-func (k *Manager) attend(now time.Time) {
-	if err := k.makeRoom(now); err != nil && !k.Term.Over() {
-		k.log.Warn("no snapshot goes to make room", "err", err)
+func (m *Manager) attend(now time.Time) {
+	if err := m.makeRoom(now); err != nil && !m.Term.Over() {
+		m.log.Warn("no snapshot goes to make room", "err", err)
 	}
-	if now.Before(k.later) {
+	if now.Before(m.later) {
 		return
 	}
-	if err := k.round(now); err != nil && !k.Term.Over() {
-		k.log.Warn("the schedule of snapshots is not kept", "err", err)
-		k.later = now.Add(againAfter)
+	if err := m.round(now); err != nil && !m.Term.Over() {
+		m.log.Warn("the schedule of snapshots is not kept", "err", err)
+		m.later = now.Add(againAfter)
 	}
 }
 
 // round takes and drops snapshots as the schedule requires at the given time.
-func (k *Manager) round(now time.Time) error {
-	schedule, all := k.look()
+func (m *Manager) round(now time.Time) error {
+	schedule, all := m.look()
 	var scheduled []state.Snapshot
 	for _, s := range all {
 		if s.Scheduled && !s.Going {
 			scheduled = append(scheduled, s)
 		}
 	}
-	if n := len(scheduled); n > 0 && k.taken.IsZero() {
-		k.taken = time.Unix(0, scheduled[n-1].Taken)
+	if n := len(scheduled); n > 0 && m.taken.IsZero() {
+		m.taken = time.Unix(0, scheduled[n-1].Taken)
 	}
-	if due(schedule, k.taken.In(now.Location()), k.first, now) && k.isVolume() {
-		s, err := k.take("", true, now)
+	if due(schedule, m.taken.In(now.Location()), m.first, now) && m.isVolume() {
+		s, err := m.take("", true, now)
 		if err != nil {
 			return err
 		}
-		k.taken, scheduled = now.Round(0), append(scheduled, s) // the clock may be set back
+		m.taken, scheduled = now.Round(0), append(scheduled, s) // the clock may be set back
 	}
 	for _, s := range surplus(schedule, scheduled, now.Location()) {
-		if err := k.drop(s); err != nil {
+		if err := m.drop(s); err != nil {
 			return err
 		}
 	}
@@ -126,24 +126,24 @@ func (k *Manager) round(now time.Time) error {
 }
 
 // look returns the schedule and all snapshots, oldest first, including those that are being freed.
-func (k *Manager) look() (schedule state.Schedule, all []state.Snapshot) {
-	k.Term.View(func(v *state.View) { schedule, all = v.Schedule(), v.Snapshots() })
+func (m *Manager) look() (schedule state.Schedule, all []state.Snapshot) {
+	m.Term.View(func(v *state.View) { schedule, all = v.Schedule(), v.Snapshots() })
 	return schedule, all
 }
 
 // isVolume reports whether the volume exists.
-func (k *Manager) isVolume() (is bool) {
-	k.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
+func (m *Manager) isVolume() (is bool) {
+	m.Term.View(func(v *state.View) { _, is = v.Inode(lcfs.RootIno) })
 	return is
 }
 
-func (k *Manager) drop(s state.Snapshot) error {
-	if _, err := k.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
+func (m *Manager) drop(s state.Snapshot) error {
+	if _, err := m.Term.Propose(&state.DropSnapshot{Number: s.Number}); err != nil {
 		return err
 	}
-	k.log.Info("snapshot dropped", "name", s.Name, "by_itself", s.Scheduled)
+	m.log.Info("snapshot dropped", "name", s.Name, "by_itself", s.Scheduled)
 	select {
-	case k.wake <- struct{}{}:
+	case m.wake <- struct{}{}:
 	default:
 	}
 	return nil
@@ -151,20 +151,20 @@ func (k *Manager) drop(s state.Snapshot) error {
 
 // free runs one step of freeing the oldest dropped snapshot, and returns how long that took. It
 // returns 0 if there is none, or the step failed.
-func (k *Manager) free() time.Duration {
-	_, all := k.look()
+func (m *Manager) free() time.Duration {
+	_, all := m.look()
 	for _, s := range all {
 		if !s.Going {
 			continue
 		}
 		began := time.Now()
-		r, err := k.Term.Propose(&state.FreeSnapshot{Number: s.Number})
+		r, err := m.Term.Propose(&state.FreeSnapshot{Number: s.Number})
 		if err != nil {
 			return 0 // the next round tries again
 		}
 		if !r.More {
-			k.freed.Store(int64(time.Since(k.began)))
-			k.Term.Wake() // chunks may be empty now
+			m.freed.Store(int64(time.Since(m.began)))
+			m.Term.Wake() // chunks may be empty now
 		}
 		return time.Since(began)
 	}
