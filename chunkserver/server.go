@@ -28,7 +28,7 @@ const (
 	maxStrangers = 256 // unauthenticated connections, in addition to Config.Connections
 )
 
-// Server is a running chunkserver. Safe for concurrent use.
+// Server is a running chunkserver. Server is safe for concurrent use.
 type Server struct {
 	cfg      Config
 	identity *pki.Identity

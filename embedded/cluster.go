@@ -45,7 +45,7 @@ type Config struct {
 
 func (c *Config) disk() string { return filepath.Join(c.Dir, "chunkserver-1") }
 
-// Cluster is a running cluster. Safe for concurrent use.
+// Cluster is a running cluster. Cluster is safe for concurrent use.
 type Cluster struct {
 	lock   *os.File // holds the lock on the data directory
 	master *master.Master

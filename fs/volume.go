@@ -56,7 +56,7 @@ type Config struct {
 	Fault       *fault.Set // nil except in tests
 }
 
-// Volume is an open volume. Safe for concurrent use.
+// Volume is an open volume. Volume is safe for concurrent use.
 type Volume struct {
 	currentKeyring
 	inspector

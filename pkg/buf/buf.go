@@ -11,7 +11,7 @@ const (
 	tagBits = 15 // from 32 KiB on, buffers have room for the tags of blocks
 )
 
-// Pool keeps returned buffers for reuse, up to a limit in bytes. Safe for concurrent use.
+// Pool keeps returned buffers for reuse, up to a limit in bytes. Pool is safe for concurrent use.
 type Pool struct {
 	limit int64
 

@@ -30,7 +30,7 @@ type Config struct {
 	Network Network
 }
 
-// Data is the client of all chunkservers. Safe for concurrent use.
+// Data is the client of all chunkservers. Data is safe for concurrent use.
 type Data struct {
 	cfg       Config
 	reporting chan struct{} // see reportBad

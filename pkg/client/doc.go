@@ -1,6 +1,6 @@
 // Package client connects lcfs processes to one another. It has the client of the data plane (Data,
-// Chain), enrolment, and the connections to masters. It retries requests and chooses replicas.
-// Recovery that has to seal bytes again is left to the mount.
+// Chain), enrolment, and the connections to masters. The package retries requests and chooses
+// replicas. Recovery that has to seal bytes again is left to the mount.
 //
 // # Data plane
 //

@@ -37,7 +37,7 @@ const (
 
 // files caches descriptors of replicas on this machine, which are read without their servers. No
 // read blocks in a system call: a disk that hangs must not delay a read that another replica can
-// answer. Safe for concurrent use.
+// answer. files is safe for concurrent use.
 type files struct {
 	late atomic.Pointer[time.Time] // start of the last read that timed out on a disk
 

@@ -13,7 +13,7 @@ import (
 // SectorSize is the unit that a disk writes atomically, in bytes.
 const SectorSize = 512
 
-// FS is a directory tree. Names are paths of the operating system. Safe for concurrent use.
+// FS is a directory tree. Names are paths of the operating system. FS is safe for concurrent use.
 type FS interface {
 	OpenFile(name string, flag int, perm os.FileMode) (File, error) // flag as in package os
 	// Rename works within one directory, and replaces an existing file.
@@ -24,7 +24,7 @@ type FS interface {
 	SyncDir(dir string) error
 }
 
-// File is an open file. Safe for concurrent use as long as the ranges do not overlap.
+// File is an open file. File is safe for concurrent use as long as the ranges do not overlap.
 type File interface {
 	io.ReaderAt
 	io.WriterAt

@@ -14,7 +14,7 @@ import (
 // ErrInjected is the default error of an armed point.
 var ErrInjected = errors.New("injected fault")
 
-// Set holds the armed points of one process. A nil *Set is valid and never fires. Safe for
+// Set holds the armed points of one process. A nil *Set is valid and never fires. Set is safe for
 // concurrent use.
 type Set struct {
 	dir    string // see Watch

@@ -25,7 +25,8 @@ type Config struct {
 	Interceptor grpc.StreamServerInterceptor
 }
 
-// Server serves streams from its own process. Safe for concurrent use once services are registered.
+// Server serves streams from its own process. Server is safe for concurrent use once services are
+// registered.
 type Server struct {
 	cfg     Config
 	methods map[string]method

@@ -127,7 +127,7 @@ func (k *Keyring) reach(set keySet, d *domain, i int) *[32]byte {
 	return try(keyName{d.parent, e.parentEpoch}, e.underParent)
 }
 
-// Ring is an unlocked keyring. Safe for concurrent use.
+// Ring is an unlocked keyring. Ring is safe for concurrent use.
 type Ring struct {
 	now *atomic.Pointer[unlocked]
 	// the snapshot that this ring reads, which may have rows of retired epochs; 0: the present

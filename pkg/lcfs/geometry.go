@@ -41,8 +41,8 @@ const (
 	MaxRedoChunk   = 1 << 20   // redo bytes held for one chunk
 	MaxRedoCluster = 64 << 20  // redo bytes held by the masters
 	MaxReplicas    = 8
-	// bytes that one frame appends to a chunk: a server forwards the first part while the next
-	// arrives
+	// MaxAppend is the most bytes that one frame appends to a chunk. A server forwards the first
+	// part while the next arrives.
 	MaxAppend          = 512 << 10
 	MaxDataFrame       = 4<<20 + 64<<10 // bytes of one data frame's payload
 	DefaultReplicas    = 3

@@ -96,7 +96,7 @@ type Member struct {
 	Alive bool
 }
 
-// Pool is this process's membership in the gossip. Safe for concurrent use.
+// Pool is this process's membership in the gossip. Pool is safe for concurrent use.
 type Pool struct {
 	serf   *serf.Serf
 	keys   *memberlist.Keyring

@@ -33,7 +33,8 @@ const (
 )
 
 // Identity is a process's certificate with its private key, and the CA of its cluster. The fields
-// never change; Current returns the identity with the newest certificate. Safe for concurrent use.
+// never change; Current returns the identity with the newest certificate. Identity is safe for
+// concurrent use.
 type Identity struct {
 	// with its private key; the chain includes the CA, for peers that know only its fingerprint
 	Cert tls.Certificate

@@ -91,7 +91,7 @@ func (k TicketKey) ServerKeys(id lcfs.ServerID, now time.Time) []ServerKey {
 }
 
 // ServerKeys holds the hourly keys of one chunkserver, and verifies the tickets and capabilities
-// for that server. Safe for concurrent use.
+// for that server. ServerKeys is safe for concurrent use.
 type ServerKeys struct {
 	server lcfs.ServerID
 

@@ -71,8 +71,8 @@ func ParseHeader(b []byte) (Header, error) {
 	}, nil
 }
 
-// Chunk seals and opens the blocks of one chunk. Safe for concurrent use. Making a Chunk costs a
-// few µs, so reuse it.
+// Chunk seals and opens the blocks of one chunk. Chunk is safe for concurrent use. Making a Chunk
+// costs a few µs, so reuse it.
 type Chunk struct {
 	keys *Keys
 	id   lcfs.ChunkID

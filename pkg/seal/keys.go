@@ -13,7 +13,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Keys are the purpose keys of one K[d,e]. Safe for concurrent use.
+// Keys are the purpose keys of one K[d,e]. Keys is safe for concurrent use.
 type Keys struct {
 	vid  lcfs.VolumeID
 	d, e uint32

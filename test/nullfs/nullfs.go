@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// nullFS answers the kernel's requests. Safe for concurrent use.
+// nullFS answers the kernel's requests. nullFS is safe for concurrent use.
 type nullFS struct {
 	fuse.RawFileSystem // answers what is not here with ENOSYS
 	*tree

@@ -15,7 +15,7 @@ import (
 )
 
 // network joins the machines of a simulation. Like TCP it loses nothing of a connection as long as
-// both ends live: what does not get through comes later. Safe for concurrent use.
+// both ends live: what does not get through comes later. network is safe for concurrent use.
 type network struct {
 	mu        sync.Mutex
 	rnd       *rand.Rand               // guarded by mu

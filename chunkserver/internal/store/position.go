@@ -17,7 +17,7 @@ const saveEvery = 2 * time.Second
 
 // Position is the position of the masters' log at the leader's last order, kept for later leaders.
 // Only masters interpret the bytes. The position is written only while replicas are written, so
-// that an idle disk stays idle. Safe for concurrent use.
+// that an idle disk stays idle. Position is safe for concurrent use.
 type Position struct {
 	active atomic.Bool // a replica was synced since the position was last written
 	mu     sync.Mutex

@@ -23,7 +23,7 @@ const (
 	scanBuffer   = 1 << 20 // a multiple of lcfs.LeafSize
 )
 
-// Replica is one chunk on one disk. Safe for concurrent use; appends must come in order.
+// Replica is one chunk on one disk. Replica is safe for concurrent use; appends must come in order.
 type Replica struct {
 	ID     lcfs.ChunkID
 	Header [lcfs.ChunkHeaderSize]byte

@@ -35,7 +35,7 @@ type Config struct {
 	Patience time.Duration
 }
 
-// Store manages all disks of a chunkserver. Safe for concurrent use.
+// Store manages all disks of a chunkserver. Store is safe for concurrent use.
 type Store struct {
 	// Position records how far the masters' log had come, because a later leader may have an older
 	// log.

@@ -13,7 +13,7 @@ import (
 // maxKeys bounds the chunk keys that a Reader caches.
 const maxKeys = 1024
 
-// Reader reads and opens blocks. Safe for concurrent use.
+// Reader reads and opens blocks. Reader is safe for concurrent use.
 type Reader struct {
 	cfg Config
 

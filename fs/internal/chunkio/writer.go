@@ -65,7 +65,7 @@ const spare = lcfs.Ino(1<<64 - 1)
 // likely to stay, so they get a chunk of their own.
 const compacted = spare - 1
 
-// Writer puts jobs into open chunks. Safe for concurrent use.
+// Writer puts jobs into open chunks. Writer is safe for concurrent use.
 type Writer struct {
 	cfg  Config
 	ctx  context.Context // ends with Close

@@ -16,7 +16,7 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// faults makes steps fail. Safe for concurrent use.
+// faults makes steps fail. faults is safe for concurrent use.
 type faults struct {
 	mu    sync.Mutex
 	fails func(op chunktest.Op) bool // guarded by mu

@@ -21,7 +21,8 @@ const (
 	maxLoads      = 32              // segments fetched at the same time
 )
 
-// Data reads and writes the content of a volume's files for one mount. Safe for concurrent use.
+// Data reads and writes the content of a volume's files for one mount. Data is safe for concurrent
+// use.
 type Data struct {
 	cfg     Config
 	pool    *buf.Pool

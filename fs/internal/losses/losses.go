@@ -13,7 +13,7 @@ import (
 // maxIdle is how many inodes with a loss the Log keeps while they are not open.
 const maxIdle = 1 << 16
 
-// Log records the losses of one mount. Safe for concurrent use.
+// Log records the losses of one mount. Log is safe for concurrent use.
 type Log struct {
 	last atomic.Uint64 // number of the latest loss; set with mu held
 
@@ -159,7 +159,8 @@ func (l *Log) Sync() error {
 	return errors.Join(all...)
 }
 
-// Handle tracks which losses one open file or directory has reported. Safe for concurrent use.
+// Handle tracks which losses one open file or directory has reported. Handle is safe for concurrent
+// use.
 type Handle struct {
 	log   *Log
 	inode *inode

@@ -211,8 +211,8 @@ func (o *openFiles) Appended() {
 }
 
 // FlushFile is called at each close(2), and reports lost data. In through mode it first commits the
-// file's data, so that the next open on any mount sees the data. It also commits when the disks are
-// nearly full.
+// file's data, so that the next open on any mount sees the data. FlushFile also commits when the
+// disks are nearly full.
 func (o *openFiles) FlushFile(ctx context.Context, f File) error {
 	err := o.commit(ctx, f.Ino)
 	if lcfs.KindOf(err) == lcfs.Interrupted {

@@ -35,7 +35,7 @@ type Config struct {
 	Log    *slog.Logger
 }
 
-// Snapshots finds and opens the snapshots of a volume. Safe for concurrent use.
+// Snapshots finds and opens the snapshots of a volume. Snapshots is safe for concurrent use.
 type Snapshots struct {
 	cfg   Config
 	known known
@@ -46,8 +46,8 @@ type Snapshots struct {
 }
 
 // Snapshot is the read-only state of the volume at one moment. Its inodes have the same numbers as
-// in the present. After the snapshot is deleted, reads of uncached rows fail with Kind Stale. Safe
-// for concurrent use.
+// in the present. After the snapshot is deleted, reads of uncached rows fail with Kind Stale.
+// Snapshot is safe for concurrent use.
 type Snapshot struct {
 	*ops.Reader
 	Info

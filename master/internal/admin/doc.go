@@ -4,15 +4,12 @@
 // A call passes three steps:
 //
 //  1. The interceptors check the caller's right (rights.go). The control socket and other masters
-//
-// may make every call. Other members may make only the calls in openToMembers.
+//     may make every call. Other members may make only the calls in openToMembers.
 //  2. Service (service.go) answers from this master's state, or finds the leader. A master that
-//
-// does not lead forwards the call, at most once (forward.go).
+//     does not lead forwards the call, at most once (forward.go).
 //  3. Leader does the work during one term: settings.go, drain.go, remove.go. Package access makes
-//
-// tokens and replaces the authority, package snapshots manages snapshots, and package report
-// gathers the status.
+//     tokens and replaces the authority, package snapshots manages snapshots, and package report
+//     gathers the status.
 //
 // backup.go writes and opens backups of the masters' state.
 //

@@ -14,7 +14,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Node is one master's member of the raft group. Safe for concurrent use.
+// Node is one master's member of the raft group. Node is safe for concurrent use.
 type Node struct {
 	cfg       Config
 	peer      string // this node's name for raft

@@ -33,8 +33,8 @@ const (
 	OpRead   Op = "read"
 )
 
-// Cluster has Replicas copies of each chunk on Servers servers. Safe for concurrent use; the
-// exported fields are set before.
+// Cluster has Replicas copies of each chunk on Servers servers. Cluster is safe for concurrent use;
+// the exported fields are set before.
 type Cluster struct {
 	Servers, Replicas int
 	// Fail is asked before each step, without a lock held; an error makes it fail.
