@@ -38,5 +38,5 @@
 // goroutine that serves a stream ends with the stream, at the latest when the master stops.
 //
 // Each part of a term has its own lock, and calls no other part while it holds that lock. So these
-// locks need no order.
+// locks need no order. The locks of package access come before all of them.
 package master

@@ -32,8 +32,8 @@ type Conn interface {
 	io.Closer
 }
 
-// Masters holds the addresses of a cluster's masters, and searches for the leader. Safe for
-// concurrent use, but only one Search may run at a time.
+// Masters holds the addresses of a cluster's masters, and searches for the leader. Masters is
+// safe for concurrent use, but only one Search may run at a time.
 //
 // Masters keeps spare connections to the followers. So no handshake is needed when the leader dies,
 // which thousands of processes would start at once. A connection attempt is never dropped because a

@@ -8,8 +8,8 @@
 // Handler only shows: no request changes anything. The three files hold no facts about the cluster,
 // so anybody may load them. Two kinds of browser get the JSON:
 //
-//   - Without TLS, a browser on this machine, as with /metrics. The URL must have an address and no
-//     host name; otherwise any web site could point its own name at this machine and read the JSON.
+//   - Without TLS, a browser on this machine, as with /metrics. The URL must have an address or
+//     localhost; otherwise any web site could point its own name at this machine and read the JSON.
 //   - With TLS, a browser that has opened a link from `lcfs dashboard` (see Key).
 //
 // The script treats names that users chose (mount points, hosts, snapshots) as text, never as HTML.

@@ -57,7 +57,7 @@ var noon = time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 
 // cluster has a master, and a chunkserver in the given state. "" means that it has never served.
 func cluster(state string) ClusterView {
-	return ClusterView{Cluster: &status.Cluster{Health: status.Healthy,
+	return ClusterView{LeaderID: "master-1", Cluster: &status.Cluster{Health: status.Healthy,
 		Masters:      []status.Master{{ID: "master-1", Leader: true, Alive: true, Votes: true}},
 		Chunkservers: []status.Chunkserver{{ID: "chunkserver-1", State: state, NeverServed: state == ""}}}}
 }
@@ -98,6 +98,14 @@ func TestOnce(t *testing.T) {
 	expect(t, third.see(cluster(""), time.Minute))
 	expect(t, third.see(cluster(status.Draining), 0), "chunkserver-1 is being emptied, to leave for good")
 	expect(t, third.see(cluster(status.Left), time.Minute), "chunkserver-1 is empty and has left for good")
+}
+
+// TestDrainedLeader: a drained master may be elected before raft removes it. The event names it.
+func TestDrainedLeader(t *testing.T) {
+	_, leader := begin()
+	s := cluster(status.Alive)
+	s.LeaderID, s.Masters[0].Leader = "master-2", false
+	expect(t, leader.see(s, time.Second), "master-2 leads the masters now, after master-1")
 }
 
 // TestMountedAgain: the last that is told of a place is how it is.

@@ -22,8 +22,9 @@ type ClusterView struct {
 	*status.Cluster
 	status.MountEvents
 	Room
-	MountsListed time.Time // when Mounts was filled
-	sameMounts   bool      // the previous round has handled this list of mounts
+	LeaderID     lcfs.ServerID // Masters lacks a drained master that still leads
+	MountsListed time.Time     // when Mounts was filled
+	sameMounts   bool          // the previous round has handled this list of mounts
 
 	Named       []Snapshot // the snapshots that stay until an operator deletes them
 	Yielded     time.Time  // when this leader last deleted a snapshot early; zero: never
@@ -96,9 +97,9 @@ func (f *facts) subjects(kind string) (subjects []string) {
 }
 
 func (f *facts) leader() {
-	fact := fact{subject: "leader", value: string(f.Leader())}
+	fact := fact{subject: "leader", value: string(f.LeaderID)}
 	if before := f.known["leader"]; before != "" {
-		fact.event = event("leader", f.Leader(), "", "%s leads the masters now, after %s", f.Leader(), before)
+		fact.event = event("leader", f.LeaderID, "", "%s leads the masters now, after %s", f.LeaderID, before)
 	}
 	f.list = append(f.list, fact)
 }

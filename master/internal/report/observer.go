@@ -44,9 +44,10 @@ func (o *Observer) View() *events.ClusterView {
 	s := r.statusWith(o.overdue)
 	s.Mounts = o.mounts
 	authority := r.Term.Secrets().CA.Fingerprint()
-	out := &events.ClusterView{Cluster: s, MountsListed: o.listed, MountEvents: r.Mounts.MountEvents(),
-		Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last, Authority: hex.EncodeToString(authority[:]),
-		Room: sumRoom(s, r.Self.Private), Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
+	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed,
+		MountEvents: r.Mounts.MountEvents(), Settings: r.Settings(), Yielded: r.Snapshots.Yielded().Last,
+		Authority: hex.EncodeToString(authority[:]), Room: sumRoom(s, r.Self.Private),
+		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
 	r.Term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
 			if !s.Scheduled && !s.Going {
