@@ -23,7 +23,7 @@ type played struct {
 func (p played) Close() error { p.note("close %s", p.addr); return nil }
 func (p played) Connect()     { p.note("connect %s", p.addr) }
 
-// search has somebody look for the leader among masters, and returns what happens. visit plays the
+// search looks for the leader among masters, and returns a log of the attempts. visit plays the
 // master that is asked.
 func search(t *testing.T, masters []string,
 	visit func(ctx context.Context, v *Visit, n int) (again bool)) (all []string) {
@@ -125,8 +125,8 @@ func TestSpares(t *testing.T) {
 		"dial a", "ask a", "dial b", "connect b", "close a", "ask b", "close b")
 }
 
-// TestLeaderByName has somebody know the leader by another address than it has among all: that one
-// is asked last when the leader has died, too.
+// TestLeaderByName reaches the leader under another address than the masters list for it. After the
+// leader's death, its listed address is asked last, too.
 func TestLeaderByName(t *testing.T) {
 	got := search(t, []string{"name"}, func(_ context.Context, v *Visit, n int) bool {
 		if n == 1 {
@@ -139,8 +139,8 @@ func TestLeaderByName(t *testing.T) {
 	expect(t, slices.Compact(got), "dial name", "ask name", "dial b", "connect b", "close name", "pause 1", "ask b", "close b")
 }
 
-// TestSearchTellsWhoIsGone has the leader die, which others take for it until they miss it: who has
-// found that out says so, and need not be sent there again.
+// TestSearchTellsWhoIsGone kills the leader before the followers notice. A process that has found
+// the leader unreachable tells them, so they need not send it there again.
 func TestSearchTellsWhoIsGone(t *testing.T) {
 	var said []string
 	search(t, []string{"a", "b", "c"}, func(ctx context.Context, v *Visit, n int) bool {

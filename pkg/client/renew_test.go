@@ -20,7 +20,7 @@ type masters struct {
 	wire.UnimplementedEnrolmentServer
 	ca    *pki.CA
 	new   atomic.Bool
-	asked chan *pki.Identity // what is kept when somebody asks
+	asked chan *pki.Identity // the saved identity at each request
 	dir   string
 }
 

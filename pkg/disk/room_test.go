@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestRoomOfHungDisk has a filesystem not answer: who asks hears soon what it said last, however
-// many do, and the truth once it answers.
+// TestRoomOfHungDisk lets a filesystem hang. All callers soon get its last answer, and the current
+// values once it answers again.
 func TestRoomOfHungDisk(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -66,7 +66,7 @@ func (c cluster) server(serve func(stream) error) *inside.Server {
 	return s
 }
 
-// caller makes calls as somebody of a cluster.
+// caller makes calls as a member of a cluster.
 type caller struct {
 	grpc.ClientConnInterface
 	server *inside.Server

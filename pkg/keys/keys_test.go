@@ -195,8 +195,8 @@ func TestSucceeds(t *testing.T) {
 	}
 }
 
-// TestForeignKey hands a slot a key that is not the one committed to, as anybody could who knows
-// the recipient.
+// TestForeignKey gives a slot a key that does not match its commitment, as any attacker who knows
+// the recipient could.
 func TestForeignKey(t *testing.T) {
 	id, k := newVolume(t)
 	file, err := encrypt(id.slot.Recipient(), keySet{{0, 1}: {6}}.encode())

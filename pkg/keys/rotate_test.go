@@ -31,8 +31,8 @@ func ringOf(t *testing.T, k *Keyring, id *Identity) *Ring {
 	return ring
 }
 
-// TestRotate removes one of two members: the other has the new key and the old one, who was removed
-// opens nothing that is new.
+// TestRotate removes one of two members. The remaining member has the new key and the old one; the
+// removed member cannot open new data.
 func TestRotate(t *testing.T) {
 	root, k := newVolume(t)
 	k, friend := let(t, k, root, "friend")
@@ -188,7 +188,7 @@ func TestSince(t *testing.T) {
 	}
 }
 
-// TestRestoredAfter brings a backup back from before somebody was taken out.
+// TestRestoredAfter restores a backup from before a member was removed.
 func TestRestoredAfter(t *testing.T) {
 	root, k := newVolume(t)
 	k, leaver := let(t, k, root, "leaver")

@@ -49,7 +49,7 @@ func TestSplit(t *testing.T) {
 	grpc, raft := Split(l, server.ServerTLS(lcfs.RoleMaster))
 	grpcEnded, raftEnded := greet(grpc, "grpc"), greet(raft, "raft")
 
-	// Somebody who says nothing holds up nobody.
+	// A silent peer delays no other peer.
 	silent, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// visit has somebody enter. ended gives the time from then on until the server has closed his
+// visit lets a peer enter. ended gives the time from then until the server has closed the peer's
 // connection.
 func visit(s *Strangers) (g *Stranger, far net.Conn, ended func() time.Duration) {
 	near, far := net.Pipe()
@@ -42,7 +42,7 @@ func TestStrangersEnd(t *testing.T) {
 	})
 }
 
-// Somebody without a certificate may send little, and is gone when his time is up.
+// A peer without a certificate may send little, and is disconnected when its time is up.
 func TestSplitStrangers(t *testing.T) {
 	ca := newTestCA(t)
 	server, client := identity(t, ca, lcfs.RoleMaster, "m-1"), identity(t, ca, lcfs.RoleMaster, "m-2")
@@ -113,8 +113,8 @@ func TestStrangersMakeRoom(t *testing.T) {
 	})
 }
 
-// TestStrangersWhileBusy: time in which the server works for somebody is not his, neither when
-// others wait for a place nor otherwise.
+// TestStrangersWhileBusy: the time in which the server works for a peer does not count against the
+// peer, even if other peers wait for a place.
 func TestStrangersWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(1, 5*time.Second)
@@ -132,7 +132,7 @@ func TestStrangersWhileBusy(t *testing.T) {
 	})
 }
 
-// TestStrangersWaitCalmly: who waits for a place does not look for one all the time.
+// TestStrangersWaitCalmly: Enter does not spin while it waits for a place.
 func TestStrangersWaitCalmly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := NewStrangers(1, 5*time.Second)

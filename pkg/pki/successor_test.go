@@ -89,7 +89,7 @@ func informed(t *testing.T, old, next *CA, id string, own *Identity, known ...*I
 	return i
 }
 
-// promoted is somebody of the cluster whom a thief with its authority has made a master.
+// promoted is a member of the cluster that a thief of the authority's key has made a master.
 func promoted(t *testing.T, ca *CA, who *Identity) *Identity {
 	t.Helper()
 	csr, err := who.CSR()

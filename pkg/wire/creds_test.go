@@ -16,7 +16,7 @@ import (
 	"lcfs/pkg/pki"
 )
 
-// An RPC over pki.Split knows who calls, and that somebody without a certificate is nobody.
+// An RPC over pki.Split knows its caller, and a caller without a certificate is unauthenticated.
 func TestPeerOverSplit(t *testing.T) {
 	ca, err := pki.NewCA(lcfs.NewClusterID())
 	if err != nil {

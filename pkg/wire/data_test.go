@@ -214,7 +214,7 @@ func TestLargeFirstFrame(t *testing.T) {
 	}
 }
 
-// Somebody who knows no secret can connect, but not stay.
+// A peer without a secret can connect, but not stay.
 func TestStranger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, s := pair(t, func(b []byte) []byte { return b })
