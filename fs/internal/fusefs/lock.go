@@ -35,7 +35,7 @@ func (r *request) lock() locks.Lock {
 func (f *fileLocks) getlk(r *request) error {
 	f.dropClosed(r.call, r.ino())
 	l := r.lock()
-	if f.vol.OwnLock(l) {
+	if _, found := f.vol.OwnLock(l); found {
 		r.heardCloses()
 	}
 	other, err := f.vol.TestLock(r.call, l)
@@ -64,7 +64,7 @@ func (f *fileLocks) setlk(r *request) error {
 	}
 	f.dropClosed(r.call, l.Ino)
 	f.handles.locks(in.Fh, l, in.Pid)
-	if f.vol.OwnLock(l) {
+	if _, found := f.vol.OwnLock(l); found {
 		r.heardCloses()
 	}
 	return f.vol.Lock(r.call, l, false)

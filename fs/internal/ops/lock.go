@@ -235,12 +235,11 @@ func (h *heldLocks) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, er
 	return nil, nil
 }
 
-// OwnLock reports whether a program of this mount has a lock that conflicts with l.
-func (h *heldLocks) OwnLock(l locks.Lock) bool {
+// OwnLock returns a lock of this mount's programs that conflicts with l, if there is one.
+func (h *heldLocks) OwnLock(l locks.Lock) (other locks.Lock, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	_, found := h.table.Test(l)
-	return found
+	return h.table.Test(l)
 }
 
 // Locked reports whether programs of this mount have locks on a file.
