@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"lcfs/internal/lane"
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/inside"
-	"lcfs/pkg/lane"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"

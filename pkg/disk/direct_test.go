@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/pkg/disk/disktest"
+	"lcfs/internal/disktest"
 )
 
 func openDirect(t *testing.T, path string) *directFile {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/pkg/disk/disktest"
+	"lcfs/internal/disktest"
 	"lcfs/test/cluster"
 )
 

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"lcfs/pkg/disk/disktest"
+	"lcfs/internal/disktest"
 	"lcfs/pkg/lcfs"
 )
 
