@@ -8,8 +8,7 @@
 //     members.go adds and removes voters. parted.go and wentback.go handle masters whose states
 //     differ or have gone back.
 //   - One term of the leader. leader.go creates the parts of a term and connects them.
-//     understood.go finds out which commands all masters know, and sweep.go drives long changes of
-//     the state.
+//     sweep.go drives long changes of the state.
 //
 // All other work is in packages below internal:
 //

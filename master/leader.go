@@ -3,7 +3,6 @@ package master
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"lcfs/internal/status"
@@ -44,7 +43,6 @@ type leader struct {
 	rollback  *rollback
 
 	newMaster chan struct{} // a master has registered
-	asking    sync.Mutex    // held while the leader asks the other masters which commands they know
 }
 
 // lead begins a term, and creates the cluster if there is none. The state has applied all entries
@@ -54,11 +52,11 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	l := &leader{m: m, log: log, newMaster: make(chan struct{}, 1)}
 	l.term = term.New(ctx, term.Config{Number: number, ID: m.self.ID, CID: m.CID(), State: m.self.State,
 		Node: m.self.Node, Log: log, Clock: m.cfg.now, Secrets: m.authority.Secrets, Masters: m.self.Masters,
-		Streams: &m.streams})
+		Ask: m.self.Ask, Streams: &m.streams})
 	l.rollback = newRollback(l)
 	l.issuer = &access.Issuer{Term: l.term, Self: m.self, Gate: m.gate, Authority: m.authority,
-		SupportsCommand: l.supportsCommand, TellMasters: l.tellMasters,
-		Holders: func() []status.Holder { return l.reporter.Status().Holders() }}
+		TellMasters: l.tellMasters,
+		Holders:     func() []status.Holder { return l.reporter.Status().Holders() }}
 	err := l.prepare()
 	if err == nil {
 		err = l.createParts()
@@ -74,7 +72,7 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	l.term.Go(l.work)
 	l.term.Go(l.sweep)
 	l.term.Go(l.reconcileMembers)
-	l.term.Go(func() { l.supportsCommand(&state.FreeOrphans{}) }) // the newest command
+	l.term.Go(l.term.RaiseVersion)
 	m.leading.Store(l)
 	m.markServing()
 	l.log.Info("leading", "sessions", len(l.mounts.ListSessions()))
@@ -88,19 +86,18 @@ func (l *leader) createParts() (err error) {
 		Copied: &m.self.Copied})
 	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		Understood: l.supportsCommand, CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
+		CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()
 		return err
 	}
-	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Understood: l.supportsCommand, Mounts: l.mounts,
-		Room: l.replicas})
+	l.snapshots = snapshots.New(snapshots.Config{Term: l.term, Mounts: l.mounts, Room: l.replicas})
 	l.reporter = &report.Reporter{Term: l.term, Self: m.self, Mounts: l.mounts, Servers: l.servers,
 		Replicas: l.replicas, Snapshots: l.snapshots, Rollback: l.rollback, Certificate: m.gate.Certificate,
 		Settings: func() map[string]string { return l.admin.Settings() }}
 	l.admin = &admin.Leader{Term: l.term, Self: m.self, Mounts: l.mounts, Replicas: l.replicas, Snapshots: l.snapshots,
-		Issuer: l.issuer, Reporter: l.reporter, SupportsCommand: l.supportsCommand, ServerLeft: l.tellServerLeft}
+		Issuer: l.issuer, Reporter: l.reporter, ServerLeft: l.tellServerLeft}
 	return nil
 }
 
@@ -110,8 +107,7 @@ func (l *leader) startParts() {
 	l.mounts.Start()
 	l.snapshots.Start()
 	l.reporter.Start()
-	events.New(events.Config{Term: l.term, Cluster: report.NewObserver(l.reporter),
-		Understood: l.supportsCommand}).Start()
+	events.New(events.Config{Term: l.term, Cluster: report.NewObserver(l.reporter)}).Start()
 }
 
 // stop ends the term. The streams break, and mounts and chunkservers look for the next leader.

@@ -26,7 +26,7 @@ func (l *leader) sweep() {
 		if !due() {
 			continue
 		}
-		if !l.supportsCommand(&state.Sweep{}) { // an older master may stay for long
+		if !l.term.ClusterAtLeast(state.Release2) { // an older master may stay for long
 			wait = local.AskTimeout
 			continue
 		}

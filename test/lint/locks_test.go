@@ -18,8 +18,8 @@ import (
 var parts = []string{"mounts", "chunkservers", "replicas"}
 
 var (
-	elsewhere = regexp.MustCompile(`\b(cfg\.(Servers|Chunks|Metrics|Understood|Gossip)|all\.(mounts|repair)|` +
-		`k\.(servers|mounts)|term\.(View|Propose|Submit|Node|ReadCluster))\b`)
+	elsewhere = regexp.MustCompile(`\b(cfg\.(Servers|Chunks|Metrics|Gossip)|all\.(mounts|repair)|` +
+		`k\.(servers|mounts)|term\.(View|Propose|Submit|Node|ReadCluster|ClusterAtLeast|RaiseVersion))\b`)
 	underLock = regexp.MustCompile(`\.(update|current)$`) // call what they are given while they hold it
 )
 

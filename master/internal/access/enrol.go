@@ -29,8 +29,6 @@ type Issuer struct {
 	Self      *local.Master
 	Gate      *Gate
 	Authority *Authority
-	// SupportsCommand reports whether all masters know a command.
-	SupportsCommand func(state.Command) bool
 	// Holders lists all members with the certificates that they have shown.
 	Holders func() []status.Holder
 	// TellMasters sends the masters' addresses to all members, and the gossip key to the

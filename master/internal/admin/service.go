@@ -46,8 +46,6 @@ type Leader struct {
 	Snapshots *snapshots.Manager
 	Issuer    *access.Issuer
 	Reporter  *report.Reporter
-	// SupportsCommand reports whether all masters know a command.
-	SupportsCommand func(state.Command) bool
 	// ServerLeft tells all members that a server has left, and changes the gossip key.
 	ServerLeft func()
 }

@@ -64,17 +64,11 @@ func (l *Leader) ChangeSettings(values map[string]string) error {
 			return lcfs.Errorf(op, lcfs.Invalid, "%s cannot be %q: want %s", key, value, want)
 		}
 	}
+	if len(changes) > 0 && !l.Term.ClusterAtLeast(state.Release2) {
+		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+	}
 	if s != old { // propose this change first, as the state may refuse it
 		changes = slices.Insert(changes, 0, state.Command(&state.PutSettings{Settings: s}))
-	}
-	return l.proposeAll(op, changes)
-}
-
-func (l *Leader) proposeAll(op string, changes []state.Command) error {
-	for _, c := range changes {
-		if !l.SupportsCommand(c) {
-			return lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
-		}
 	}
 	for _, c := range changes {
 		if _, err := l.Term.Propose(c); err != nil {

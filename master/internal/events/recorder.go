@@ -26,8 +26,6 @@ type Cluster interface {
 type Config struct {
 	Term    *term.Term
 	Cluster Cluster
-	// Understood reports whether the log may have a command, and asks the other masters if need be.
-	Understood func(state.Command) bool
 }
 
 // Recorder puts events and samples into the log during one term.
@@ -62,14 +60,9 @@ func (r *Recorder) Start() {
 	})
 }
 
-// may reports whether all masters know the command for events.
+// may reports whether the cluster version has events.
 func (r *Recorder) may(now time.Time) (yes bool) {
-	note := &state.RecordEvents{}
-	r.Term.View(func(v *state.View) { yes = v.SupportsCommand(note) })
-	if !yes {
-		yes = r.Understood(note)
-	}
-	if !yes {
+	if yes = r.Term.ClusterAtLeast(state.Release2); !yes {
 		r.later = now.Add(againAfter)
 	}
 	return yes

@@ -81,7 +81,7 @@ func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, 
 // Answer returns this master's reply to Ask.
 func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
-	r := &wire.UnderstandsReply{Newest: uint32(state.Newest), DiskFree: space.Free, DiskSize: space.Size,
+	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), DiskFree: space.Free, DiskSize: space.Size,
 		Kept: parted.Kept, Parted: parted.Unkept}
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()

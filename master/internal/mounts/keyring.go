@@ -187,10 +187,10 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	}
 	var row state.Keyring
 	var present *keys.Keyring
-	var formatted, repeated, understood bool
+	var formatted, repeated, upgraded bool
 	t.term.View(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, understood = v.Answered(t.sid, seq), v.SupportsCommand(&state.LastMount{})
+		repeated, upgraded = v.Answered(t.sid, seq), v.ClusterVersion() >= state.Release2
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {
@@ -201,9 +201,9 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
 	}
-	if next.Closed() && !understood && !repeated {
+	if next.Closed() && !upgraded && !repeated {
 		// ask the other masters, so that the next try can succeed
-		t.term.Go(func() { t.all.cfg.Understood(&state.LastMount{}) })
+		t.term.Go(t.term.RaiseVersion)
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
 			"a master is of an older release, or has not answered since this one leads: it could lead, and would serve those who were taken out")
 	}

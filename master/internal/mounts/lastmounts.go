@@ -22,7 +22,7 @@ func (t *mountStream) recordLastMount() {
 	v := &state.LastMount{MemberKey: *t.memberKey, Client: t.client, Host: own.Host, MountPoint: own.MountPoint,
 		At: own.Began}
 	t.term.Go(func() {
-		if !t.all.cfg.Understood(&state.LastMount{}) {
+		if !t.term.ClusterAtLeast(state.Release2) {
 			return
 		}
 		if _, err := t.term.Propose(v); err != nil {

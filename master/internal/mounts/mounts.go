@@ -27,9 +27,6 @@ type Config struct {
 	Servers Servers
 	Chunks  Chunks
 	Metrics Metrics
-	// Understood reports whether all masters support a command. It asks the other masters if
-	// needed.
-	Understood func(state.Command) bool
 	// ShutOut makes the cluster refuse a machine's certificate, and reports whether that succeeded.
 	ShutOut func(machine string) bool
 	// CheckMemory refuses a mount that has seen log entries which the masters have lost. Kinds:
@@ -161,7 +158,7 @@ func (all *Mounts) decideOn() {
 			return
 		case <-tick.C:
 			notes := false
-			all.term.View(func(v *state.View) { notes = v.SupportsCommand(&state.PutSleepNote{}) })
+			all.term.View(func(v *state.View) { notes = v.ClusterVersion() >= state.Release2 })
 			all.update(func(t *sessions.Table) {
 				t.Notes = notes
 				all.endLateLeases(time.Now())

@@ -57,7 +57,7 @@ func (all *Mounts) freeOrphans(inos []lcfs.Ino) {
 		return
 	}
 	together := 1
-	if all.cfg.Understood(&state.FreeOrphans{}) {
+	if all.term.ClusterAtLeast(state.Release2) {
 		together = freeTogether
 	}
 	var running sync.WaitGroup

@@ -15,7 +15,7 @@ import (
 // noteAsleep writes a silent session's leases, locks and open inodes to the log, in the form of a
 // hello. The next leader then need not wait for the mount's own hello.
 func (all *Mounts) noteAsleep(sid lcfs.SessionID) {
-	if !all.cfg.Understood(&state.PutSleepNote{}) {
+	if !all.term.ClusterAtLeast(state.Release2) {
 		return
 	}
 	now := time.Now()
@@ -79,7 +79,7 @@ func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 // session without a note.
 func (all *Mounts) readNotes(now time.Time) {
 	var list []state.PutSleepNote
-	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.SupportsCommand(&state.PutSleepNote{}) })
+	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.ClusterVersion() >= state.Release2 })
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)

@@ -68,7 +68,7 @@ func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, 
 	if err := mayTake(all, name); err != nil {
 		return nil, nil, err
 	}
-	if err := m.understood(); err != nil {
+	if err := m.checkVersion(); err != nil {
 		return nil, nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushFor)
@@ -124,7 +124,7 @@ func checkName(name string) error {
 // take proposes a snapshot. An unnamed snapshot is named after the time, plus a number if that name
 // is taken.
 func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snapshot, err error) {
-	if err := m.understood(); err != nil {
+	if err := m.checkVersion(); err != nil {
 		return s, err
 	}
 	wish := &state.TakeSnapshot{Name: name, Scheduled: scheduled}
@@ -148,10 +148,10 @@ func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snap
 	return s, err
 }
 
-// understood returns an error unless all masters support the snapshot commands. An older master
+// checkVersion returns an error unless all masters support the snapshot commands. An older master
 // would stop at them.
-func (m *Manager) understood() error {
-	if m.Understood(&state.SetSchedule{}) { // the newest of these commands
+func (m *Manager) checkVersion() error {
+	if m.Term.ClusterAtLeast(state.Release2) {
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,
@@ -208,7 +208,7 @@ func (m *Manager) SetSchedule(values map[string]string) error {
 	if n := uint64(s.Hourly) + uint64(s.Daily) + uint64(s.Weekly); n > maxScheduled {
 		return lcfs.Errorf(op, lcfs.Invalid, "%d snapshots: at most %d are kept", n, maxScheduled)
 	}
-	if err := m.understood(); err != nil {
+	if err := m.checkVersion(); err != nil {
 		return err
 	}
 	_, err := m.Term.Propose(&state.SetSchedule{Schedule: s})

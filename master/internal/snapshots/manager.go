@@ -19,12 +19,9 @@ const (
 
 // Config holds the parts of the leader that a Manager needs.
 type Config struct {
-	Term *term.Term
-	// Understood reports whether all masters support a command. It asks the other masters if
-	// needed.
-	Understood func(state.Command) bool
-	Mounts     Mounts
-	Room       Room
+	Term   *term.Term
+	Mounts Mounts
+	Room   Room
 }
 
 // Mounts is the interface to the mounts, which hold changes that the masters do not have yet.

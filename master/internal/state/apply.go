@@ -89,7 +89,7 @@ func (t *tx) command(cmd Command) *Result {
 		return t.compareChecksum(k)
 	case *BeginIncarnation:
 		return t.beginIncarnation(k)
-	case *RaiseCommandLevel:
+	case *RaiseClusterVersion:
 		return t.raiseClusterVersion(k)
 	case *PutSleepNote:
 		return t.putSleepNote(k)
@@ -189,14 +189,6 @@ func (t *tx) enrol(k *Enrol) *Result {
 	}
 	k.Server.State = ServerEnrolled
 	t.putRecord(key(tServer, []byte(k.Server.ID)), &k.Server)
-	return &Result{}
-}
-
-func (t *tx) raiseClusterVersion(k *RaiseCommandLevel) *Result {
-	if k.Newest > t.newest() {
-		t.put(key(tClusterVersion), []byte{version, k.Newest})
-		t.m.sys.format = max(t.m.sys.format, versionedSys)
-	}
 	return &Result{}
 }
 

@@ -60,7 +60,7 @@ var commands = [...]func() Command{
 	kindFreeOrphan:          empty[FreeOrphan],
 	kindCompareChecksum:     empty[CompareChecksum],
 	kindBeginIncarnation:    empty[BeginIncarnation],
-	kindRaiseClusterVersion: empty[RaiseCommandLevel],
+	kindRaiseClusterVersion: empty[RaiseClusterVersion],
 	kindPutSleepNote:        empty[PutSleepNote],
 	kindLastMount:           empty[LastMount],
 	kindPutSecrets:          empty[PutSecrets],
@@ -125,39 +125,39 @@ func (m *SessionCommand) allowed() bool {
 	return false
 }
 
-func (*Init) kind() kind              { return kindInit }
-func (*PutSettings) kind() kind       { return kindPutSettings }
-func (*CreateToken) kind() kind       { return kindCreateToken }
-func (*Enrol) kind() kind             { return kindEnrol }
-func (*PutServer) kind() kind         { return kindPutServer }
-func (*BeginSession) kind() kind      { return kindBeginSession }
-func (*SessionCommand) kind() kind    { return kindSessionCommand }
-func (*EndSession) kind() kind        { return kindEndSession }
-func (*OpenChunk) kind() kind         { return kindOpenChunk }
-func (*CloseChunk) kind() kind        { return kindCloseChunk }
-func (*NewRange) kind() kind          { return kindNewRange }
-func (*PutKeyring) kind() kind        { return kindPutKeyring }
-func (*Commit) kind() kind            { return kindCommit }
-func (*ReportReplica) kind() kind     { return kindReportReplica }
-func (*ConfirmErase) kind() kind      { return kindConfirmErase }
-func (*AddReplica) kind() kind        { return kindAddReplica }
-func (*MarkStale) kind() kind         { return kindMarkStale }
-func (*EraseReplica) kind() kind      { return kindEraseReplica }
-func (*FreeOrphan) kind() kind        { return kindFreeOrphan }
-func (*CompareChecksum) kind() kind   { return kindCompareChecksum }
-func (*BeginIncarnation) kind() kind  { return kindBeginIncarnation }
-func (*RaiseCommandLevel) kind() kind { return kindRaiseClusterVersion }
-func (*PutSleepNote) kind() kind      { return kindPutSleepNote }
-func (*LastMount) kind() kind         { return kindLastMount }
-func (*PutSecrets) kind() kind        { return kindPutSecrets }
-func (*TakeSnapshot) kind() kind      { return kindTakeSnapshot }
-func (*DropSnapshot) kind() kind      { return kindDropSnapshot }
-func (*FreeSnapshot) kind() kind      { return kindFreeSnapshot }
-func (*SetSchedule) kind() kind       { return kindSetSchedule }
-func (*SetOption) kind() kind         { return kindSetOption }
-func (*RecordEvents) kind() kind      { return kindRecordEvents }
-func (*Sweep) kind() kind             { return kindSweep }
-func (*FreeOrphans) kind() kind       { return kindFreeOrphans }
+func (*Init) kind() kind                { return kindInit }
+func (*PutSettings) kind() kind         { return kindPutSettings }
+func (*CreateToken) kind() kind         { return kindCreateToken }
+func (*Enrol) kind() kind               { return kindEnrol }
+func (*PutServer) kind() kind           { return kindPutServer }
+func (*BeginSession) kind() kind        { return kindBeginSession }
+func (*SessionCommand) kind() kind      { return kindSessionCommand }
+func (*EndSession) kind() kind          { return kindEndSession }
+func (*OpenChunk) kind() kind           { return kindOpenChunk }
+func (*CloseChunk) kind() kind          { return kindCloseChunk }
+func (*NewRange) kind() kind            { return kindNewRange }
+func (*PutKeyring) kind() kind          { return kindPutKeyring }
+func (*Commit) kind() kind              { return kindCommit }
+func (*ReportReplica) kind() kind       { return kindReportReplica }
+func (*ConfirmErase) kind() kind        { return kindConfirmErase }
+func (*AddReplica) kind() kind          { return kindAddReplica }
+func (*MarkStale) kind() kind           { return kindMarkStale }
+func (*EraseReplica) kind() kind        { return kindEraseReplica }
+func (*FreeOrphan) kind() kind          { return kindFreeOrphan }
+func (*CompareChecksum) kind() kind     { return kindCompareChecksum }
+func (*BeginIncarnation) kind() kind    { return kindBeginIncarnation }
+func (*RaiseClusterVersion) kind() kind { return kindRaiseClusterVersion }
+func (*PutSleepNote) kind() kind        { return kindPutSleepNote }
+func (*LastMount) kind() kind           { return kindLastMount }
+func (*PutSecrets) kind() kind          { return kindPutSecrets }
+func (*TakeSnapshot) kind() kind        { return kindTakeSnapshot }
+func (*DropSnapshot) kind() kind        { return kindDropSnapshot }
+func (*FreeSnapshot) kind() kind        { return kindFreeSnapshot }
+func (*SetSchedule) kind() kind         { return kindSetSchedule }
+func (*SetOption) kind() kind           { return kindSetOption }
+func (*RecordEvents) kind() kind        { return kindRecordEvents }
+func (*Sweep) kind() kind               { return kindSweep }
+func (*FreeOrphans) kind() kind         { return kindFreeOrphans }
 
 func (k *Enrol) fields(c *codec) {
 	c.fixed(k.Token[:])
@@ -230,7 +230,7 @@ func (k *BeginIncarnation) fields(c *codec) {
 	k.Keyring.fields(c)
 }
 
-func (k *RaiseCommandLevel) fields(c *codec) { u8(c, &k.Newest) }
+func (k *RaiseClusterVersion) fields(c *codec) { u8(c, &k.To) }
 
 func (k *PutSleepNote) fields(c *codec) {
 	c.fixed(k.SID[:])

@@ -52,9 +52,6 @@ const (
 	kindFreeOrphans
 )
 
-// Newest is the greatest kind of command that this master knows.
-const Newest = uint8(kindFreeOrphans)
-
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
 // exists already.
 type Init struct{ Cluster }
@@ -207,8 +204,8 @@ type FreeOrphans struct{ Inos []lcfs.Ino }
 // CompareChecksum carries the checksum of a leader of the first release. It changes nothing.
 type CompareChecksum struct{ StateChecksum }
 
-// RaiseCommandLevel records that all masters support a cluster version. The version never falls.
-type RaiseCommandLevel struct{ Newest uint8 }
+// RaiseClusterVersion records that all masters support a cluster version. The version never falls.
+type RaiseClusterVersion struct{ To ClusterVersion }
 
 // PutSleepNote stores the leases, locks and open files of a silent session. The state does not
 // interpret Has; nil deletes the note. The command also succeeds if the session has ended.

@@ -41,7 +41,7 @@ func TestGolden(t *testing.T) {
 			Servers: fourServers}}},
 		&entry{Time: 1, Cmd: &ReportReplica{Chunk: 1, Server: "cs1", Epoch: 2, Length: 3, Root: rootOf(4)}},
 		&entry{Time: 1, Cmd: &BeginIncarnation{Incarnation: 1, Term: 2, Keyring: Keyring{Serial: 3, Data: []byte{4}}}},
-		&entry{Time: 1, Cmd: &RaiseCommandLevel{Newest: 2}},
+		&entry{Time: 1, Cmd: &RaiseClusterVersion{To: 2}},
 		&entry{Time: 1, Cmd: &PutSleepNote{SID: lcfs.SessionID{2}, Has: []byte{3}}},
 		&entry{Time: 1, Cmd: &LastMount{MemberKey: [32]byte{2}, Client: "client-1", Host: "a", MountPoint: "/mnt", At: 3}},
 		&entry{Time: 1, Cmd: &PutSecrets{Secrets: []byte{2}}},

@@ -118,7 +118,7 @@ func describeRow(key, val []byte) string {
 		v := parsed(key, val, parse[LastMount])
 		return fmt.Sprintf("visit %c %s %s:%s at=%d", v.MemberKey[0], v.Client, v.Host, v.MountPoint, v.At)
 	case tClusterVersion:
-		return fmt.Sprint("understood ", val[1])
+		return fmt.Sprint("version ", val[1])
 	case tResult:
 		r := parsed(key, val, parse[recorded])
 		return fmt.Sprintf("answer %c %d: %s", key[1], be.Uint64(key[17:]), describe(&r.Result))

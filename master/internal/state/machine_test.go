@@ -283,7 +283,7 @@ func TestOlderMaster(t *testing.T) {
 	if err := older(); err != nil {
 		t.Errorf("before that it can: %v", err)
 	}
-	applyTo(t, m, index+1, 1, &RaiseCommandLevel{Newest: Newest})
+	applyTo(t, m, index+1, 1, &RaiseClusterVersion{To: NewestVersion})
 	for range 2 {
 		if err := older(); !errors.Is(err, lcfs.VersionMismatch) {
 			t.Errorf("an older master takes the state: %v", err)

@@ -238,12 +238,4 @@ func (r *reader) server(id lcfs.ServerID) (Server, bool) {
 	return row(r, key(tServer, []byte(id)), parse[Server])
 }
 
-// newest returns the greatest kind of command that all masters know.
-func (r *reader) newest() uint8 {
-	if row := r.get(key(tClusterVersion)); row != nil {
-		return row[1]
-	}
-	return uint8(kindBeginIncarnation)
-}
-
 func (r *reader) cluster() (Cluster, bool) { return row(r, key(tCluster), parse[Cluster]) }

@@ -33,7 +33,7 @@ func TestReleasedStores(t *testing.T) {
 					s.Counters.Inodes)
 			}
 			checkState(t, opened)
-			applyNext(t, opened, &RaiseCommandLevel{Newest})
+			applyNext(t, opened, &RaiseClusterVersion{NewestVersion})
 			sweepAll(t, opened)
 			checkState(t, opened)
 			opened.View(func(v *View) {

@@ -199,8 +199,8 @@ func (s *scripter) command(f, rest []string) Command {
 	case "visit":
 		return &LastMount{MemberKey: [32]byte{f[1][0]}, Client: "client-1", Host: "h", MountPoint: opt["mount"],
 			At: int64(num("at"))}
-	case "understood":
-		return &RaiseCommandLevel{uint8(atoi(f[1]))}
+	case "version":
+		return &RaiseClusterVersion{ClusterVersion(atoi(f[1]))}
 	case "restored":
 		return &BeginIncarnation{Incarnation: inc + uint16(num("by")), Term: num("term")}
 	case "free":

@@ -17,3 +17,22 @@ const (
 	// NewestVersion is the highest version that this master supports.
 	NewestVersion = Release2
 )
+
+// ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
+// asks no other master.
+func (v *View) ClusterVersion() ClusterVersion { return v.r.clusterVersion() }
+
+func (r *reader) clusterVersion() ClusterVersion {
+	if k, ok := row(r, key(tClusterVersion), parse[RaiseClusterVersion]); ok {
+		return k.To
+	}
+	return Release1
+}
+
+func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
+	if k.To > t.clusterVersion() {
+		t.putRecord(key(tClusterVersion), k)
+		t.m.sys.format = max(t.m.sys.format, versionedSys)
+	}
+	return &Result{}
+}

@@ -283,12 +283,6 @@ func (v *View) Visit(member [32]byte) (LastMount, bool) {
 	return row(v.r, key(tLastMount, member[:]), parse[LastMount])
 }
 
-// SupportsCommand reports whether all masters know a command.
-func (v *View) SupportsCommand(cmd Command) bool { return v.r.newest() >= uint8(cmd.kind()) }
-
-// CommandLevel returns the greatest kind of command that all masters know.
-func (v *View) CommandLevel() uint8 { return v.r.newest() }
-
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
 func (v *View) Snapshots() []Snapshot { return v.r.snapshots() }
 

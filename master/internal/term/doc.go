@@ -1,12 +1,14 @@
 // Package term holds the resources that all parts of a leader share for one term: the state, the
 // log, the clock, the secrets, and the goroutines that end with the term.
 //
-// The package decides nothing. It caches the cluster's settings (Cluster); code that changes them
-// calls ReadCluster. The leader's other knowledge is in the packages that import this one.
+// The package caches the cluster's settings (Cluster); code that changes them calls ReadCluster. It
+// also raises the cluster version, and answers whether the cluster has a version (version.go). The
+// leader's other knowledge is in the packages that import this one.
 //
 // # Goroutines and locks
 //
-// Every goroutine that Go starts must heed Done, and ends before Stop returns. Term's lock guards
-// only the flag that the term is over. Any method may be called under any lock, except View,
-// Propose and the function that Submit returns: these wait for the state or the log.
+// Every goroutine that Go starts must heed Done, and ends before Stop returns. Term.mu guards only
+// the flag that the term is over, and no caller waits for Term.raising. Any method may be called
+// under any lock, except View, Propose, ClusterAtLeast, RaiseVersion and the function that Submit
+// returns: these wait for the state, the log or other masters.
 package term

@@ -33,6 +33,8 @@ type Config struct {
 	Clock   func() time.Time // the clock by which credentials expire
 	Secrets func() *secrets.Secrets
 	Masters func() []string // the addresses of all masters, this one first
+	// Ask asks another master for the highest cluster version that it supports.
+	Ask     func(ctx context.Context, addr string) (*wire.UnderstandsReply, error)
 	Streams *sync.WaitGroup // counts the goroutines of streams, which may outlive the term
 }
 
@@ -47,6 +49,7 @@ type Term struct {
 	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
+	raising  sync.Mutex // held by RaiseVersion
 
 	running sync.WaitGroup
 	mu      sync.Mutex
