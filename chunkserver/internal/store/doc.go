@@ -12,7 +12,7 @@
 //	chunks/ef/0123456789abcdef.chunk    the chunk's bytes, see docs/FORMATS.md
 //	chunks/ef/0123456789abcdef.leaves   state, epoch, length, root and, once finalized, the leaves
 //	index/ef                     the heads of the .leaves files in chunks/ef
-//	tmp/ trash/ quarantine/      copies in progress; erased replicas; files for a person to inspect
+//	tmp/ trash/ quarantine/      copies in progress; erased replicas; files for inspection
 //
 // Invariants: the bytes below a replica's length never change, except that Finalize writes redo
 // first. A Writing replica keeps one *os.File from its creation on, so that its sync sees every
