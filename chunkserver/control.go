@@ -72,7 +72,7 @@ func (s *Server) control(ctx context.Context) (err error) {
 	}, func(rounds int) time.Duration {
 		if rounds == roundsToWarn {
 			s.log.Warn(
-				"no master takes this chunkserver; if the masters have moved, start it once with --master HOST:PORT",
+				"no master accepts this chunkserver; if the masters have moved, start it once with --master HOST:PORT",
 				"masters", s.masters.Addrs())
 		}
 		return min(leastPause<<min(rounds-1, 10), longestPause)
@@ -121,7 +121,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
 	hello.Position = &wire.LogPosition{}
 	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
-		c.s.log.Warn("what the disk has of the masters' position makes no sense", "err", err)
+		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
 		hello.Position = nil
 	}
 	// if Send fails, Recv returns the reason

@@ -70,7 +70,7 @@ func (a *admin) local() (wire.AdminClient, func(), error) {
 		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
 		// a killed master leaves its socket behind
 		if probe, err := net.Dial("unix", socket); errors.Is(err, os.ErrPermission) {
-			return nil, nil, fail(what, errors.New("only the user that runs it may do that"), permitted(&fs.PathError{Path: dir}))
+			return nil, nil, fail(what, errors.New("only the user who runs the master may connect to it"), permitted(&fs.PathError{Path: dir}))
 		} else if err != nil {
 			continue
 		} else {
@@ -88,7 +88,7 @@ func (a *admin) local() (wire.AdminClient, func(), error) {
 // none returns the error for a data directory in which no master runs. The error says where to find
 // a master.
 func (a *admin) none() error {
-	f := &failure{what: "find a master", why: "none runs on this machine, in " + a.dataDir, status: exitFailure,
+	f := &failure{what: "find a master", why: "no master runs on this machine, in " + a.dataDir, status: exitFailure,
 		cause: lcfs.NotFound, remedy: "run this on a master, as root or with its --data-dir"}
 	if embedded.Exists(a.dataDir) {
 		f.why, f.remedy = "the cluster in "+a.dataDir+" does not run", "mount it, or start its master if that is a service"
@@ -96,7 +96,7 @@ func (a *admin) none() error {
 	}
 	for _, dir := range a.places() {
 		if master.Exists(dir) {
-			f.why, f.remedy = "the one in "+dir+" does not run", "start it, or run this on another master"
+			f.why, f.remedy = "the master in "+dir+" does not run", "start it, or run this on another master"
 			return f
 		}
 	}
@@ -106,7 +106,7 @@ func (a *admin) none() error {
 		hosts = append(hosts, host)
 	}
 	if len(hosts) > 0 {
-		f.why, f.remedy = "none runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
+		f.why, f.remedy = "no master runs on this machine", "run this on "+strings.Join(hosts, " or ")+", with the --data-dir of its master if it has another"
 	}
 	return f
 }
@@ -218,7 +218,9 @@ func tokenCommand() *cobra.Command {
 	var ttl time.Duration
 	create := &cobra.Command{
 		Use: "create", Short: "Make a token that one machine can join with, once",
-		Long:    "Makes a token and prints it. Run this on a master. A token is a secret until it is used or expires: paste it where '--join -' asks\nfor it, or put it into a file for '--join @FILE'. Everybody on a machine can read what stands on a command line.",
+		Long: `Makes a token and prints it. Run this on a master. A token is a secret until it is used or expires:
+paste it where '--join -' asks for it, or put it into a file for '--join @FILE'. Every user of a machine can read the
+command lines there.`,
 		Example: "  lcfs token create --role chunkserver\n  lcfs token create --role client --ttl 10m",
 		Args:    exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -243,7 +245,7 @@ func tokenCommand() *cobra.Command {
 	}
 	a.flags(create)
 	create.Flags().StringVar(&role, "role", "", "master, chunkserver or client")
-	create.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long it can be used")
+	create.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
 	cmd.AddCommand(create)
 	return cmd
 }

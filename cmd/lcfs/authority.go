@@ -15,7 +15,7 @@ import (
 )
 
 func authorityCommand() *cobra.Command {
-	cmd := group("authority", "Deal with the authority that makes the cluster's certificates")
+	cmd := group("authority", "Manage the authority that issues the cluster's certificates")
 	cmd.AddCommand(replaceCommand())
 	return cmd
 }
@@ -24,16 +24,18 @@ func replaceCommand() *cobra.Command {
 	a := &admin{}
 	var force, asJSON bool
 	cmd := &cobra.Command{
-		Use: "replace", Short: "Make the cluster another authority, after a master's disk was stolen",
-		Long: `Makes the cluster another authority and gives all servers and mounts new certificates, while files stay in use, within some three
-minutes. After that nothing counts that was made with the old one, or with anything else on a master's disk. First shut out the stolen machine
-itself with 'lcfs server remove'. It begins only if all servers and mounts can be reached, unless --force leaves out those that cannot.
-A machine that has nothing mounted meanwhile has to join again with a new token. Interrupted, it goes on when it is run again.
+		Use: "replace", Short: "Replace the certificate authority, after a master's disk was stolen",
+		Long: `Replaces the cluster's certificate authority and gives all servers and mounts new certificates. This
+takes about three minutes, and files stay in use. Afterwards the cluster accepts nothing that was made with the old
+authority, or with any other secret on a master's disk. First shut out the stolen machine with 'lcfs server remove'.
+
+The command begins only if all servers and mounts answer; --force goes on without the missing ones. A machine that has
+nothing mounted at the time has to join again with a new token. If the command is interrupted, run it again to resume.
 Run this on a master.`,
 		Example: "  lcfs authority replace\n  lcfs authority replace --force --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			const what, again = "replace the authority",
-				"run it again: it goes on where it was; --force leaves out those that it waits for, such as mounts of an older lcfs"
+				"run the command again to resume; --force leaves out the servers and mounts that it waits for, such as mounts of an older lcfs"
 			c, done, err := a.local()
 			if err != nil {
 				return err
@@ -52,7 +54,7 @@ Run this on a master.`,
 				case lcfs.KindOf(err) == lcfs.Unavailable:
 					return fail(what, err, again)
 				case lcfs.KindOf(err) == lcfs.Invalid:
-					return fail(what, err, "bring them back or take them out, or leave them out with --force")
+					return fail(what, err, "start or remove these servers and mounts, or leave them out with --force")
 				case lcfs.KindOf(err) == lcfs.VersionMismatch:
 					return fail(what, err, "bring all masters to this version first")
 				case err != nil:
@@ -76,7 +78,7 @@ Run this on a master.`,
 	}
 	a.flags(cmd)
 	cmd.Flags().BoolVar(&force, "force", false,
-		"leave out those that cannot be reached, or get no new certificate in time")
+		"go on without servers and mounts that do not answer or get no new certificate in time; they have to join again")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -21,10 +21,11 @@ import (
 func backupCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
-		Use: "backup [FILE]", Short: "Save what the masters know",
-		Long: `Writes what the masters know, names, places and settings but not the content of files, to FILE or to stdout. It is encrypted:
-only the key that made the volume opens it. Run this on a master, every day or so; 'lcfs restore' brings a cluster back that
-has lost all its masters. Exit status 3: it is saved, but may be old, as this master hears of no leader.`,
+		Use: "backup [FILE]", Short: "Back up the masters' metadata",
+		Long: `Writes the masters' metadata to FILE or to stdout: names, the places of chunks, and settings, but not
+the content of files. The backup is encrypted: only the key that made the volume opens it. Run this on a master, about
+once a day. 'lcfs restore' brings back a cluster that has lost all its masters. Exit status 3: the backup is saved but
+may be old, because this master knows no leader.`,
 		Example: "  lcfs backup /mnt/elsewhere/lcfs.backup\n  lcfs backup | ssh host 'cat > lcfs.backup'",
 		Args:    between(0, 1, "at most one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -60,8 +61,8 @@ has lost all its masters. Exit status 3: it is saved, but may be old, as this ma
 			}
 			if err == nil && !a.led(cmd.Context()) {
 				return &failure{what: "back up",
-					why: "this master hears of no leader, and has saved what it knew before", status: exitDegraded,
-					remedy: "if others lead, run this on one of them"}
+					why: "this master knows no leader, so the saved metadata may be old", status: exitDegraded,
+					remedy: "if other masters have a leader, run this on one of them"}
 			}
 			return err
 		},
@@ -74,11 +75,12 @@ func restoreCommand() *cobra.Command {
 	c := master.Default()
 	var stateDir, key, id string
 	cmd := &cobra.Command{
-		Use: "restore FILE", Short: "Bring a cluster back whose masters are lost",
-		Long: `Makes the first master of a cluster anew, in an empty data directory, from a file that 'lcfs backup' wrote. It needs the key that
-made the volume. Start it with 'lcfs master' at the old address, and chunkservers and mounts come back by themselves. Files are as
-they were at the time of the backup; what chunkservers have got since is put aside on their disks, not deleted.
-Make sure that none of the old masters runs any more.`,
+		Use: "restore FILE", Short: "Restore a cluster that has lost all its masters",
+		Long: `Recreates the first master of a cluster in an empty data directory, from a file that 'lcfs backup'
+wrote. The command needs the key that made the volume. Start the master with 'lcfs master' at the old address;
+chunkservers and mounts then reconnect by themselves. Files are as they were at the time of the backup. Chunkservers
+move later data into quarantine on their disks, and do not delete it. Make sure that none of the old masters still
+runs.`,
 		Example: "  lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master", Args: exactly(1, "one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Log, c.ID = newLog(cmd), lcfs.ServerID(id)
@@ -108,7 +110,7 @@ Make sure that none of the old masters runs any more.`,
 			case lcfs.Exist:
 				return fail(what, err, "choose an empty --data-dir")
 			case lcfs.Unauthenticated, lcfs.NotPermitted:
-				return fail(what, errors.New("no key on this machine opens it"),
+				return fail(what, errors.New("no key on this machine opens the backup"),
 					"name the volume.key of the machine that made the volume with --key")
 			}
 			if err != nil {
@@ -116,7 +118,7 @@ Make sure that none of the old masters runs any more.`,
 			}
 			if c.Keyring == nil {
 				cmd.PrintErrln(
-					"This machine does not know who was taken out of the volume since the backup: compare 'lcfs key list' once it is mounted")
+					"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(),
 				"The cluster is restored. Start it at the address that its first master had:\n  lcfs master --data-dir %s\n", c.Dir)
@@ -125,9 +127,9 @@ Make sure that none of the old masters runs any more.`,
 	}
 	stateDirFlag(cmd, &stateDir)
 	f := cmd.Flags()
-	f.StringVar(&key, "key", "", "the volume.key to use; empty: those in --state-dir")
+	f.StringVar(&key, "key", "", "the volume.key to use; empty: the keys in --state-dir")
 	f.StringVar(&id, "id", "master-1", "name of the master")
-	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "empty directory for the master; that of the settings, if\nthey name one")
+	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "empty directory for the master; the master's data-dir in the configuration file replaces the default")
 	return cmd
 }
 
@@ -146,13 +148,13 @@ func owners(stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, e
 		}
 		last, err := keys.LastSeen(filepath.Join(filepath.Dir(path), keyringFile), id.Volume)
 		if err != nil {
-			return nil, nil, fail("read what was seen last of the volume's keyring", err,
+			return nil, nil, fail("read this machine's copy of the volume's keyring", err,
 				"remove the file if it is damaged: then check who can open the volume")
 		}
 		all, seen = append(all, id), append(seen, last)
 	}
 	if len(all) == 0 {
-		return nil, nil, &failure{what: "find the volume's key", why: "there is none in " + stateDir,
+		return nil, nil, &failure{what: "find the volume's key", why: "there is no key in " + stateDir,
 			status: exitFailure, cause: lcfs.NotFound,
 			remedy: "name the volume.key of the machine that made the volume with --key"}
 	}

@@ -49,7 +49,7 @@ func (b *preflight) explain(err error) error {
 		return fail(what, err, permitted(err)+", or give this user the directory: chown -R "+nameOf(os.Geteuid())+" "+
 			strings.Join(b.dirs, " "))
 	case lcfs.KindOf(err) == lcfs.Exist && b.role == lcfs.RoleChunkserver:
-		return fail(what, err, "a disk stays with its chunkserver: start that one with it, or name an empty directory")
+		return fail(what, err, "a disk stays with its chunkserver: start that chunkserver with the disk, or name an empty directory")
 	case lcfs.KindOf(err) != lcfs.NotFound || b.role == lcfs.RoleMaster && master.Exists(b.dirs[0]):
 		return fail(what, err, "")
 	}
@@ -60,18 +60,18 @@ func (b *preflight) explain(err error) error {
 		}
 	}
 	if b.role == lcfs.RoleChunkserver && !errors.Is(err, os.ErrNotExist) { // the missing disk is not the first one
-		return fail(what, err, "mount it, or an empty one in its place")
+		return fail(what, err, "mount the disk, or an empty disk in its place")
 	}
 	option := map[lcfs.Role]string{lcfs.RoleMaster: "--data-dir", lcfs.RoleChunkserver: "--disk"}[b.role]
-	return fail(what, fmt.Errorf("%s has no %s's data", b.dirs[0], b.role), "if there was some, mount its disk or give the right "+
-		option+"; "+help+" says how a new one begins, and what to do if the data is lost")
+	return fail(what, fmt.Errorf("%s has no %s's data", b.dirs[0], b.role), "if the data exists, mount its disk or give the right "+
+		option+"; "+help+" says how to create a new server, and what to do if the data is lost")
 }
 
 // ready refuses to create a server where it could not run, or on a disk that is not mounted.
 func (b *preflight) ready(what string) error {
 	for _, dir := range b.dirs {
 		if info, err := os.Stat(dir); err == nil && !info.IsDir() {
-			return fail(what, fmt.Errorf("%s is not a directory", dir), "choose one")
+			return fail(what, fmt.Errorf("%s is not a directory", dir), "choose a directory")
 		}
 		if err := onDisk(dir); err != nil {
 			return fail(what, err, "")
@@ -105,7 +105,7 @@ func (b *preflight) taken(what string, err *net.OpError) error {
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
 		return fail(what, fmt.Errorf("port %s is taken%s", port, holder(port)),
-			"end that, or choose another port"+option)
+			"stop the process that has it, or choose another port"+option)
 	}
 	return fail(what, fmt.Errorf("listen at %s: %w", err.Addr, innermost(err)), "choose another address"+option)
 }
@@ -144,7 +144,7 @@ func onDisk(dir string) error {
 	}
 	defer f.Close()
 	if point := unmounted(f, dir, daemon.Mounted); point != "" {
-		return fmt.Errorf("%s is on a disk that is not mounted; run 'mount %s', and then this again", dir, point)
+		return fmt.Errorf("%s is on a disk that is not mounted; run 'mount %s', then run this command again", dir, point)
 	}
 	return nil
 }

@@ -21,12 +21,13 @@ import (
 func cloneCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "clone DIR NEW", Short: "Copy a directory without copying its bytes",
-		Long: `Copies a directory, with all that is in it, to NEW in the same mount. Both have the same bytes until one of them is written to, so
-the copy takes no room of its own. Names, hard links, times, modes, access control lists and other attributes are as in DIR, and
-owners where you may give files away. 'cp -a' does the same, and takes longer. DIR can be in a snapshot.
+		Long: `Copies a directory tree to NEW in the same mount. Source and copy share their bytes until one of them
+is written to, so the copy takes no space of its own. The copy keeps names, hard links, times, modes, access control
+lists and other attributes. It keeps owners if you may give files away. 'cp -a' does the same, but takes longer. DIR
+can be in a snapshot.
 
-NEW is there once all of it is. Until then its name is .NEW.unfinished-…; if the command is killed, that stays, and the next
-'lcfs clone' to NEW removes it.`,
+NEW appears only when the copy is complete. Until then the copy is called .NEW.unfinished-…. If the command is killed,
+the unfinished copy stays until the next 'lcfs clone' to NEW removes it.`,
 		Example: "  lcfs clone /mnt/data/project /mnt/data/try\n  lcfs clone /mnt/data/project/.snapshots/latest /mnt/data/project-before",
 		Args:    exactly(2, "a DIR and a NEW place"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +49,7 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	defer source.Close()
 	target, err := treecopy.Open(filepath.Dir(into))
 	if err != nil {
-		return fail("make "+dst, withoutPath(err), "make the directory that it is to be in first")
+		return fail("make "+dst, withoutPath(err), "make its parent directory first")
 	}
 	defer target.Close()
 	name := filepath.Base(into)
@@ -78,7 +79,7 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	}
 	if failed > 0 {
 		return fail(what, fmt.Errorf("%d files were not copied, or not with all attributes", failed),
-			"see above; the others are in "+dst)
+			"see above; the other files are in "+dst)
 	}
 	_, err = fmt.Fprintln(out, copied(c))
 	return err
@@ -125,11 +126,11 @@ func within(src, dst string) (from, into string, err error) {
 		return "", "", fail(src, err, "use 'cp -a' there")
 	}
 	if other, _, err := daemon.MountOf(into); err != nil || other != mount {
-		return "", "", fail("make "+dst, fmt.Errorf("%s is in the mount %s, and this is not", src, mount),
+		return "", "", fail("make "+dst, fmt.Errorf("%s is in the mount %s, and the target is not", src, mount),
 			"choose a place there, or use 'cp -a'")
 	}
 	if strings.HasPrefix(into+"/", from+"/") && into != from {
-		return "", "", fail("make "+dst, fmt.Errorf("it would be in %s itself", src), "choose a place outside of it")
+		return "", "", fail("make "+dst, fmt.Errorf("the copy would be inside %s", src), "choose a place outside of it")
 	}
 	return from, into, nil
 }

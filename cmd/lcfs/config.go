@@ -122,7 +122,7 @@ func readConfig(cmd *cobra.Command) (map[string]any, string, error) {
 
 func unknownSection(path, key string, commands []*cobra.Command) error {
 	f := &failure{what: path, why: fmt.Sprintf("there is no command for the section [%s]", key),
-		remedy: "name it like one, such as [lcfs-master], or remove that line", status: exitFailure}
+		remedy: "name the section after a command, such as [lcfs-master], or remove that line", status: exitFailure}
 	for _, c := range commands {
 		if c.Name() == key {
 			f.remedy = fmt.Sprintf("did you mean [lcfs-%s]?", key)

@@ -16,15 +16,16 @@ func dashboardCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "dashboard", Short: "Print the address of the page that shows the cluster",
-		Long: `Every master shows how the cluster is on a page: health, servers, mounts, events, and what the last day was like. Run this on a
-master; it prints the address.
+		Long: `Every master serves a web page that shows the cluster: health, servers, mounts, events, and the
+history of the last day. Run this on a master; the command prints the page's address.
 
-The page is for browsers on the master itself. To look from another machine, have ssh carry it there, and open the same address:
+Only browsers on the master itself can open the page. To see it from another machine, forward the port with ssh and
+open the same address:
 
   ssh -L 9402:127.0.0.1:9402 MASTER
 
-Or start the master with --https :9403. Then this prints a link that works from everywhere for an hour, and the browser that
-opened it stays logged in for a week.`,
+Or start the master with --https :9403. The command then prints a link that works from anywhere for an hour. A browser
+that opens the link stays logged in for a week.`,
 		Example: "  lcfs dashboard\n  lcfs dashboard --data-dir /srv/lcfs/master", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, done, err := a.local()
@@ -56,12 +57,12 @@ func showDashboard(cmd *cobra.Command, r *wire.DashboardReply) error {
 	case r.Here != "":
 		if at, err := url.Parse(r.Here); err == nil {
 			host, _ := os.Hostname()
-			fmt.Fprintf(cmd.ErrOrStderr(), "For a browser on this machine. From another one, run this there first, and open the same address:\n"+
+			fmt.Fprintf(cmd.ErrOrStderr(), "This address is for a browser on this machine. On another machine, run this first, and open the same address:\n"+
 				"  ssh -L %s:%s %s\n", at.Port(), at.Host, host)
 		}
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), r.Here)
 		return err
 	}
-	return &failure{what: "find the page", why: "this master has none", status: exitFailure, cause: lcfs.NotFound,
-		remedy: "use 'lcfs status'; a master that runs by itself, as 'lcfs master', has one unless its --http is empty"}
+	return &failure{what: "find the page", why: "this master serves no page", status: exitFailure, cause: lcfs.NotFound,
+		remedy: "use 'lcfs status'; a master that runs by itself, as 'lcfs master', serves the page unless its --http is empty"}
 }

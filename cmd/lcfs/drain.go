@@ -16,10 +16,11 @@ func drainCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "drain SERVER", Short: "Take a master or a chunkserver out of the cluster for good",
-		Long: `Takes a server out of the cluster for good. A chunkserver first gives all its chunks to the others, while files stay
-readable and writable. Interrupted, the server stays, and draining it again goes on. Once this has returned, stop the server and
-remove its data: the masters refuse it from then on. Its machine can join again with a new token, an empty directory and another
-name. Run this on a master.`,
+		Long: `Takes a server out of the cluster for good. A chunkserver's chunks are first copied to the other
+chunkservers, while files stay readable and writable. If the command is interrupted, the server stays in the cluster;
+run the command again to resume. Once the command has returned, stop the server and remove its data: the masters
+refuse it from then on. Its machine can join again with a new token, an empty directory and another name. Run this on
+a master.`,
 		Example: "  lcfs drain chunkserver-2", Args: exactly(1, "one SERVER, as 'lcfs status' names it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, done, err := a.local()
@@ -55,10 +56,10 @@ name. Run this on a master.`,
 }
 
 func notDrained(server string, err error) error {
-	const again = "run it again: it goes on where it was"
+	const again = "run the command again to resume"
 	switch {
 	case interrupted(err):
-		return fail("drain "+server, errors.New("interrupted, and it stays"), again)
+		return fail("drain "+server, errors.New("interrupted, and the server stays in the cluster"), again)
 	case lcfs.KindOf(err) == lcfs.Unavailable:
 		return fail("drain "+server, err, again)
 	}

@@ -34,9 +34,10 @@ func eventsCommand() *cobra.Command {
 	var since string
 	var follow, asJSON bool
 	cmd := &cobra.Command{
-		Use: "events", Short: "Show what happened to the cluster, and what it did about it",
-		Long: `Shows the last 20 events, the newest last, or all since some time: servers and disks that failed and came back, copies that were
-made, mounts, snapshots, settings. The masters keep the last 10,000, which is a month or more. Times are those of this machine.`,
+		Use: "events", Short: "Show the cluster's recent events, such as failures and repairs",
+		Long: `Shows the last 20 events, the newest last, or all events since a given time: failures and recoveries
+of servers and disks, repairs, mounts, snapshots and changes of settings. The masters keep the last 10,000 events,
+which cover a month or more. Times are in this machine's time zone.`,
 		Example: "  lcfs events\n  lcfs events --since 2h\n  lcfs events --since yesterday --json\n  lcfs events --follow",
 		Args:    exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -57,8 +58,8 @@ made, mounts, snapshots, settings. The masters keep the last 10,000, which is a 
 		},
 	}
 	snapshotFlags(cmd, a, &asJSON)
-	cmd.Flags().StringVar(&since, "since", "", "show all since then: 2h, yesterday, 2026-12-20, '2026-12-20 18:30'")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "go on, and show what happens from now on")
+	cmd.Flags().StringVar(&since, "since", "", "show all events since this time: 2h, yesterday, 2026-12-20, '2026-12-20 18:30'")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "keep running, and show new events")
 	return cmd
 }
 
@@ -76,7 +77,7 @@ func (a *admin) events(cmd *cobra.Command, q *wire.EventsRequest, follow bool,
 			return fail("ask for events", err, "")
 		case err != nil && !silent:
 			silent = true
-			fmt.Fprintln(cmd.ErrOrStderr(), "lcfs: no master answers; what happens meanwhile follows once one does")
+			fmt.Fprintln(cmd.ErrOrStderr(), "lcfs: no master answers; the missed events follow once a master answers")
 		case err == nil:
 			silent, shown, q.Last = false, true, 0
 		}

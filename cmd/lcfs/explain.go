@@ -15,7 +15,7 @@ import (
 // explain turns a failure in the process behind mounts into a message with a remedy. The message
 // may go to another command, which has asked that process for a further mount.
 func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Failure) error {
-	const lost = "what was not durable is lost; see the log"
+	const lost = "changes that were not synced are lost; see the log"
 	switch f.Step {
 	case daemon.Listen:
 		var at *iofs.PathError
@@ -36,11 +36,11 @@ func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Fail
 		}
 		return fail("mount at "+f.At, f.Err, "see the log")
 	case daemon.Flush:
-		return fail("settle "+f.At, f.Err, lost)
+		return fail("flush "+f.At, f.Err, lost)
 	case daemon.EndMounts:
-		return fail("settle the mounts", f.Err, lost)
+		return fail("flush the mounts", f.Err, lost)
 	case daemon.RunCluster:
-		return fail("run the cluster in "+f.At, f.Err, "see to its disk, then mount again")
+		return fail("run the cluster in "+f.At, f.Err, "check its disk, then mount again")
 	}
 	return f.Err
 }
@@ -50,11 +50,11 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 	strange := lcfs.KindOf(f.Err) == lcfs.Unauthenticated
 	switch {
 	case errors.Is(f.Err, fs.ErrMade):
-		return fail(what, errors.New("the masters say that there is none, but this machine has the key of one"),
-			"see that they have all their data, or bring it back with 'lcfs restore'; to begin a new volume, move "+
+		return fail(what, errors.New("the masters say that there is no volume, but this machine has the key of one"),
+			"check that the masters have all their data, or restore it with 'lcfs restore'; to begin a new volume, move "+
 				m.dir+" away first")
 	case errors.Is(f.Err, fs.ErrOldKeyring):
-		return fail(what, f.Err, "see that the masters have all their data; if they went back on purpose, remove "+
+		return fail(what, f.Err, "check that the masters have all their data; if they were restored to an older state on purpose, remove "+
 			filepath.Join(m.dir, keyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
@@ -66,7 +66,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 				"with a recovery copy; then %s", m.keys.Recipient(), m.keys.MemberKey(), again))
 	case strange && m.keys.Volume == (lcfs.VolumeID{}):
 		return fail(what,
-			errors.New("this machine joined before there was one, and cannot tell whether this is the right one"),
+			errors.New("this machine joined before the cluster had a volume, and cannot tell whether this is the right volume"),
 			"remove "+m.dir+" and join with a new token")
 	case strange:
 		if m.known(ctx, f.Masters[0]) { // the identity is accepted, so the key is wrong

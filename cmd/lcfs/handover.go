@@ -29,7 +29,7 @@ type handover struct {
 
 func (h *handover) flag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&h.to, "hand-to", "",
-		"do not run, but give the data to this user, as whom a service goes on")
+		"give the data directories to this user and exit, so that a service can run the server as this user")
 }
 
 // user looks up the user who receives the data.
@@ -158,7 +158,7 @@ func (h *handover) next(cmd *cobra.Command) {
 		}
 	})
 	if settings != "" {
-		cmd.PrintErrf("The service has to know this, too; put it at the top of %s:\n%s", path, settings)
+		cmd.PrintErrf("The service needs these settings, too; put them at the top of %s:\n%s", path, settings)
 	}
 	cmd.PrintErrf("All is ready, and belongs to %s. Start the service:\n  systemctl enable --now lcfs-%s\n", h.to, cmd.Name())
 }

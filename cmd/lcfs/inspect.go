@@ -18,14 +18,15 @@ import (
 
 func umountCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "umount MOUNTPOINT", Short: "Write everything that is left and unmount",
-		Long: `Unmounts, and returns when the servers have everything that programs have written. If no server takes that, it says so within 30 s,
-with what they do not have yet, and fails: the process behind the mount goes on trying for five minutes.`,
+		Use: "umount MOUNTPOINT", Short: "Flush all pending changes and unmount",
+		Long: `Unmounts, and returns when the servers have all data that programs have written. If no server accepts
+the data, the command fails within 30 s and says which changes are missing. The process behind the mount then keeps
+trying for five minutes.`,
 		Example: "  lcfs umount /mnt/data", Args: exactly(1, "one MOUNTPOINT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if daemon.RemoveDead(cmd.Context(), args[0]) {
 				fmt.Fprintf(cmd.ErrOrStderr(),
-					"lcfs: unmount %s: its process had died; what was written in the last seconds and not synced is lost\n", args[0])
+					"lcfs: unmount %s: its process had died; data that was written in the last seconds and not synced is lost\n", args[0])
 				return nil
 			}
 			p, q, err := serving(cmd.Context(), args[0])
@@ -33,7 +34,7 @@ with what they do not have yet, and fails: the process behind the mount goes on 
 				return err
 			}
 			if q.Path != "" {
-				return fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that")
+				return fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
 			err = post(cmd.Context(), p, "umount", q, nil)
 			if lcfs.KindOf(err) == lcfs.Busy {
@@ -41,7 +42,7 @@ with what they do not have yet, and fails: the process behind the mount goes on 
 					"find it with 'fuser -vm "+args[0]+"'")
 			}
 			if interrupted(err) {
-				return fail("unmount "+args[0], errors.New("interrupted, but it goes on"), "it ends when all is written")
+				return fail("unmount "+args[0], errors.New("interrupted, but the unmount continues"), "it ends when all is written")
 			}
 			if err != nil {
 				return fail("unmount "+args[0], err, "")
@@ -54,8 +55,10 @@ with what they do not have yet, and fails: the process behind the mount goes on 
 
 func syncCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "sync [PATH]", Short: "Make everything durable that was written to a mount",
-		Long:    "Makes everything durable that was written to the mount that PATH lies in, by default the working directory, also through mappings (mmap).\nThe kernel does not tell filesystems like this one of sync(1); fsync(2) of a file works as everywhere.",
+		Use: "sync [PATH]", Short: "Make all data written to a mount durable",
+		Long: `Makes all data durable that programs have written to the mount that contains PATH, including writes
+through memory mappings (mmap). PATH defaults to the working directory. The kernel does not pass sync(1) on to
+filesystems like this one; fsync(2) of a file works as usual.`,
 		Example: "  lcfs sync /mnt/data", Args: between(0, 1, "at most one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := append(args, ".")[0]
@@ -82,7 +85,7 @@ func syncOthers(path, mount string) error {
 		return fail("sync "+path, errors.New("the process behind the mount is of an older release"),
 			"become the user who has mounted it, or have it mounted again")
 	}
-	return fail("sync "+path, withoutPath(err), "have the user who has mounted it run this, who hears more")
+	return fail("sync "+path, withoutPath(err), "for details, run this as the user who mounted it")
 }
 
 func infoCommand() *cobra.Command {
@@ -142,12 +145,13 @@ func verifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "verify PATH", Aliases: []string{"fsck"},
 		Short: "Check every replica of a file, or of everything in a directory",
-		Long: `Makes every chunkserver that has a replica of the file's chunks read it from its disk, and checks what it finds against the
-root that was committed when the data was written. With a directory, it also looks through all names and files below. Files
-with bytes that are damaged on every copy, or have no copy any more, are named, and those that cannot be checked now, as all
-copies are on servers that do not answer.
-Exit status 0: all are good; 3: fewer replicas than wanted can be reached; 4: a replica or a file's record is damaged, or
-bytes have no copy any more.`,
+		Long: `Makes every chunkserver read its replicas of the file's chunks from disk, and checks them against the
+root that was committed when the data was written. For a directory, the command checks all names and files below it.
+It lists the files with bytes that have no intact replica left, and the files that cannot be checked now because no
+server with a replica answers.
+
+Exit status 0: all replicas are intact; 3: fewer replicas than wanted can be reached; 4: a replica or a file's record
+is damaged, or some bytes have no replica left.`,
 		Example: "  lcfs verify /mnt/data/film.mkv\n  lcfs verify /mnt/data\n  lcfs verify /mnt/data/.snapshots/latest", Args: exactly(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			v, unread, err := verify(cmd.Context(), args[0])
@@ -170,10 +174,10 @@ bytes have no copy any more.`,
 			case len(v.Lost) > 0:
 				return &failure{what: "verify " + args[0], why: "some bytes are damaged on every copy, or there is no copy",
 					status: exitDamaged,
-					remedy: "run it again in a minute, as copies are mended from one another; then bring back a disk that had them, or put back the files above"}
+					remedy: "run it again in a minute, as copies are repaired from one another; then bring back a disk that had the bytes, or restore the files above"}
 			case v.Damaged > 0:
 				return &failure{what: "verify " + args[0], why: "damaged replicas",
-					remedy: "lcfs reads the others; see 'lcfs status'", status: exitDamaged}
+					remedy: "lcfs reads the intact replicas; see 'lcfs status'", status: exitDamaged}
 			case unread > 0:
 				return &failure{what: "verify " + args[0], why: "some files cannot be read",
 					remedy: "see the lines above", status: exitDamaged}

@@ -20,7 +20,7 @@ const maxToken = 1 << 16 // bytes of input that are searched for a token
 func joinFlag(cmd *cobra.Command, to *string, role lcfs.Role) {
 	cmd.Flags().StringVar(to, "join", "",
 		fmt.Sprintf(
-			"token of role %s: '-' reads it from standard input, @FILE from a file; on a command line others can read it", role))
+			"token of role %s: '-' reads it from standard input, @FILE from a file; other users can read a token on the command line", role))
 }
 
 // readToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and
@@ -57,7 +57,7 @@ func scanToken(r io.Reader) (token string, err error) {
 		}
 	}
 	if token == "" && lines.Err() == nil {
-		return "", errors.New("there is none: the input is empty")
+		return "", errors.New("the input is empty")
 	}
 	return token, lines.Err()
 }
@@ -81,7 +81,7 @@ func tokenFile(name string) (string, error) {
 	}
 	if info.Mode().IsRegular() && info.Mode()&0o044 != 0 {
 		fmt.Fprintf(os.Stderr,
-			"others can read %s, and join with the token before you do: 'chmod 600 %[1]s' prevents it\n", name)
+			"other users can read %s, and join with the token before you do: 'chmod 600 %[1]s' prevents it\n", name)
 	}
 	return token, nil
 }

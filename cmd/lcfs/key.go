@@ -71,8 +71,8 @@ func keyCommand() *cobra.Command {
 func keyShow(stateDir *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "show", Short: "Show this machine's keys, without their secrets",
-		Long: `Shows for each cluster that this machine has joined where its key is, and the key's public half: what a holder of the
-volume's root key needs to let this machine in.`,
+		Long: `Shows, for each cluster that this machine has joined, where this machine's key is, and the key's
+public half. The holder of the volume's root key needs the public half to let this machine in.`,
 		Example: "  lcfs key show", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := joined(*stateDir, "")
@@ -117,7 +117,7 @@ func joined(stateDir, prefix string) ([]*membership, error) {
 		}
 	}
 	if len(all) == 0 {
-		return nil, &failure{what: "find the key", why: "there is none in " + stateDir, status: exitFailure,
+		return nil, &failure{what: "find the key", why: "there is no key in " + stateDir, status: exitFailure,
 			remedy: "mount first, which makes one, or choose the directory with --state-dir"}
 	}
 	return all, nil
@@ -126,9 +126,9 @@ func joined(stateDir, prefix string) ([]*membership, error) {
 func keyRecovery(stateDir *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "recovery [VOLUME]", Short: "Print a copy of the key, locked with a passphrase",
-		Long: `Prints a copy of this machine's key that can be kept on paper or elsewhere, locked with a passphrase, which is asked for
-(or read from stdin). 'lcfs key restore' reads it back. VOLUME, the beginning of a volume's id, is needed if this machine
-has the keys of several: 'lcfs key show' lists them.`,
+		Long: `Prints a copy of this machine's key, to keep on paper or elsewhere. The copy is locked with a
+passphrase, which the command asks for or reads from stdin. 'lcfs key restore' reads the copy back. If this machine
+has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'lcfs key show' lists the ids.`,
 		Example: "  lcfs key recovery > lcfs-recovery.txt", Args: between(0, 1, "at most one VOLUME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			all, err := joined(*stateDir, append(args, "")[0])
@@ -156,8 +156,8 @@ has the keys of several: 'lcfs key show' lists them.`,
 func keyRestore(stateDir *string) *cobra.Command {
 	return &cobra.Command{
 		Use: "restore FILE", Short: "Put a key back from its recovery copy",
-		Long: `Reads a recovery copy and puts the key where this machine keeps that of the cluster it has joined. A machine that is new
-joins with a token first. The key that is there, if there is one, is kept beside it.`,
+		Long: `Reads a recovery copy and installs its key for the cluster that this machine has joined. A new machine
+has to join with a token first. If a key is there already, the command keeps it under another name.`,
 		Example: "  lcfs key restore lcfs-recovery.txt", Args: exactly(1, "one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			text, err := os.ReadFile(args[0])
@@ -222,7 +222,8 @@ func keyAdd() *cobra.Command {
 	var reads bool
 	cmd := &cobra.Command{
 		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine open the volume",
-		Long:    "Adds a slot for a machine that has no key yet. That machine prints the whole command when it tries to mount. Run it where\nthe volume was made, with the volume mounted.",
+		Long: `Lets a machine that has no key for the volume open it. That machine prints the whole command when it
+tries to mount. Run the command on the machine that made the volume, with the volume mounted.`,
 		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…", Args: exactly(2, "RECIPIENT and MEMBERKEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, q, err := keyed(cmd.Context(), mountPoint)
@@ -244,7 +245,7 @@ func keyAdd() *cobra.Command {
 			return fail("add the key", err, "run this on the machine that made the volume")
 		},
 	}
-	cmd.Flags().StringVar(&label, "label", "machine", "a word to know the slot by; the masters can read it")
+	cmd.Flags().StringVar(&label, "label", "machine", "name of the machine in 'lcfs key list'; the masters can read it")
 	cmd.Flags().BoolVar(&reads, "read-only", false, "the machine may read everything, and change nothing")
 	mountPointFlag(cmd, &mountPoint)
 	return cmd

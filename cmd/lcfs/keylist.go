@@ -22,8 +22,9 @@ func keyList() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List who can open the volume",
-		Long: `Lists the machines that can open the volume, in the order in which they were let in, and where each has mounted it, or
-had. The recipient is what 'lcfs key show' prints on the machine itself. The volume has to be mounted here.`,
+		Long: `Lists the machines that can open the volume, in the order in which they were added, and where each has
+mounted the volume or mounted it last. 'lcfs key show' prints the same recipient on the machine itself. The volume has
+to be mounted here.`,
 		Example: "  lcfs key list\n  lcfs key list --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, q, err := keyed(cmd.Context(), mountPoint)
@@ -83,7 +84,7 @@ func whereabouts(s fs.Slot) string {
 }
 
 func mountPointFlag(cmd *cobra.Command, point *string) {
-	cmd.Flags().StringVar(point, "mount", "", "where the volume is mounted, if several are")
+	cmd.Flags().StringVar(point, "mount", "", "mount point of the volume, if several volumes are mounted")
 }
 
 // keyed finds the process behind mountPoint. If mountPoint is empty, it finds the process behind
@@ -96,10 +97,10 @@ func keyed(ctx context.Context, mountPoint string) (*daemon.Client, daemon.Reque
 		}
 	}
 	if mountPoint == "" && len(volumes) == 0 {
-		return nil, daemon.Request{}, fail("find the volume", errors.New("this user has mounted none here"), "mount it first, or run this as the user who has")
+		return nil, daemon.Request{}, fail("find the volume", errors.New("this user has no volume mounted on this machine"), "mount it, or run the command as the user who mounted it")
 	}
 	if mountPoint == "" && len(volumes) > 1 {
-		return nil, daemon.Request{}, fail("find the volume", fmt.Errorf("%d are mounted here", len(volumes)),
+		return nil, daemon.Request{}, fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),
 			"choose one with --mount MOUNTPOINT")
 	}
 	for _, m := range volumes {

@@ -21,23 +21,25 @@ type rotation struct {
 
 func (r *rotation) flags(cmd *cobra.Command) {
 	mountPointFlag(cmd, &r.mountPoint)
-	cmd.Flags().BoolVar(&r.force, "force", false, "also if that ends mounts of the first release of lcfs")
+	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of the first release of lcfs")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 }
 
 const rotationText = `
 
-From then on everything is sealed with a new key, on all mounts at once. Names and attributes that are there already follow in the
-background: 'lcfs status' shows how far that is. What is in files stays as it is until it is written anew. Run this where the volume was made,
-with the volume mounted.`
+
+From then on all mounts seal new data with a new key. Existing names and attributes are sealed again in the background;
+'lcfs status' shows the progress. The content of a file keeps its old key until it is rewritten. Run this on the machine
+that made the volume, with the volume mounted.`
 
 func keyRemove() *cobra.Command {
 	r := &rotation{}
 	cmd := &cobra.Command{
-		Use: "remove LABEL...", Short: "Take away somebody's access to the volume, at once",
-		Long: `Takes machines or people out of the volume: their mounts end within seconds, and the cluster refuses the machines on which those were,
-unless others use them too. LABEL is as 'lcfs key list' shows it,
-or the beginning of a recipient. Who was removed still knows what he has seen, and the key to what was sealed before.` + rotationText,
+		Use: "remove LABEL...", Short: "Revoke a member's access to the volume, at once",
+		Long: `Removes machines or people from the volume. Their mounts end within seconds, and the cluster refuses
+the machines of those mounts, unless other members use the machines, too. LABEL is a label from 'lcfs key list', or
+the beginning of a recipient. A removed member keeps the data that it has read, and the key to data that was sealed
+earlier.` + rotationText,
 		Example: "  lcfs key remove laptop\n  lcfs key remove age1l7eyd59z",
 		Args:    between(1, 1000, "the LABEL of each slot, as 'lcfs key list' has it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -94,7 +96,7 @@ func keyRotate() *cobra.Command {
 	r := &rotation{}
 	cmd := &cobra.Command{
 		Use: "rotate", Short: "Change the key of the volume",
-		Long:    "Changes the key of the volume for all who can open it now; nobody has to do anything." + rotationText,
+		Long:    "Changes the key of the volume for all its members; they need not do anything." + rotationText,
 		Example: "  lcfs key rotate", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			p, q, err := keyed(cmd.Context(), r.mountPoint)
@@ -123,7 +125,7 @@ func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Reques
 			return err
 		}
 	}
-	return fail(what, post(ctx, p, "key-rotate", q, nil), "run this where the volume was made, and see 'lcfs key list'")
+	return fail(what, post(ctx, p, "key-rotate", q, nil), "run this on the machine that made the volume, and see 'lcfs key list'")
 }
 
 // mountsSayWhose returns an error if the first release has mounts of the volume. They do not say
@@ -150,15 +152,15 @@ func slotOf(slots []fs.Slot, name string) (fs.Slot, error) {
 			found = append(found, s)
 		}
 	}
-	remedy := "'lcfs key list' shows who there is"
+	remedy := "'lcfs key list' shows the members"
 	switch {
 	case len(found) == 0:
-		return fs.Slot{}, fail("remove "+name, fmt.Errorf("nobody can open the volume under this label"), remedy)
+		return fs.Slot{}, fail("remove "+name, fmt.Errorf("no member of the volume has this label"), remedy)
 	case len(found) > 1:
-		return fs.Slot{}, fail("remove "+name, fmt.Errorf("%d have this label", len(found)),
+		return fs.Slot{}, fail("remove "+name, fmt.Errorf("%d members have this label", len(found)),
 			"give the recipient instead: "+remedy)
 	case found[0].Owner:
-		return fs.Slot{}, fail("remove "+name, fmt.Errorf("it made the volume, and could let itself in again"),
+		return fs.Slot{}, fail("remove "+name, fmt.Errorf("this member made the volume, and could let itself in again"),
 			"if its key is lost, copy the files to a new volume")
 	}
 	return found[0], nil

@@ -41,7 +41,7 @@ func storesFiles(what string) error {
 	if err := unix.Getrlimit(unix.RLIMIT_FSIZE, &limit); err != nil || limit.Cur >= leastFileSize {
 		return nil //nolint:nilerr // then there is no limit
 	}
-	return fail(what, fmt.Errorf("it may write no file over %d KiB (ulimit -f), and needs %d KiB",
+	return fail(what, fmt.Errorf("this process may write no file over %d KiB (ulimit -f), and needs %d KiB",
 		limit.Cur>>10, leastFileSize>>10),
 		"start it where there is no such limit: it comes from 'ulimit', /etc/security/limits.conf, or LimitFSIZE of a service")
 }

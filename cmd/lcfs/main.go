@@ -54,12 +54,12 @@ Without a cluster, 'lcfs mount' starts one of its own:
   lcfs mount /mnt/data
 
 Every option can also stand in a configuration file (/etc/lcfs/lcfs.toml, or ~/.config/lcfs/lcfs.toml) as KEY = VALUE,
-or in the environment as LCFS_KEY, with _ for -. An option on the command line goes before both.`
+or in the environment as LCFS_KEY, with _ for -. An option on the command line overrides both.`
 	c.Version = buildVersion() // for --version
 	c.SetVersionTemplate("lcfs {{.Version}}\n")
 	c.SilenceErrors, c.SilenceUsage, c.CompletionOptions.HiddenDefaultCmd = true, true, true
 	c.PersistentFlags().String("config", "", "configuration file")
-	c.PersistentFlags().BoolP("verbose", "v", false, "say more")
+	c.PersistentFlags().BoolP("verbose", "v", false, "log more details")
 	c.SetFlagErrorFunc(badFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return configure(cmd) }
 	c.AddCommand(mountCommand(), umountCommand(), syncCommand(), formatCommand(), keyCommand(), infoCommand(),

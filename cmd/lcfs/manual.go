@@ -82,7 +82,7 @@ func (p *page) overview(root *cobra.Command) {
 	}
 	p.line(".SH EXIT STATUS\n0 if all went well, 2 for wrong arguments, 1 for everything else that fails.\n" +
 		".BR lcfs\\-status (1),\n.BR lcfs\\-verify (1)\nand\n.BR lcfs\\-scrub (1)\n" +
-		"end with 3 or 4 if something is not as it should be.")
+		"end with 3 or 4 if they find a problem.")
 }
 
 // command writes the sections of a command's page that follow the description.

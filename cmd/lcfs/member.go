@@ -51,7 +51,7 @@ type membership struct {
 func defaultStateDir() string { return filepath.Join(configDir(), "keys") }
 
 func stateDirFlag(cmd *cobra.Command, to *string) {
-	cmd.Flags().StringVar(to, "state-dir", defaultStateDir(), "where this machine's identities and keys are")
+	cmd.Flags().StringVar(to, "state-dir", defaultStateDir(), "directory of this machine's identities and keys")
 }
 
 func mastersFlag(cmd *cobra.Command, to *[]string) {
@@ -119,13 +119,13 @@ func joinedElsewhere(dir string) (all [][]string) {
 func findMember(ctx context.Context, dir string, masters []string) (*membership, error) {
 	found := members(dir)
 	if len(found) == 0 {
-		return nil, &failure{what: "find this machine's identity", why: "there is none in " + dir, status: exitFailure,
+		return nil, &failure{what: "find this machine's identity", why: "there is no identity in " + dir, status: exitFailure,
 			cause:  lcfs.NotFound,
 			remedy: "join with the token that 'lcfs token create --role client' prints on a master: lcfs mount --join - MOUNTPOINT"}
 	}
 	if len(masters) == 0 {
 		if len(found) > 1 {
-			return nil, fail("find this machine's identity", fmt.Errorf("it has joined %d clusters", len(found)),
+			return nil, fail("find this machine's identity", fmt.Errorf("this machine has joined %d clusters", len(found)),
 				"choose one with --master HOST:PORT")
 		}
 		return current(loadMember(found[0]))

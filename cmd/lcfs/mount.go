@@ -57,12 +57,12 @@ func mountCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "mount MOUNTPOINT",
 		Short: "Mount the filesystem",
-		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A missing directory in /mnt or
-/media is made.
+		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
+missing directory in /mnt or /media is created.
 
-Without --master and --join it starts a cluster of its own, whose data stays in --data-dir. Run again, the same files are
-there. With --master it mounts an existing cluster, to which this machine must have joined with --join once. On a machine that
-has joined one, a new cluster of the mount's own is only made where --data-dir says.`,
+Without --master and --join, the mount starts a cluster of its own, which keeps its data in --data-dir. The next mount
+finds the same files. With --master, the command mounts an existing cluster, which this machine must have joined once
+with --join. On a machine that has joined a cluster, a mount creates a cluster of its own only if --data-dir is given.`,
 		Example: `  lcfs mount /mnt/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
@@ -322,8 +322,8 @@ func hides(w io.Writer, point string) {
 	if len(names) > named {
 		list += ", …"
 	}
-	fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, nobody sees what the directory itself has (%s); "+
-		"to have it in the volume, unmount, move it elsewhere, mount, and move it here\n", point, list)
+	fmt.Fprintf(w, "lcfs: %s is not empty: until you unmount, the mount hides the files there (%s); "+
+		"to have them in the volume, unmount, move them elsewhere, mount, and move them here\n", point, list)
 }
 
 func inQuotes(names []string) (all []string) {

@@ -20,7 +20,7 @@ func TestHides(t *testing.T) {
 		}
 	}
 	hides(&said, dir)
-	if want := "lcfs: " + dir + ` is not empty: until you unmount, nobody sees what the directory itself has ("a b", "b", "c", …); `; !strings.HasPrefix(said.String(), want) {
+	if want := "lcfs: " + dir + ` is not empty: until you unmount, the mount hides the files there ("a b", "b", "c", …); `; !strings.HasPrefix(said.String(), want) {
 		t.Errorf("got %s\nwant %s", said.String(), want)
 	}
 }

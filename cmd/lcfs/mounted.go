@@ -13,7 +13,7 @@ import (
 
 // notMounted returns the error for a path outside all mounts. The error lists the mounts.
 func notMounted(path string) error {
-	remedy := "nor anywhere else: 'lcfs mount --help' says how it does"
+	remedy := "nor anywhere else: 'lcfs mount --help' says how to mount"
 	if points := slices.Sorted(maps.Keys(daemon.Points())); len(points) > 0 {
 		remedy = "it has mounted " + strings.Join(points, ", ")
 	}
@@ -26,5 +26,5 @@ func silent(path, mount string) error {
 		return fail(path, fmt.Errorf("%s has mounted %s", nameOf(owner), mount), "run this as "+nameOf(owner))
 	}
 	return fail(path, errors.New("the process behind "+mount+" does not answer"),
-		"see its log; if it has died, 'lcfs umount "+mount+"' removes what it has left")
+		"see its log; if it has died, 'lcfs umount "+mount+"' removes the dead mount")
 }

@@ -18,11 +18,11 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	stateDirFlag(cmd, &o.stateDir)
 	mastersFlag(cmd, &o.masters)
 	joinFlag(cmd, &o.join, lcfs.RoleClient)
-	f.StringVar(&o.zone, "zone", "", "where this machine stands: replicas there are read first")
+	f.StringVar(&o.zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
 	f.IntVar(&o.replicas, "replicas", lcfs.DefaultReplicas,
 		"copies of each chunk, for a new cluster of the mount's own")
-	f.BoolVar(&o.show.ReadOnly, "read-only", false, "change nothing, neither for programs nor to keep the volume tidy")
+	f.BoolVar(&o.show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
 	f.BoolVar(&o.show.Others, "allow-other", isRoot(), "let other users in, with the permissions that files give them")
 	f.DurationVar(&o.wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
 	f.BoolVar(&o.show.Debug, "debug-fuse", false, "log each request of the kernel")
@@ -38,7 +38,7 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 		_ = f.MarkHidden(name)
 	}
 	f.VarP(&tableOptions{o, cmd}, "options", "o",
-		"options as in /etc/fstab: ro, noexec, … and the ones here as KEY=VALUE")
+		"options as in /etc/fstab: ro, noexec, … and these flags as KEY=VALUE")
 }
 
 // tableOptions is the value of -o: options in the syntax of /etc/fstab.

@@ -14,7 +14,7 @@ import (
 // post sends a request to the process behind a mount, and prints a hint if the answer takes long.
 func post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
 	defer time.AfterFunc(10*time.Second, func() {
-		fmt.Fprintln(os.Stderr, "lcfs: still at it; if this does not end, see 'lcfs status' and the log of the mount")
+		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
 	}).Stop()
 	return ifOlder(p.Call(ctx, name, q, result))
 }

@@ -67,7 +67,7 @@ func remedyFor(err error) string {
 		return "correct the name, or give it an address in /etc/hosts"
 	}
 	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Timeout() {
-		return "see that the machine runs, and that its firewall lets this port through"
+		return "check that the machine runs, and that its firewall lets this port through"
 	}
 	for _, r := range systemRemedies {
 		if errors.Is(err, r.errno) {
@@ -84,9 +84,9 @@ var systemRemedies = []struct {
 	errno  unix.Errno
 	remedy string
 }{
-	{unix.ECONNREFUSED, "see that a master runs there, and that the port is right"},
-	{unix.EHOSTUNREACH, "see that the machine runs, and that the address is right"},
-	{unix.ENETUNREACH, "see that this machine has a network, and that the address is right"},
+	{unix.ECONNREFUSED, "check that a master runs there, and that the port is right"},
+	{unix.EHOSTUNREACH, "check that the machine runs, and that the address is right"},
+	{unix.ENETUNREACH, "check that this machine has a network, and that the address is right"},
 	{unix.EROFS, "choose another place; if it should not be read-only, 'dmesg' says what is wrong with its disk"},
 	{unix.EIO, "the disk may be failing: see 'dmesg'"},
 	{unix.ENOSPC, "make room on that disk"},

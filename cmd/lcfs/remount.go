@@ -21,7 +21,7 @@ func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 		return err
 	}
 	if q.Path != "" {
-		return fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that")
+		return fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
 	options := o.show.Kernel
 	if o.show.ReadOnly {
@@ -33,7 +33,7 @@ func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 	err = fs.Remount(q.Mount, options)
 	switch {
 	case errors.Is(err, unix.EPERM):
-		return fail(what, err, "only root can")
+		return fail(what, err, "run this as root")
 	case errors.Is(err, unix.EBUSY):
 		return fail(what, errors.New("programs have files open there to write to them"),
 			"find them with 'fuser -vm "+path+"'")

@@ -11,7 +11,7 @@ import (
 )
 
 func serverCommand() *cobra.Command {
-	cmd := group("server", "Deal with machines that are lost or stolen")
+	cmd := group("server", "Handle machines that are lost or stolen")
 	cmd.AddCommand(removeCommand())
 	return cmd
 }
@@ -21,9 +21,10 @@ func removeCommand() *cobra.Command {
 	var force, asJSON bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Shut out a machine that is lost or stolen, at once",
-		Long: `Shuts out a chunkserver, a master or a client within seconds, whether it runs or not: the masters refuse its certificate, end its
-connections and never give its name again. What a chunkserver had is copied anew from others. If it still works, use 'lcfs drain',
-which copies first. 'lcfs status' names servers, and with --json the client of each mount. Run this on a master.`,
+		Long: `Shuts out a chunkserver, a master or a client within seconds, whether it runs or not. The masters
+refuse its certificate, close its connections and never reuse its name. A chunkserver's chunks are then repaired from
+their other replicas. If the server still works, use 'lcfs drain' instead, which copies the chunks first. 'lcfs
+status' shows the names of servers, and with --json the client of each mount. Run this on a master.`,
 		Example: "  lcfs server remove chunkserver-2\n  lcfs server remove client-5f0c2a9be1d47386 --json",
 		Args:    exactly(1, "one NAME, as 'lcfs status' has it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,10 +49,10 @@ which copies first. 'lcfs status' names servers, and with --json the client of e
 			case lcfs.RoleMaster:
 				what = "; if somebody may have read its disk, run 'lcfs authority replace' too"
 			case lcfs.RoleChunkserver:
-				what = fmt.Sprintf("; %d chunks are copied anew, %d are lost", r.Chunks-r.Lost, r.Lost)
+				what = fmt.Sprintf("; %d chunks are being repaired, %d are lost", r.Chunks-r.Lost, r.Lost)
 			case lcfs.RoleClient:
 				if what = fmt.Sprintf("; %d mounts of it have ended", r.Mounts); r.Mounts == 0 {
-					what = "; nothing was mounted there, so see that the name is right"
+					what = "; nothing was mounted there, so check that the name is right"
 				}
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is out%s\n", args[0], what)
@@ -59,7 +60,7 @@ which copies first. 'lcfs status' names servers, and with --json the client of e
 		},
 	}
 	a.flags(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "also if chunks have their only copy there")
+	cmd.Flags().BoolVar(&force, "force", false, "go on even if the server has the only replica of some chunks")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -38,20 +38,21 @@ func restoreFilesCommand() *cobra.Command {
 	r := &restoreFiles{}
 	cmd := &cobra.Command{
 		Use: "restore-files PATH… --from WHEN", Short: "Bring back files and directories from a snapshot",
-		Long: `Brings back files and directories as they were, from the last snapshot that is not after WHEN: a time (14:00, yesterday, 2026-12-20,
-"2026-12-20 14:00"), or how long ago (30m, 2h, 3d, 1w). It can also be the name of a snapshot, or "latest". It first shows what it
-would do, and asks.
+		Long: `Restores files and directories from the last snapshot that is not after WHEN. WHEN is a time (14:00,
+yesterday, 2026-12-20, "2026-12-20 14:00"), an age (30m, 2h, 3d, 1w), the name of a snapshot, or "latest". The command
+first shows its plan, and asks for confirmation.
 
-Nothing is deleted or written over. Where there is a file with other content now, that gets another name beside the old one, which
-says until when it was the present one. One with the same content gets mode and owner of then. What was not there then stays as it is. The bytes are shared with the snapshot, not copied. To look at the files first, see .snapshots in the
-directory that they are or were in.`,
+Nothing is deleted or overwritten. If a file has other content now, the present file is kept beside the restored one,
+with ".until-" and the time added to its name. A file with the same content gets its old mode and owner back. Files
+that are not in the snapshot stay as they are. Restored files share their bytes with the snapshot. To look at the old
+files first, open .snapshots in the directory that they are or were in.`,
 		Example: `  lcfs restore-files report.txt --from 14:00
   lcfs restore-files /mnt/data/project --from yesterday --dry-run
   lcfs restore-files . --from before-the-upgrade --yes`,
 		Args: between(1, 1<<20, "the PATH of a file or directory, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if r.from == "" {
-				return misused(cmd, "--from is missing: it says from when")
+				return misused(cmd, "--from is missing: it names the snapshot or the time")
 			}
 			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
 			r.interactive = term.IsTerminal(int(os.Stdin.Fd()))
@@ -59,7 +60,7 @@ directory that they are or were in.`,
 		},
 	}
 	cmd.Flags().StringVar(&r.from, "from", "", "snapshot, time, or how long ago")
-	cmd.Flags().BoolVarP(&r.dry, "dry-run", "n", false, "only show what it would do")
+	cmd.Flags().BoolVarP(&r.dry, "dry-run", "n", false, "only show the plan")
 	cmd.Flags().BoolVarP(&r.yes, "yes", "y", false, "do not ask")
 	cmd.Flags().StringVar(&r.dir, "snapshots", ".snapshots", "name of the directory that has the snapshots")
 	return cmd
@@ -163,7 +164,7 @@ func (r *restoreFiles) ask() error {
 		return nil
 	}
 	if !r.interactive {
-		return &failure{what: "bring back files", why: "nobody can be asked here", remedy: "run it with --yes", status: exitUsage}
+		return &failure{what: "bring back files", why: "there is no terminal to ask for confirmation", remedy: "run it with --yes", status: exitUsage}
 	}
 	fmt.Fprint(r.out, "Bring them back? [y/N] ")
 	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
@@ -209,9 +210,9 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 		counts[treecopy.Stays])
 	switch {
 	case ctx.Err() != nil:
-		return counts, fail("bring back files", errors.New("interrupted"), "run it again: it goes on where it was")
+		return counts, fail("bring back files", errors.New("interrupted"), "run the command again to resume")
 	case failed > 0:
-		return counts, fail("bring back files", fmt.Errorf("%d were left as they are, or lack attributes", failed), "see above")
+		return counts, fail("bring back files", fmt.Errorf("%d files were left as they are, or lack attributes", failed), "see above")
 	}
 	return counts, nil
 }
@@ -232,7 +233,7 @@ func bring(ctx context.Context, r *treecopy.Restorer, f found) error {
 	}
 	err = r.Path(ctx, past, now, f.rest)
 	if errors.Is(err, unix.ENOTDIR) {
-		return fmt.Errorf("%s: a directory that it was in is none now: move that away first", filepath.Join(append([]string{f.now}, f.rest...)...))
+		return fmt.Errorf("%s: a file has replaced one of its parent directories: move that file away first", filepath.Join(append([]string{f.now}, f.rest...)...))
 	}
 	return err
 }

@@ -16,9 +16,11 @@ func scrubCommand() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "scrub", Short: "Read everything back from the disks now",
-		Long: `Has every chunkserver read all its chunks from the disks and compare them with what was written. Damaged copies are made good
-from others. This happens by itself every two weeks. Run this on a master.
-Exit status 0: all is right; 3: some copies could not be reached; 4: some were damaged.`,
+		Long: `Makes every chunkserver read all its replicas from disk and compare them with the committed data.
+Damaged replicas are repaired from intact ones. Chunkservers also scrub by themselves, every two weeks. Run this on a
+master.
+
+Exit status 0: all replicas are intact; 3: some replicas could not be reached; 4: some replicas were damaged.`,
 		Example: "  lcfs scrub", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			c, done, err := a.local()
@@ -72,7 +74,7 @@ func remaining(took time.Duration, done, all uint64) string {
 func scrubVerdict(p *wire.ScrubProgress) error {
 	switch {
 	case p.Damaged > 0:
-		return &failure{what: "scrub", why: "damaged copies", remedy: "they are being made good: see 'lcfs status'",
+		return &failure{what: "scrub", why: "damaged copies", remedy: "they are being repaired: see 'lcfs status'",
 			status: exitDamaged}
 	case p.Unreachable > 0:
 		return &failure{what: "scrub", why: "some copies could not be reached", remedy: "see 'lcfs status'",

@@ -31,7 +31,7 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	if o.starter != nil {
 		say = func(format string, args ...any) { fmt.Fprintf(o.starter, format+"\n", args...) }
 	}
-	manager.endsWith(cmd.Context(), "sending the servers what programs have written")
+	manager.endsWith(cmd.Context(), "flushing written data to the servers")
 	if o.limit > 0 {
 		debug.SetMemoryLimit(o.limit)
 	}

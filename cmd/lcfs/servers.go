@@ -27,11 +27,12 @@ func masterCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "master",
 		Short: "Run a master: names, placement and consensus",
-		Long: `Runs a master in the foreground, logging to stderr, until it is told to stop. The first master of a cluster is started
-with --init, further ones with --join and a token of role master. Later starts need neither.
+		Long: `Runs a master in the foreground, logging to stderr, until it is told to stop. Start the first master
+of a cluster with --init, and further masters with --join and a token of role master. Later starts need neither.
 
-If a master has lost its data, never use --init: that makes another, empty cluster. While other masters run, take this one out
-there with 'lcfs drain', and have it join anew under another name. If it was the only one, 'lcfs restore' makes it from a backup.`,
+If a master has lost its data, never use --init: that makes another, empty cluster. If other masters run, remove the
+lost master there with 'lcfs drain', and let it join again under another name. If it was the only master, 'lcfs
+restore' recreates it from a backup.`,
 		Example: `  lcfs master --init --data-dir /var/lib/lcfs/master
   lcfs master --join - --id master-2 --data-dir /var/lib/lcfs/master`,
 		Args: exactly(0, "no arguments"),
@@ -72,19 +73,19 @@ there with 'lcfs drain', and have it join anew under another name. If it was the
 	f.BoolVar(&first, "init", false, "make a new cluster")
 	joinFlag(cmd, &join, lcfs.RoleMaster)
 	hand.flag(cmd)
-	f.StringVar(&id, "id", "", "name in the cluster, fixed at --init or --join; empty: the masters draw one")
+	f.StringVar(&id, "id", "", "name in the cluster, fixed at --init or --join; empty: the masters choose one")
 	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "data directory")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of control and consensus")
-	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address under which others reach it, if it differs")
+	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics, and of the page for this machine; empty for none")
 	f.StringVar(&c.HTTPS, "https", c.HTTPS, "address of the page for other machines, such as :9403; see 'lcfs dashboard'")
 	f.BoolVar(&c.Pprof, "pprof", c.Pprof, "serve profiles on the HTTP address")
 	f.DurationVar(&c.CertificateLife, "certificate-life", pki.DefaultLife,
-		"how long certificates last that it issues; they are renewed once a tenth of that is over")
-	f.Int64Var(&c.SnapshotBytes, "snapshot-bytes", 256<<20, "log between two snapshots of the state")
+		"lifetime of the certificates that this master issues; they are renewed after a tenth of it")
+	f.Int64Var(&c.SnapshotBytes, "snapshot-bytes", 256<<20, "bytes of log between two snapshots of the masters' state")
 	f.IntVar(&c.Replicas, "replicas", c.Replicas, "copies of each chunk, for a new cluster")
-	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "copies without which nothing is written, for a new cluster")
+	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "fewest copies that a write needs, for a new cluster")
 	return cmd
 }
 
@@ -106,7 +107,7 @@ func newMaster(ctx context.Context, c *master.Config, join string) error {
 	c.ID = cmp.Or(c.ID, "master-1")
 	err, remedy := master.Init(ctx, *c), ""
 	if lcfs.KindOf(err) == lcfs.Exist {
-		remedy = "leave out --init to start the one that is there, or choose an empty directory"
+		remedy = "leave out --init to start the existing master, or choose an empty directory"
 	}
 	return fail("make a cluster in "+c.Dir, err, remedy)
 }
@@ -142,7 +143,7 @@ func notJoined(err error, elsewhere string) error {
 		return fail("join the cluster", err, "")
 	}
 	if wire.FromMaster(err) {
-		return fail("join the cluster", err, "choose another name with --id, or none to get one")
+		return fail("join the cluster", err, "choose another name with --id, or leave out --id to have the masters choose")
 	}
 	return fail("join the cluster", err, elsewhere)
 }
@@ -154,11 +155,11 @@ func chunkserverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "chunkserver",
 		Short: "Run a chunkserver: encrypted replicas on this machine's disks",
-		Long: `Runs a chunkserver in the foreground, logging to stderr, until it is told to stop. The first start needs --join and a
-token of role chunkserver; later ones find all they need on the first disk.
+		Long: `Runs a chunkserver in the foreground, logging to stderr, until it is told to stop. The first start
+needs --join and a token of role chunkserver; later starts find all they need on the first disk.
 
-If a chunkserver has lost its first disk, take it out with 'lcfs drain' on a master, and join as a new one. Another disk that is lost
-is replaced by an empty one, mounted at the same place.`,
+If a chunkserver has lost its first disk, remove the chunkserver with 'lcfs drain' on a master, and let it join as a
+new one. To replace any other disk, mount an empty disk at the same place.`,
 		Example: `  lcfs chunkserver --join - --disk /srv/lcfs
   lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2`,
 		Args: exactly(0, "no arguments"),
@@ -205,14 +206,14 @@ is replaced by an empty one, mounted at the same place.`,
 	f := cmd.Flags()
 	joinFlag(cmd, &join, lcfs.RoleChunkserver)
 	hand.flag(cmd)
-	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters draw one")
+	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters choose one")
 	f.StringSliceVar(&c.Disks, "disk", []string{defaultDataDir() + "/chunkserver"},
 		"directory for chunks; several for several disks")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of the data plane")
-	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address under which others reach it, if it differs")
+	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics; empty for none")
-	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: replicas go to different ones")
+	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: the replicas of a chunk go to different zones")
 	f.Var(addresses{&c.Masters}, "master", "HOST:PORT of the masters, if they have moved")
 	return cmd
 }
@@ -221,7 +222,7 @@ func runChunkserver(ctx context.Context, c chunkserver.Config) error {
 	c.Version = buildVersion()
 	manager := managerOf()
 	manager.endsWith(ctx, "ending")
-	ready := manager.readySoon(ctx, "not serving yet: no master has taken this chunkserver")
+	ready := manager.readySoon(ctx, "not serving yet: no master has accepted this chunkserver")
 	err := chunkserver.Run(ctx, c, func(*chunkserver.Server) {
 		fmt.Fprintln(os.Stderr, "ready")
 		ready("serving " + strings.Join(c.Disks, ", "))

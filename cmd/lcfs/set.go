@@ -16,7 +16,7 @@ import (
 var settings = [][2]string{
 	{"replicas", "copies of each chunk, on as many chunkservers"},
 	{"min-replicas", "nothing is written with fewer chunkservers than this"},
-	{"erase-after", "how long the bytes of deleted files stay, for those who are still reading them"},
+	{"erase-after", "how long the bytes of deleted files stay, for programs that still read them"},
 	{"balance", "how chunks move from full chunkservers to empty ones: gentle, fast or off"},
 }
 

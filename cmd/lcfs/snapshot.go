@@ -18,10 +18,10 @@ import (
 )
 
 func snapshotCommand() *cobra.Command {
-	cmd := group("snapshot", "Keep the volume as it is now, and look at what is kept")
-	cmd.Long = `A snapshot is the whole volume as it was at some moment. Every directory shows its own past: .snapshots/NAME in it is that directory
-as it was, to read and to copy from. Snapshots are taken every hour by themselves, and go by themselves; one that you take stays
-until you delete it.`
+	cmd := group("snapshot", "Take, list, compare and delete snapshots of the volume")
+	cmd.Long = `A snapshot is the read-only state of the whole volume at one moment. In every directory,
+.snapshots/NAME shows that directory as it was, to read and to copy from. By default the masters take a snapshot every
+hour, and delete old ones. A snapshot that you take stays until you delete it.`
 	cmd.AddCommand(snapshotCreate(), snapshotList(), snapshotDiff(), snapshotDelete(), snapshotSchedule())
 	return cmd
 }
@@ -39,9 +39,10 @@ func snapshotCreate() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "create [NAME]", Short: "Take a snapshot that stays until it is deleted",
-		Long: `Takes a snapshot of the whole volume and prints its name: the time, unless you give another one. All mounts are asked first to send
-what programs have written; those that do not within some seconds are named. Programs go on meanwhile. The snapshot stays until
-somebody deletes it, and so does the space of what is deleted or overwritten from now on.`,
+		Long: `Takes a snapshot of the whole volume and prints its name, which is the time unless you give NAME. All
+mounts are first asked to flush the data that programs have written; the command lists the mounts that do not answer
+within a few seconds. Programs keep running meanwhile. The snapshot stays until you delete it. Until then, data that
+is deleted or overwritten keeps using space.`,
 		Example: "  lcfs snapshot create\n  lcfs snapshot create before-the-upgrade", Args: between(0, 1, "one NAME, or none"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ctx, cancel := patient(cmd.Context())
@@ -67,7 +68,7 @@ somebody deletes it, and so does the space of what is deleted or overwritten fro
 				}{snapshotOf(r.Snapshot), append([]string{}, r.Without...)})
 			}
 			for _, mount := range r.Without {
-				fmt.Fprintf(cmd.ErrOrStderr(), "%s has not answered: what it had not sent yet is not in the snapshot\n",
+				fmt.Fprintf(cmd.ErrOrStderr(), "%s has not answered: its pending changes are not in the snapshot\n",
 					plain(mount))
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), r.Snapshot.Name)
@@ -82,7 +83,7 @@ var snapshotRemedies = map[lcfs.Kind]string{
 	lcfs.Exist:       "choose another name, or none to get the time",
 	lcfs.Invalid:     "choose another name",
 	lcfs.Limit:       "delete some with 'lcfs snapshot delete'",
-	lcfs.NotFound:    "'lcfs snapshot list' has those that there are",
+	lcfs.NotFound:    "'lcfs snapshot list' shows the snapshots",
 	lcfs.Unsupported: "run the same version of lcfs on all masters, and try again once they have run for some seconds",
 }
 
@@ -111,16 +112,17 @@ func snapshotList() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "list", Short: "List the snapshots that there are, the oldest first",
-		Long: `Lists the snapshots that there are, the oldest first, with the space that each costs: the bytes of files that were deleted or
-overwritten after it and before the next. What older ones have, too, is free only once these have gone as well.`,
+		Use: "list", Short: "List the snapshots, the oldest first",
+		Long: `Lists the snapshots, the oldest first, with the space that each one costs: the bytes of files that
+were deleted or overwritten between that snapshot and the next. Bytes that older snapshots also hold are freed only
+when those snapshots are deleted, too.`,
 		Example: "  lcfs snapshot list\n  lcfs snapshot list --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := patient(cmd.Context())
 			defer cancel()
 			r, err := a.snapshots(ctx)
 			if places := daemon.Places(); !isRoot() && lcfs.KindOf(err) == lcfs.NotFound && len(places) > 0 {
-				return &failure{what: "list the snapshots", why: "you reach no master", status: exitFailure,
+				return &failure{what: "list the snapshots", why: "this user can reach no master", status: exitFailure,
 					remedy: "'ls " + places[0] + "/.snapshots' has their names, and root can see what each costs"}
 			}
 			if err != nil {
@@ -172,8 +174,9 @@ func snapshotDelete() *cobra.Command {
 	a := &admin{}
 	cmd := &cobra.Command{
 		Use: "delete NAME…", Short: "Delete snapshots",
-		Long: `Deletes snapshots, whether they were taken by themselves or not. The files of today stay as they are. What only these snapshots had
-cannot be brought back. Run this on a master: no client may, so that whoever breaks into one cannot.`,
+		Long: `Deletes snapshots, scheduled or not. The present files stay as they are. Data that only these
+snapshots held cannot be brought back. Run this on a master: clients may not delete snapshots, so an intruder on a
+client cannot either.`,
 		Example: "  lcfs snapshot delete before-the-upgrade", Args: between(1, 500, "the NAME of a snapshot, or several"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c, done, err := a.local()
@@ -200,11 +203,12 @@ func snapshotSchedule() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "schedule [KEY=VALUE… | off]", Short: "Show or change how snapshots are taken by themselves",
-		Long: `Shows how snapshots are taken by themselves, or changes it. hourly=24 daily=7 weekly=4 takes one every hour and keeps the last one of
-each of the last 24 hours, 7 days and 4 weeks. With hourly=0 it takes one a day. dir is the name under which every directory
-shows its past; mounts use a new one within a minute. With 'off' none is taken any more, and those that there are stay until
-somebody deletes them or disks run full. Changes have to be made on a master.`,
+		Use: "schedule [KEY=VALUE… | off]", Short: "Show or change the schedule of automatic snapshots",
+		Long: `Shows or changes the schedule of automatic snapshots. hourly=24 daily=7 weekly=4 takes a snapshot
+every hour, and keeps the last snapshot of each of the last 24 hours, 7 days and 4 weeks. With hourly=0 the masters
+take one snapshot a day. dir is the name under which every directory shows its snapshots; mounts use a new name within
+a minute. 'off' stops the schedule; the existing snapshots stay until you delete them or the disks run full. To change
+the schedule, run this on a master.`,
 		Example: "  lcfs snapshot schedule\n  lcfs snapshot schedule hourly=48 daily=30\n  lcfs snapshot schedule off",
 		Args:    between(0, 4, "KEY=VALUE, or 'off'"),
 		RunE: func(cmd *cobra.Command, args []string) error {

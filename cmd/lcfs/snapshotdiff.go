@@ -20,10 +20,11 @@ func snapshotDiff() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "diff FROM [TO] [PATH]", Short: "Show which files differ between two snapshots, or one and now",
-		Long: `Shows which files were added, removed, moved and changed between two snapshots, or with one since then. TO can also be "now",
-and both can be "latest". PATH is a directory in a mount, by default the working directory: what lies below it is compared. One that
-is gone will do. If there is one argument more than FROM, it is PATH if it has a "/" or there is a directory of that name. It takes
-as long as there are changes, whatever the size of the volume. Of a file with several names it can be that one of them is shown.`,
+		Long: `Shows which files were added, removed, moved and changed between two snapshots, or since one snapshot.
+TO can also be "now", and FROM and TO can be "latest". The command compares the files below PATH, a directory in a
+mount, which need not exist any more; the default is the working directory. With two arguments, the second is PATH if
+it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
+file with several names may be shown under only one of them.`,
 		Example: `  lcfs snapshot diff 2026-12-20_14.00
   lcfs snapshot diff before-the-upgrade now /mnt/data/etc
   lcfs snapshot diff 2026-12-19_00.00 2026-12-20_00.00 --json`,
@@ -43,7 +44,7 @@ as long as there are changes, whatever the size of the volume. Of a file with se
 			p, q, err := daemon.Serving(cmd.Context(), path)
 			if errors.Is(err, daemon.ErrNoAnswer) && !isRoot() {
 				return &failure{what: "compare " + from + " and " + to, status: exitFailure,
-					why:    "only the user who has mounted " + q.Mount + " may ask for all that has changed",
+					why:    "only the user who has mounted " + q.Mount + " may list all changes",
 					remedy: fmt.Sprintf("become that user, or compare what you may read: diff -rq %s/.snapshots/%s/ %[1]s", path, from)}
 			}
 			if err != nil {

@@ -27,7 +27,7 @@ func snapshotAt(taken map[string]time.Time, when string, now time.Time) (string,
 		}
 	}
 	if best == "" {
-		return "", fmt.Errorf("none was taken up to %s", at.Format("2006-01-02 15:04"))
+		return "", fmt.Errorf("no snapshot was taken up to %s", at.Format("2006-01-02 15:04"))
 	}
 	return best, nil
 }
@@ -67,5 +67,5 @@ func moment(when string, now time.Time) (time.Time, error) {
 		}
 		return at, nil
 	}
-	return time.Time{}, fmt.Errorf("none has the name %q, and that is no time", when)
+	return time.Time{}, fmt.Errorf("no snapshot has the name %q, and that is not a time", when)
 }

@@ -133,7 +133,7 @@ func TestAuthority(t *testing.T) {
 		return nil
 	})
 	c.Kill(t, "master-1")
-	if err := <-first; err == nil || !strings.Contains(said.String(), "run it again") {
+	if err := <-first; err == nil || !strings.Contains(said.String(), "run the command again") {
 		t.Errorf("its master was killed: %v, %s", err, said)
 	}
 	c.Up(t)

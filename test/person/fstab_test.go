@@ -112,9 +112,9 @@ func TestTable(t *testing.T) {
 
 	want(`setpriv --reuid 65534 --regid 65534 --clear-groups env -u LCFS_DATA_DIR -u LCFS_STATE_DIR HOME=$PWD sh -c '
 		./lcfs snapshot diff latest team/all; ./lcfs snapshot list | cat' 2>&1 | sed "s|'ls .*/.snap|'ls MOUNT/.snap|"`,
-		"lcfs: compare latest and now: only the user who has mounted @/team may ask for all that has changed; "+
+		"lcfs: compare latest and now: only the user who has mounted @/team may list all changes; "+
 			"become that user, or compare what you may read: diff -rq team/all/.snapshots/latest/ team/all\n"+
-			"lcfs: list the snapshots: you reach no master; 'ls MOUNT/.snapshots' has their names, and root can see what each costs\n")
+			"lcfs: list the snapshots: this user can reach no master; 'ls MOUNT/.snapshots' has their names, and root can see what each costs\n")
 	want("mount look && cat look/all/a && ! touch look/b", "hello\ntouch: cannot touch 'look/b': Read-only file system\n")
 	want("mount -o remount,rw look; echo $?", "lcfs: remount @/look: it was mounted read-only, and cannot begin to write; "+
 		"unmount it, then mount it without ro\n32\n")

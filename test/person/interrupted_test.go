@@ -17,7 +17,7 @@ func TestInterrupted(t *testing.T) {
 	must(t, err)
 	defer master.Close()
 	for _, c := range []struct{ args, want string }{
-		{"drain chunkserver-1", "drain chunkserver-1: interrupted, and it stays; run it again: it goes on where it was"},
+		{"drain chunkserver-1", "drain chunkserver-1: interrupted, and the server stays in the cluster; run the command again to resume"},
 		{"scrub", "scrub: interrupted"},
 		{"backup @/file", "back up: interrupted"},
 		{"status", "ask for the status: interrupted"},

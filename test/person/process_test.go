@@ -293,8 +293,8 @@ func TestStopCutOff(t *testing.T) {
 	must(t, err)
 	must(t, mount.Process.Signal(syscall.SIGTERM))
 	_ = mount.Wait()
-	want := regexp.MustCompile(`\nlcfs: settle ` + point +
-		`: the servers have not taken the last changes in time, up to \d{3} KiB of data among them; what was not durable is lost; see the log\n$`)
+	want := regexp.MustCompile(`\nlcfs: flush ` + point +
+		`: the servers have not taken the last changes in time, up to \d{3} KiB of data among them; changes that were not synced are lost; see the log\n$`)
 	if !want.MatchString(said.String()) || mount.ProcessState.ExitCode() != 1 || mounted(t, point) {
 		t.Errorf("%v, still mounted: %v; it said %s", mount.ProcessState, mounted(t, point), said.String())
 	}

@@ -31,7 +31,7 @@ func TestRestoreFiles(t *testing.T) {
 		}
 	}
 	if got, want := h.refused(t, 2, "restore-files", point+"/docs", "--from", "before"),
-		"lcfs: bring back files: nobody can be asked here; run it with --yes"; got != want {
+		"lcfs: bring back files: there is no terminal to ask for confirmation; run it with --yes"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	h.shell(t, `test "$(ls "$1/docs" | tr '\n' ' ')" = "b d "`, point)
@@ -51,8 +51,8 @@ func TestRestoreFiles(t *testing.T) {
 	h.shell(t, `diff -r "$1/docs" "$2/was"`, point, h.dir)
 	h.run(t, "restore-files", point+"/docs", "--from", "latest", "--dry-run")
 	for _, c := range []struct{ path, from, want string }{
-		{"/docs", "2001-01-01", "find a snapshot: none was taken up to 2001-01-01 23:59; choose one by its name: "},
-		{"/docs", "nonsense", `find a snapshot: none has the name "nonsense", and that is no time; choose one by its name: `},
+		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
+		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
 		{"/locked/a", "before", "bring back @/mnt/locked/a: permission denied; "},
 		{"/none", "before", "bring back @/mnt/none: snapshot before does not have it; 'ls' of .snapshots in a directory"},
 	} {

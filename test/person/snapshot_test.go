@@ -30,7 +30,7 @@ func TestSnapshots(t *testing.T) {
 		{"create", "now", `take a snapshot: the name "now" means something already; choose another name`},
 		{"create", strings.Repeat("x", 256), "take a snapshot: the name \"" + strings.Repeat("x", 256) +
 			"\" is longer than 255 bytes; choose another name"},
-		{"delete", "none", `delete a snapshot: there is no snapshot "none"; 'lcfs snapshot list' has those that there are`},
+		{"delete", "none", `delete a snapshot: there is no snapshot "none"; 'lcfs snapshot list' shows the snapshots`},
 	} {
 		if got := h.refused(t, 1, "snapshot", c.command, c.name); got != "lcfs: "+c.want {
 			t.Errorf("snapshot %s %.10s: got %s\nwant lcfs: %s", c.command, c.name, got, c.want)

@@ -72,7 +72,7 @@ func (r *Replica) Checked() time.Time {
 // has lost bytes that it had reported as synced, as the disk may have lost more. No replica is
 // Proven until it is scrubbed again.
 func (s *Store) Distrust() {
-	s.cfg.Log.Warn("the disks have lost what was synced: all replicas are read again")
+	s.cfg.Log.Warn("the disks have lost synced bytes: all replicas are read again")
 	for _, r := range s.All() {
 		r.mu.Lock()
 		if r.state == Good {

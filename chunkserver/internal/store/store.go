@@ -82,7 +82,7 @@ func Open(cfg Config) (*Store, error) {
 		d, err := openDisk(dir, cfg.Owner)
 		if v := classify(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
 			// ENOTDIR is excluded above, as it may only mean that the operator gave a wrong path
-			cfg.Log.Error("disk cannot be used: the others are", "disk", dir, "err", err)
+			cfg.Log.Error("disk cannot be used: the server runs on its other disks", "disk", dir, "err", err)
 			d, err = &disk{dir: dir}, nil
 			d.setFailed(cause(err))
 			s.disks = append(s.disks, d)

@@ -29,7 +29,7 @@ var (
 	// ErrNoAnswer means that the process did not answer; it may have ended.
 	ErrNoAnswer = errors.New("the process does not answer")
 	// ErrOlder means that the process runs an older release, which does not know the request.
-	ErrOlder = errors.New("it is of an older release of lcfs, which cannot do this")
+	ErrOlder = errors.New("the process is of an older release of lcfs, which cannot do this")
 )
 
 // Processes returns this user's mount processes that answer. A process with two sockets may be

@@ -78,7 +78,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	// a call of its own, because older processes would ignore q.Show in "mount"
 	on("mount-as", func(ctx context.Context, q Request) (any, error) {
 		if q.Show == nil {
-			return nil, lcfs.Errorf("mount", lcfs.Invalid, "it is not said how")
+			return nil, lcfs.Errorf("mount", lcfs.Invalid, "the request has no mount options")
 		}
 		return nil, s.attach(ctx, q.Mount, *q.Show)
 	})

@@ -37,7 +37,7 @@ func (s *Server) attach(ctx context.Context, point string, how Showing) error {
 	if Automounted(point) {
 		// The kernel admits only processes that the autofs daemon has started. This one would hang.
 		return lcfs.Errorf("mount", lcfs.Unsupported,
-			"it is to be mounted at the first look (autofs), but another mount of the same cluster runs already")
+			"the mount point is an automount (autofs), but another mount of the same cluster runs already")
 	}
 	return s.mount(ctx, point, how)
 }
