@@ -290,11 +290,11 @@ func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) erro
 	select {
 	case s.slots <- struct{}{}:
 	default:
-		return lcfs.Errorf(op, lcfs.Limit, "there are %d already", cap(s.slots))
+		return lcfs.Errorf(op, lcfs.Limit, "the chunkserver has %d connections already", cap(s.slots))
 	}
 	if !stranger.Leave() {
 		<-s.slots
-		return lcfs.Errorf(op, lcfs.Unavailable, "its time was up")
+		return lcfs.Errorf(op, lcfs.Unavailable, "the peer took too long to authenticate")
 	}
 	return nil
 }

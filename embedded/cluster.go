@@ -88,7 +88,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 // outside refuses the data directory of a single server: a cluster inside it would be overlooked.
 func outside(dir string) error {
 	if !Exists(dir) && (master.Exists(dir) || chunkserver.Exists(dir)) {
-		return lcfs.Errorf("start cluster", lcfs.NotPermitted, "it is the directory of a single server")
+		return lcfs.Errorf("start cluster", lcfs.NotPermitted, "the directory holds the data of a single server")
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ func standing(ctx context.Context, at [2]moment, path string) (dirs [2]lcfs.Ino,
 		}
 	}
 	if dirs == [2]lcfs.Ino{} {
-		return dirs, lcfs.Errorf("find directory", lcfs.NotFound, "there is no such directory at either")
+		return dirs, lcfs.Errorf("find directory", lcfs.NotFound, "the directory exists at neither of the two times")
 	}
 	for _, i := range []int{1, 0} {
 		dir := dirs[i]

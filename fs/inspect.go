@@ -89,7 +89,7 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 		a, err = at.Lookup(ctx, ino, parts[0])
 		if lcfs.KindOf(err) == lcfs.NotFound && at.rows == in.names && in.past.Hidden(ctx, parts[0]) {
 			if parts = parts[1:]; len(parts) == 0 {
-				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "it has all snapshots; name one of them")
+				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots; name one snapshot in it")
 			}
 			var s *snapshotfs.Snapshot
 			if s, err = in.Snapshot(ctx, parts[0]); err != nil {

@@ -131,7 +131,7 @@ func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 		}
 		if len(ids) < len(gone) {
 			return nil, lcfs.Errorf("change the key", lcfs.NotFound,
-				"somebody who was to be taken out has no slot any more")
+				"one of the members to remove has been removed already")
 		}
 		return k.Rotate(v.cfg.Keys, ids...)
 	})

@@ -85,12 +85,12 @@ func Lives(dir string, sid lcfs.SessionID) bool { return session.Lives(dir, sid)
 
 // ErrNoSlot is in the error of Open if the keyring has no slot for the keys. The holder of the
 // volume's root key has to add one.
-var ErrNoSlot = lcfs.Errorf("open volume", lcfs.Unauthenticated, "these keys have no slot in its keyring")
+var ErrNoSlot = lcfs.Errorf("open volume", lcfs.Unauthenticated, "these keys have no slot in the volume's keyring")
 
 // ErrOldKeyring is in the error of Open if the masters have an older keyring than
 // Config.LastKeyring.
 var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
-	"its keyring is older than the last that this machine has seen")
+	"the masters' keyring is older than the last one that this machine has seen")
 
 // Open opens a volume. After reaching the leader, it may have to wait until another mount returns
 // its lease or has been silent for long enough; ctx bounds that wait. Error kinds:
@@ -99,7 +99,7 @@ var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
 //   - Unauthenticated: the keys have no slot, or belong to another volume.
 func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
-		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "it is not finished")
+		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "the creation of the volume has not finished")
 	}
 	v, err := connect(ctx, cfg)
 	if err != nil {

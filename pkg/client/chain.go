@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	errUnknownServer = errors.New("the masters say that it does not serve now")
+	errUnknownServer = errors.New("the masters say that this chunkserver does not serve now")
 	errChainClosed   = errors.New("used after Close")
 	errReceipt       = errors.New("its receipt is missing or not for these bytes")
 )

@@ -95,7 +95,7 @@ func parseIdentity(text string) (*Identity, error) {
 		}
 	}
 	if lines.Err() != nil || id.slot == nil || id.member == nil {
-		return nil, lcfs.Errorf("read identity", lcfs.Invalid, "it is not complete")
+		return nil, lcfs.Errorf("read identity", lcfs.Invalid, "the key is incomplete")
 	}
 	return id, nil
 }

@@ -197,7 +197,7 @@ func (k *Keyring) Verify(pinned lcfs.VolumeID, lastGeneration, lastSerial uint64
 	}
 	switch {
 	case k.generation < lastGeneration || k.generation == lastGeneration && k.serial < lastSerial:
-		return lcfs.Errorf(op, lcfs.Unauthenticated, "it is number %d.%d, older than %d.%d, which was seen before",
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "the keyring is number %d.%d, older than %d.%d, which was seen before",
 			k.generation, k.serial, lastGeneration, lastSerial)
 	case !k.params.valid() || k.authenticators != 1:
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "parameters %+v, authenticators %d: unknown to this lcfs",
@@ -225,7 +225,7 @@ func (k *Keyring) Succeeds(old *Keyring) error {
 		return lcfs.E(op, lcfs.Unauthenticated, err)
 	}
 	if k.previous != previous || k.generation != generation {
-		return lcfs.Errorf(op, lcfs.Conflict, "it was not made from the present keyring")
+		return lcfs.Errorf(op, lcfs.Conflict, "the new keyring was not made from the present one")
 	}
 	return nil
 }
@@ -236,7 +236,7 @@ func (k *Keyring) signed(vid lcfs.VolumeID) error {
 	body, signature := k.raw[:len(k.raw)-signatureSize], k.raw[len(k.raw)-signatureSize:]
 	switch {
 	case k.vid != vid || volumeID(k.rootKey[:]) != vid:
-		return lcfs.Errorf(op, lcfs.Unauthenticated, "it is of volume %s, want %s", k.vid, vid)
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "the keyring is of volume %s, want %s", k.vid, vid)
 	case !ed25519.Verify(k.rootKey[:], append([]byte(labelKeyring), body...), signature):
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the signature is wrong")
 	}

@@ -42,7 +42,7 @@ func recovery(id *Identity, passphrase string, workFactor int) (string, error) {
 func Restore(text, passphrase string) (*Identity, error) {
 	from, to := strings.Index(text, armor.Header), strings.Index(text, armor.Footer)
 	if from < 0 || to < from || to > maxAgeFile {
-		return nil, lcfs.Errorf("restore identity", lcfs.Invalid, "there is no %s in it", armor.Header)
+		return nil, lcfs.Errorf("restore identity", lcfs.Invalid, "the text has no line %s", armor.Header)
 	}
 	b, err := io.ReadAll(armor.NewReader(strings.NewReader(text[from : to+len(armor.Footer)])))
 	if err != nil {

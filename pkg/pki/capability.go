@@ -100,7 +100,7 @@ func (s *ServerKeys) OpenCapability(wire []byte, now time.Time) (c Capability, r
 			len(wire))
 	}
 	if string(server) != string(s.server) {
-		return Capability{}, receiptKey, lcfs.Errorf(op, lcfs.Unauthenticated, "it is for server %q, this is %s",
+		return Capability{}, receiptKey, lcfs.Errorf(op, lcfs.Unauthenticated, "the capability is for server %q, this is %s",
 			server, s.server)
 	}
 	c.Server = s.server
@@ -110,7 +110,7 @@ func (s *ServerKeys) OpenCapability(wire []byte, now time.Time) (c Capability, r
 	}
 	want := k.capabilityMAC(wire[:len(wire)-macSize])
 	if subtle.ConstantTimeCompare(mac, want[:macSize]) != 1 {
-		return Capability{}, receiptKey, lcfs.Errorf(op, lcfs.Unauthenticated, "no master signed it")
+		return Capability{}, receiptKey, lcfs.Errorf(op, lcfs.Unauthenticated, "no master signed the capability")
 	}
 	if now.UnixMilli() >= c.Expiry {
 		return Capability{}, receiptKey, lcfs.Errorf(op, lcfs.Unauthenticated, "expired")
@@ -125,15 +125,15 @@ func (c *Capability) Permits(t *Ticket, op Ops, header *ChunkHeader, epoch lcfs.
 	const what = "use capability"
 	switch {
 	case t.Role != lcfs.RoleChunkserver && (t.Role != lcfs.RoleClient || t.Session != c.Session):
-		return lcfs.Errorf(what, lcfs.Unauthenticated, "it is of another session")
+		return lcfs.Errorf(what, lcfs.Unauthenticated, "the capability is of another session")
 	case *header != c.Header:
-		return lcfs.Errorf(what, lcfs.Unauthenticated, "it is for another chunk")
+		return lcfs.Errorf(what, lcfs.Unauthenticated, "the capability is for another chunk")
 	case epoch != c.Epoch:
-		return lcfs.Errorf(what, lcfs.Unauthenticated, "it is for an earlier or later replica")
+		return lcfs.Errorf(what, lcfs.Unauthenticated, "the capability is for an earlier or later replica")
 	case op == 0 || c.Ops&op != op:
-		return lcfs.Errorf(what, lcfs.Unauthenticated, "it does not allow this operation")
+		return lcfs.Errorf(what, lcfs.Unauthenticated, "the capability does not allow this operation")
 	case end < 0 || end > c.MaxLen:
-		return lcfs.Errorf(what, lcfs.Unauthenticated, "byte %d is beyond its %d", end, c.MaxLen)
+		return lcfs.Errorf(what, lcfs.Unauthenticated, "byte %d is beyond the capability's limit of %d", end, c.MaxLen)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func NewIdentity(key crypto.Signer, certDER, caDER []byte) (*Identity, error) {
 	}
 	public, ok := key.Public().(ed25519.PublicKey)
 	if !ok || !public.Equal(cert.PublicKey) {
-		return nil, lcfs.Errorf("read certificate", lcfs.Unauthenticated, "it belongs to another key")
+		return nil, lcfs.Errorf("read certificate", lcfs.Unauthenticated, "the certificate belongs to another key")
 	}
 	if err := cert.CheckSignatureFrom(ca); err != nil {
 		return nil, lcfs.E("read certificate", lcfs.Unauthenticated, err)
@@ -187,7 +187,7 @@ func peerURI(cid lcfs.ClusterID, role lcfs.Role, id string) *url.URL {
 func peerName(cert *x509.Certificate, cid lcfs.ClusterID) (role lcfs.Role, id string, err error) {
 	const op = "check certificate"
 	if len(cert.URIs) != 1 {
-		return 0, "", lcfs.Errorf(op, lcfs.Unauthenticated, "it names %d URIs, want one lcfs://CLUSTER/ROLE/ID",
+		return 0, "", lcfs.Errorf(op, lcfs.Unauthenticated, "the certificate names %d URIs, want one lcfs://CLUSTER/ROLE/ID",
 			len(cert.URIs))
 	}
 	uri := cert.URIs[0]

@@ -72,11 +72,11 @@ func (i *Identity) Current() *Identity {
 func (i *Identity) Adopt(next *Identity, now time.Time) error {
 	const op = "renew certificate"
 	if next.CID != i.CID || next.Role != i.Role || next.ID != i.ID {
-		return lcfs.Errorf(op, lcfs.Unauthenticated, "it is for %s %s, not for %s %s", next.Role, next.ID, i.Role, i.ID)
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "the new certificate is for %s %s, not for %s %s", next.Role, next.ID, i.Role, i.ID)
 	}
 	if leaf := next.Cert.Leaf; now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
 		return lcfs.Errorf(op, lcfs.Unauthenticated,
-			"it is valid from %s to %s, and this machine's clock says %s: one of the clocks is wrong",
+			"the new certificate is valid from %s to %s, and this machine's clock says %s: one of the clocks is wrong",
 			leaf.NotBefore.Format(time.DateOnly), leaf.NotAfter.Format(time.DateOnly), now.Format(time.DateOnly))
 	}
 	i.adopted.Store(next)

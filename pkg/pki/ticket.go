@@ -91,7 +91,7 @@ func (s *ServerKeys) OpenTicket(wire []byte, now time.Time) (t Ticket, secret [3
 	case !r.Done() || !validRole(role):
 		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "%d bytes that are no ticket", len(wire))
 	case string(server) != string(s.server):
-		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "it is for server %q, this is %s", server, s.server)
+		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "the ticket is for server %q, this is %s", server, s.server)
 	case now.UnixMilli() >= expiry:
 		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "expired")
 	}
@@ -101,7 +101,7 @@ func (s *ServerKeys) OpenTicket(wire []byte, now time.Time) (t Ticket, secret [3
 	}
 	shown := Ticket{Server: s.server, Session: session, Role: role, Expiry: expiry}
 	if s.Ended(&shown) {
-		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "its session has ended")
+		return t, secret, lcfs.Errorf(op, lcfs.Unauthenticated, "the ticket's session has ended")
 	}
 	return shown, k.ticketSecret(wire), nil
 }

@@ -184,11 +184,11 @@ func checkName(cert *x509.Certificate, cid lcfs.ClusterID, role lcfs.Role, id st
 // client has shown no certificate (ServerTLSEnrol).
 func Peer(s tls.ConnectionState) (role lcfs.Role, id string, err error) {
 	if len(s.PeerCertificates) == 0 {
-		return 0, "", lcfs.Errorf("identify peer", lcfs.Unauthenticated, "it has shown no certificate")
+		return 0, "", lcfs.Errorf("identify peer", lcfs.Unauthenticated, "the peer has shown no certificate")
 	}
 	cert := s.PeerCertificates[0]
 	if len(cert.URIs) != 1 {
-		return 0, "", lcfs.Errorf("identify peer", lcfs.Unauthenticated, "its certificate is not one of lcfs")
+		return 0, "", lcfs.Errorf("identify peer", lcfs.Unauthenticated, "the peer's certificate is not an lcfs certificate")
 	}
 	cid, err := lcfs.ParseClusterID(cert.URIs[0].Host)
 	if err != nil {

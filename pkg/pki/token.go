@@ -93,7 +93,7 @@ func ParseToken(s string) (Token, error) {
 	text, ok := strings.CutPrefix(text, tokenPrefix)
 	if !ok {
 		if version, _, found := strings.Cut(text, "-"); found && strings.HasPrefix(version, "lcfs") {
-			return Token{}, lcfs.Errorf(op, lcfs.VersionMismatch, "it begins with %q, this lcfs knows %q", version+"-",
+			return Token{}, lcfs.Errorf(op, lcfs.VersionMismatch, "the token begins with %q, this lcfs knows %q", version+"-",
 				tokenPrefix)
 		}
 		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "a token begins with %q", tokenPrefix)
@@ -128,7 +128,7 @@ func parseTokenFields(op string, b []byte) (Token, error) {
 		t.Masters = append(t.Masters, string(r.Bytes()))
 	}
 	if !r.Done() || !validRole(t.Role) || len(t.Masters) > maxTokenAddrs {
-		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "its fields make no sense")
+		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "the token's fields are invalid")
 	}
 	return t, nil
 }

@@ -89,7 +89,7 @@ func refusals(master, taken string) []refusal {
 		{"mount @/free --state-dir @/keyless --master " + master,
 			"read the volume's key: open KEYLESS/volume.key: no such file or directory; put the right file back, or run 'lcfs key restore' with a recovery copy", 0},
 		{"mount @/free --state-dir @/wrongkey --master " + master,
-			"open the volume: it is of volume LIVE, want FOREIGN; put the right file back, or run 'lcfs key restore' with a recovery copy", 0},
+			"open the volume: the keyring is of volume LIVE, want FOREIGN; put the right file back, or run 'lcfs key restore' with a recovery copy", 0},
 	}
 }
 

@@ -97,7 +97,7 @@ func TestSnapshotDiff(t *testing.T) {
 		}
 	}
 	if got := h.refused(t, 1, "snapshot", "diff", "then", mnt+"/none"); !strings.HasPrefix(got,
-		"lcfs: compare then and now: there is no such directory at either; ") {
+		"lcfs: compare then and now: the directory exists at neither of the two times; ") {
 		t.Errorf("a directory that never was: %s", got)
 	}
 	h.run(t, "umount", mnt)

@@ -27,7 +27,7 @@ func TestVerify(t *testing.T) {
 			t.Errorf("verify %s says %q, want %q", path, got, says)
 		}
 	}
-	const want = "lcfs: verify @/mnt/.snapshots: it has all snapshots; name one of them"
+	const want = "lcfs: verify @/mnt/.snapshots: this directory holds all snapshots; name one snapshot in it"
 	if got := h.refused(t, 1, "verify", "@/mnt/.snapshots"); got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}

@@ -27,7 +27,7 @@ type erased struct {
 	at    time.Time
 }
 
-var errErased = errors.New("it has been erased")
+var errErased = errors.New("the replica has been erased")
 
 // Erase moves the replica of this epoch, or of an earlier one, to the trash. A missing replica is
 // no error, and a later replica of the chunk stays. Kinds: Unavailable while the disk hangs, IO and
@@ -69,7 +69,7 @@ func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	}
 }
 
-var errUnknown = errors.New("the masters do not know it")
+var errUnknown = errors.New("the masters do not know this replica")
 
 // discard moves the files of r into the trash, or deletes them if space is scarce.
 func (s *Store) discard(r *Replica) error {

@@ -183,7 +183,7 @@ func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 func (r *Replica) NotedLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	const op = "read leaves"
 	if state, _, _ := r.Status(); state != Good {
-		return 0, 0, nil, r.err(op, lcfs.ChunkClosed, errors.New("it is not finalized"))
+		return 0, 0, nil, r.err(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
 	}
 	b, err := os.ReadFile(r.disk.leavesFile(r.ID))
 	if err != nil {

@@ -86,7 +86,7 @@ func parseLeaves(b []byte) (h leavesHead, leaves []lcfs.Hash, err error) {
 		leaves[i] = lcfs.Hash(b[32*i:])
 	}
 	if merkle.RootOf(h.Tree, leaves) != h.Root {
-		return h, nil, lcfs.Errorf("read leaves", lcfs.Corrupt, "they do not make the root")
+		return h, nil, lcfs.Errorf("read leaves", lcfs.Corrupt, "the leaves do not match the root")
 	}
 	return h, leaves, nil
 }

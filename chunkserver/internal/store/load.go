@@ -264,7 +264,7 @@ func (l loading) chunk(id lcfs.ChunkID) error {
 	}
 	s.mu.Unlock()
 	if old != nil { // a failed disk could not erase the older replica
-		s.quarantine(old.disk, id, fmt.Errorf("there is a newer one on disk %s", r.disk.dir))
+		s.quarantine(old.disk, id, fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
 	}
 	return nil
 }
@@ -281,7 +281,7 @@ func (l loading) replica(id lcfs.ChunkID) (r *Replica, damage string, err error)
 		return nil, "", err
 	}
 	if h, err := seal.ParseHeader(head.Header[:]); err != nil || h.Chunk != id {
-		return nil, "", lcfs.Errorf("read leaves", lcfs.Corrupt, "they are of chunk %s", h.Chunk)
+		return nil, "", lcfs.Errorf("read leaves", lcfs.Corrupt, "the leaves are of chunk %s", h.Chunk)
 	}
 	st, err := l.stat(id, chunkExt)
 	if err != nil {
@@ -291,11 +291,11 @@ func (l loading) replica(id lcfs.ChunkID) (r *Replica, damage string, err error)
 		state: head.State, root: head.Root}
 	if head.State == Writing {
 		if st.Size < lcfs.ChunkHeaderSize || st.Size > lcfs.MaxChunkSize {
-			return nil, "", fmt.Errorf("its size is %d", st.Size)
+			return nil, "", fmt.Errorf("the chunk file has %d bytes", st.Size)
 		}
 		r.state, head.Length = Frozen, uint32(st.Size)
 	} else if st.Size != int64(head.Length) {
-		damage = fmt.Sprintf("its size is %d instead of %d", st.Size, head.Length)
+		damage = fmt.Sprintf("the chunk file has %d bytes instead of %d", st.Size, head.Length)
 	}
 	r.length.Store(head.Length)
 	r.checked.Store(max(checked.Unix(), 0))

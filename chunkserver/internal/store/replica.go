@@ -238,7 +238,7 @@ func (r *Replica) reserve(f *os.File, to int64) error {
 var (
 	errDiskFailed = errors.New("its disk has failed")
 	errGap        = errors.New("the bytes before it are missing")
-	errEnd        = errors.New("it does not begin where the replica ends")
+	errEnd        = errors.New("the append does not begin where the replica ends")
 	errOther      = errors.New("other bytes are there already")
 	errRoot       = errors.New("the bytes do not have this root")
 )

@@ -127,7 +127,7 @@ func (l *Log) Unheard() error {
 		}
 	}
 	if count > 1 {
-		return fmt.Errorf("%w, and the same or worse with %d others", latest.err, count-1)
+		return fmt.Errorf("%w, and the same or worse with %d other files", latest.err, count-1)
 	}
 	return latest.err
 }

@@ -17,7 +17,7 @@ type rows struct {
 
 var _ metadata.Master = rows{}
 
-var errReadOnly = lcfs.Errorf("change a snapshot", lcfs.NotPermitted, "it stays as it is")
+var errReadOnly = lcfs.Errorf("change a snapshot", lcfs.NotPermitted, "a snapshot is read-only")
 
 func (r rows) Get(ctx context.Context, g *wire.Get) (*wire.Rows, error) {
 	g.Snapshot = r.number

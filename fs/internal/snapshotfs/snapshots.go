@@ -103,7 +103,7 @@ func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 	if i := said.find(is); i != nil {
 		return s.use(i), nil
 	}
-	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is none of this name")
+	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "no snapshot has this name")
 }
 
 // slot returns the snapshot whose inode numbers have these upper bits. Kind Stale: it was deleted.
@@ -119,7 +119,7 @@ func (s *Snapshots) at(ctx context.Context, is func(*Info) bool) (*Snapshot, err
 	if i := said.find(is); i != nil {
 		return s.use(i), nil
 	}
-	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "it is not there any more")
+	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "the snapshot has been deleted")
 }
 
 // use returns a snapshot with its cached rows, and marks it as most recently used.

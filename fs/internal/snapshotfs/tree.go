@@ -114,7 +114,7 @@ func (t *Tree) Latest(ctx context.Context, was uint64) (a ops.Attr, number uint6
 			return a, 0, err
 		}
 		if len(said.snapshots) == 0 {
-			return a, 0, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is none yet")
+			return a, 0, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot yet")
 		}
 		i = &said.snapshots[len(said.snapshots)-1]
 	}

@@ -298,7 +298,7 @@ func (n *Node) LacksEntries() (holder lcfs.ServerID, yes bool) {
 	return lcfs.ServerID(name), err == nil && last.less(a.must)
 }
 
-var errBehind = lcfs.Errorf("take the lead over", lcfs.Unavailable, "this master lacks changes that others have")
+var errBehind = lcfs.Errorf("take the lead over", lcfs.Unavailable, "this master lacks changes that other masters have")
 
 // refuse answers a message if it must not reach raft, and reports whether it did.
 func (a *arrival) refuse(rpc raft.RPC) bool {

@@ -72,7 +72,7 @@ func (n *Node) Add(ctx context.Context, peer string, wanted func() bool) error {
 	return n.step(wanted, func() raft.IndexFuture { return n.raft.AddVoter(id, address, 0, 0) })
 }
 
-var errUnwanted = lcfs.Errorf("add master", lcfs.Stale, "it is not wanted any more")
+var errUnwanted = lcfs.Errorf("add master", lcfs.Stale, "the master has been removed meanwhile")
 
 // step makes one membership change for Add, unless the master was removed in the meantime.
 func (n *Node) step(wanted func() bool, f func() raft.IndexFuture) error {
@@ -129,7 +129,7 @@ func (n *Node) Remove(_ context.Context, id lcfs.ServerID) error {
 		}
 	}
 	if voters == 0 {
-		return lcfs.Errorf("remove master", lcfs.Invalid, "%s is the last one that votes", id)
+		return lcfs.Errorf("remove master", lcfs.Invalid, "%s is the last master that votes", id)
 	}
 	for _, m := range n.Members() {
 		if m.ID == id {

@@ -96,7 +96,7 @@ func (q *commands) submit(p *proposal) {
 		p.access, _ = q.t.enter(true, dirsOf(p.commit), inodes(p.command.Keep))
 		if p.access == nil && !q.repeated(p.command.Seq) {
 			p.leased = true
-			err = lcfs.Errorf("commit", lcfs.Conflict, "others have leases on what it changes")
+			err = lcfs.Errorf("commit", lcfs.Conflict, "another mount may hold a lease on files or directories that the commit changes")
 		}
 	}
 	if err != nil {

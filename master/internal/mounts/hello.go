@@ -119,7 +119,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	})
 	if late {
 		return lcfs.Errorf(op, lcfs.Unavailable,
-			"the mount keeps leases from others for too long: its session is about to end")
+			"the mount keeps leases from other mounts for too long: its session is about to end")
 	}
 	if noted {
 		if err := all.noteAwake(t.sid); err != nil {
@@ -135,7 +135,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	}
 	if !fits {
 		all.End(t.sid, "it says that it has leases which others have")
-		return lcfs.Errorf(op, lcfs.Fenced, "the mount says that it has leases which others have")
+		return lcfs.Errorf(op, lcfs.Fenced, "the mount claims leases that other mounts hold")
 	}
 	return nil
 }

@@ -81,7 +81,7 @@ func checkMember(k *keys.Keyring, key *[32]byte) error {
 	if key == nil {
 		if k.Closed() {
 			return lcfs.Errorf(op, lcfs.VersionMismatch,
-				"the key of this volume has been changed, after which mounts have to show that they hold one: install this release of lcfs")
+				"the key of this volume has been changed, after which mounts have to show that they hold a key: install this release of lcfs")
 		}
 		return nil
 	}
@@ -205,7 +205,7 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 		// ask the other masters, so that the next try can succeed
 		t.term.Go(t.term.RaiseVersion)
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
-			"a master is of an older release, or has not answered since this one leads: it could lead, and would serve those who were taken out")
+			"a master is of an older release, or has not answered since this leader was elected: that master could lead, and would serve removed members")
 	}
 	return &state.PutKeyring{Keyring: state.Keyring{Serial: next.Serial(), Data: b}}, nil
 }

@@ -66,7 +66,7 @@ func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 		}
 	})
 	if !ok {
-		t.refuse(id, lcfs.Errorf("compare snapshots", lcfs.Stale, "one of them is not there any more"))
+		t.refuse(id, lcfs.Errorf("compare snapshots", lcfs.Stale, "one of the snapshots has been deleted"))
 		return
 	}
 	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Changes{Changes: r}})

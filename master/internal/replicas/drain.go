@@ -49,7 +49,7 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 			}
 		})
 		if others == 0 {
-			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver lives to have what it has; add one first")
+			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks; add a chunkserver first")
 		} else if others < wanted {
 			return lcfs.Errorf(op, lcfs.Invalid,
 				"%d copies of each chunk are wanted, and %d other chunkservers live; add one first, or "+

@@ -54,7 +54,7 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	}
 	candidates := m.candidatesFor(o)
 	if len(candidates) < wish.Replicas && m.awaitsServers() {
-		return nil, lcfs.Errorf(op, lcfs.Busy, "%d chunkservers have found the new leader, others are on their way",
+		return nil, lcfs.Errorf(op, lcfs.Busy, "%d chunkservers have found the new leader, more are still connecting",
 			len(candidates))
 	}
 	m.applyDoubts(candidates, o.Avoid, d, wish)

@@ -91,7 +91,7 @@ func mayTake(all []state.Snapshot, name string) error {
 		}
 	}
 	if asked >= maxAsked {
-		return lcfs.Errorf(op, lcfs.Limit, "there are %d that stay until somebody deletes them", asked)
+		return lcfs.Errorf(op, lcfs.Limit, "there are already %d snapshots that stay until they are deleted", asked)
 	}
 	if name == "" {
 		return nil
@@ -155,7 +155,7 @@ func (m *Manager) checkVersion() error {
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,
-		"a master is of an older release, or has not answered since this one leads")
+		"a master is of an older release, or has not answered since this leader was elected")
 }
 
 func (m *Manager) find(name string) (state.Snapshot, error) {
