@@ -27,7 +27,6 @@ func (r *rotation) flags(cmd *cobra.Command) {
 
 const rotationText = `
 
-
 From then on all mounts seal new data with a new key. Existing names and attributes are sealed again in the background;
 'lcfs status' shows the progress. The content of a file keeps its old key until it is rewritten. Run this on the machine
 that made the volume, with the volume mounted.`
