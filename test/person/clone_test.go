@@ -32,9 +32,9 @@ func TestClone(t *testing.T) {
 	}
 	for _, c := range []struct{ from, to, want string }{
 		{"/src", "/new", "make @/mnt/new: it is there already; choose another name"},
-		{"/src", "/src/sub/new", "make @/mnt/src/sub/new: the copy would be inside @/mnt/src itself; choose a place outside of it"},
+		{"/src", "/src/sub/new", "make @/mnt/src/sub/new: the copy would be inside @/mnt/src; choose a place outside of it"},
 		{"/src", "/none/new", "make @/mnt/none/new: no such file or directory; make its parent directory first"},
-		{"/src", "/../new", "make @/mnt/../new: @/mnt/src is in the mount @/mnt, and this is not; choose a place there, or use 'cp -a'"},
+		{"/src", "/../new", "make @/mnt/../new: @/mnt/src is in the mount @/mnt, and the target is not; choose a place there, or use 'cp -a'"},
 	} {
 		if got := h.refused(t, 1, "clone", point+c.from, point+c.to); got != "lcfs: "+c.want {
 			t.Errorf("got %s\nwant lcfs: %s", got, c.want)
