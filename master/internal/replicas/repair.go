@@ -210,7 +210,7 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 // look repeats the orders for a chunk's unfinished copies, and starts new copies if the chunk has
 // too few replicas and no reason to wait.
 func (r *repair) look(c *state.Chunk) WaitReason {
-	live, stale := 0, 0
+	live, stale, copying := 0, 0, false
 	for _, p := range c.Replicas {
 		good := p.State == state.ReplicaGood || p.State == state.ReplicaWriting
 		switch {
@@ -220,7 +220,7 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 		case p.State == state.ReplicaStale:
 			stale++
 		case p.State == state.ReplicaCopying:
-			live++
+			live, copying = live+1, true
 			r.copying++ // the server may have been away when the order was first given
 			if s := r.streams[p.Server]; s != nil {
 				s.Copy(c, p, r.alive)
@@ -235,7 +235,11 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 		return Nothing
 	}
 	if c.State != state.ChunkClosed || live >= r.wanted {
-		delete(r.short, c.ID)
+		if w := r.short[c.ID]; w != nil && copying {
+			w.met = r.number // the copies may fail, and then the count of attempts must go on
+		} else {
+			delete(r.short, c.ID)
+		}
 		if c.State == state.ChunkClosed && (live > r.replicas || live == r.replicas && stale > 0) {
 			r.m.trims.offer(c.ID)
 		}

@@ -6,8 +6,31 @@ import (
 
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 )
+
+// TestSlowCopiesFail has repair meet a chunk while two attempts to mend it are running. When both
+// have failed, repair pauses and counts the chunk as damaged.
+func TestSlowCopiesFail(t *testing.T) {
+	r := newRepair(&Manager{term: &term.Term{}})
+	r.replicas, r.wanted, r.alive = 2, 2, map[lcfs.ServerID]bool{"a": true, "b": true}
+	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Length: 100, Synced: 100, Replicas: []state.Replica{
+		{Server: "a", State: state.ReplicaCopying}, {Server: "b", State: state.ReplicaCopying}}}
+	r.short[c.ID] = &shortage{since: time.Now(), retry: time.Now().Add(time.Hour),
+		tried: map[lcfs.ServerID]int{"a": 1, "b": 1}}
+	if r.visit(c); len(r.damaged) > 0 {
+		t.Error("the chunk counts as damaged while its copies may succeed")
+	}
+	c.Replicas[0].State, c.Replicas[1].State = state.ReplicaStale, state.ReplicaStale
+	if why := r.visit(c); why != Retry || len(r.damaged) != 1 {
+		t.Errorf("the chunk waits for reason %d, and %d chunks are damaged", why, len(r.damaged))
+	}
+	c.Replicas[0].State, c.Replicas[1].State = state.ReplicaGood, state.ReplicaGood
+	if r.visit(c); len(r.damaged)+len(r.short) > 0 {
+		t.Error("repair remembers a chunk that is whole again")
+	}
+}
 
 // TestOutgrown: a chunk stays open with few replicas for a while if its mount wanted no more, but
 // not if there could not be more when it was opened.
