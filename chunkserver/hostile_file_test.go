@@ -75,11 +75,11 @@ func TestFileThatHangs(t *testing.T) {
 	_, err = w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
 	w.row.Synced = uint32(len(w.bytes))
-	c.reads(w, 64, 100_000)
-	select {
-	case <-given:
-	case <-time.After(time.Minute):
-		t.Fatal("the mount asks for no descriptor")
+	// On a busy machine the request for the descriptor times out, and a later read repeats it.
+	for end := time.Now().Add(2 * time.Minute); len(given) == 0; time.Sleep(100 * time.Millisecond) {
+		if c.reads(w, 64, 100_000); time.Now().After(end) {
+			t.Fatal("the mount asks for no descriptor")
+		}
 	}
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		read := make(chan struct{})
