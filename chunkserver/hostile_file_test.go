@@ -48,7 +48,7 @@ func TestFileThatHangs(t *testing.T) {
 	l, err := net.Listen("unix", socket)
 	check(t, err)
 	defer l.Close()
-	given := make(chan struct{}, 100)
+	asked, given := make(chan struct{}, 100), make(chan struct{}, 100)
 	file := slowToClose(t)
 	go func() {
 		for {
@@ -56,6 +56,7 @@ func TestFileThatHangs(t *testing.T) {
 			if err != nil {
 				return
 			}
+			asked <- struct{}{}
 			conn, err := wire.AcceptData(raw, c.cid, keys, time.Now())
 			if err != nil {
 				continue
@@ -75,10 +76,16 @@ func TestFileThatHangs(t *testing.T) {
 	_, err = w.chain.Sync(t.Context(), uint32(len(w.bytes)), w.root(len(w.bytes)))
 	check(t, err)
 	w.row.Synced = uint32(len(w.bytes))
-	// On a busy machine the request for the descriptor times out, and a later read repeats it.
-	for end := time.Now().Add(2 * time.Minute); len(given) == 0; time.Sleep(100 * time.Millisecond) {
+	c.reads(w, 64, 100_000)
+	select {
+	case <-asked:
+	case <-time.After(time.Minute):
+		t.Fatal("the mount asks for no descriptor")
+	}
+	// On a busy machine the mount gives that request up, and a later read repeats it.
+	for end := time.Now().Add(time.Minute); len(given) == 0; time.Sleep(100 * time.Millisecond) {
 		if c.reads(w, 64, 100_000); time.Now().After(end) {
-			t.Fatal("the mount asks for no descriptor")
+			t.Fatal("the mount gets no descriptor")
 		}
 	}
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
