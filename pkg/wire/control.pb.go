@@ -86,6 +86,7 @@ type EnrolRequest struct {
 	Addr          string                 `protobuf:"bytes,5,opt,name=addr,proto3" json:"addr,omitempty"`                   // masters: the address at which peers reach this master
 	RaftId        string                 `protobuf:"bytes,6,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"` // masters: id and nonce of the data directory
 	Ended         []byte                 `protobuf:"bytes,7,opt,name=ended,proto3" json:"ended,omitempty"`                 // DER: an expired certificate with the same name and key, to get that name again
+	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                  // a master that registers: the name of its machine
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -167,6 +168,13 @@ func (x *EnrolRequest) GetEnded() []byte {
 		return x.Ended
 	}
 	return nil
+}
+
+func (x *EnrolRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
 }
 
 type EnrolReply struct {
@@ -4638,6 +4646,7 @@ type Attach struct {
 	Usage         *Usage                 `protobuf:"bytes,8,opt,name=usage,proto3" json:"usage,omitempty"`
 	Servers       *KnownServers          `protobuf:"bytes,12,opt,name=servers,proto3" json:"servers,omitempty"`   // missing: the server takes only whole lists of chunkservers
 	Position      *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"` // the newest that any leader has sent
+	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`         // the name of its machine
 	Group         uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4748,6 +4757,13 @@ func (x *Attach) GetPosition() *LogPosition {
 		return x.Position
 	}
 	return nil
+}
+
+func (x *Attach) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
 }
 
 func (x *Attach) GetGroup() uint32 {
@@ -6500,6 +6516,7 @@ type UnderstandsReply struct {
 	Kept          string                 `protobuf:"bytes,4,opt,name=kept,proto3" json:"kept,omitempty"`                             // the newest file with a state that this master has given up for the majority's
 	KeptUntil     int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
 	Parted        string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
+	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6572,6 +6589,13 @@ func (x *UnderstandsReply) GetKeptUntil() int64 {
 func (x *UnderstandsReply) GetParted() string {
 	if x != nil {
 		return x.Parted
+	}
+	return ""
+}
+
+func (x *UnderstandsReply) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -7812,7 +7836,7 @@ var File_pkg_wire_control_proto protoreflect.FileDescriptor
 
 const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
-	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\x9f\x01\n" +
+	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\xb3\x01\n" +
 	"\fEnrolRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\rR\x04role\x12\x0e\n" +
@@ -7820,7 +7844,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x03csr\x18\x04 \x01(\fR\x03csr\x12\x12\n" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x17\n" +
 	"\araft_id\x18\x06 \x01(\tR\x06raftId\x12\x14\n" +
-	"\x05ended\x18\a \x01(\fR\x05ended\"\x94\x01\n" +
+	"\x05ended\x18\a \x01(\fR\x05ended\x12\x12\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\"\x94\x01\n" +
 	"\n" +
 	"EnrolReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
@@ -8159,7 +8184,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vheld_ranges\x18\n" +
 	" \x01(\v2\x13.lcfs.v1.HeldRangesH\x00R\n" +
 	"heldRangesB\x06\n" +
-	"\x04body\"\xe1\x02\n" +
+	"\x04body\"\xf5\x02\n" +
 	"\x06Attach\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
@@ -8171,7 +8196,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05proof\x18\t \x01(\fR\x05proof\x12$\n" +
 	"\x05usage\x18\b \x01(\v2\x0e.lcfs.v1.UsageR\x05usage\x12/\n" +
 	"\aservers\x18\f \x01(\v2\x15.lcfs.v1.KnownServersR\aservers\x120\n" +
-	"\bposition\x18\r \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x14\n" +
+	"\bposition\x18\r \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x12\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\"J\n" +
 	"\tInventory\x12)\n" +
@@ -8297,7 +8323,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x18\n" +
 	"\x16ScheduleSnapshotsReply\"\x14\n" +
-	"\x12UnderstandsRequest\"\xaf\x01\n" +
+	"\x12UnderstandsRequest\"\xc3\x01\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -8305,7 +8331,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04kept\x18\x04 \x01(\tR\x04kept\x12\x1d\n" +
 	"\n" +
 	"kept_until\x18\x05 \x01(\x03R\tkeptUntil\x12\x16\n" +
-	"\x06parted\x18\x06 \x01(\tR\x06parted\"%\n" +
+	"\x06parted\x18\x06 \x01(\tR\x06parted\x12\x12\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
