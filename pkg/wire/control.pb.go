@@ -6474,6 +6474,7 @@ func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
 
 type UnderstandsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Searches      bool                   `protobuf:"varint,1,opt,name=searches,proto3" json:"searches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6508,6 +6509,13 @@ func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
+func (x *UnderstandsRequest) GetSearches() bool {
+	if x != nil {
+		return x.Searches
+	}
+	return false
+}
+
 type UnderstandsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Newest        uint32                 `protobuf:"varint,1,opt,name=newest,proto3" json:"newest,omitempty"`                     // the greatest kind that this master knows
@@ -6517,6 +6525,8 @@ type UnderstandsReply struct {
 	KeptUntil     int64                  `protobuf:"varint,5,opt,name=kept_until,json=keptUntil,proto3" json:"kept_until,omitempty"` // when that state was changed last, Unix time in ns
 	Parted        string                 `protobuf:"bytes,6,opt,name=parted,proto3" json:"parted,omitempty"`                         // set if this master's state differs from the majority's: why it has not given its state up
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
+	Leads         bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
+	MissesCaller  bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6598,6 +6608,20 @@ func (x *UnderstandsReply) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *UnderstandsReply) GetLeads() bool {
+	if x != nil {
+		return x.Leads
+	}
+	return false
+}
+
+func (x *UnderstandsReply) GetMissesCaller() bool {
+	if x != nil {
+		return x.MissesCaller
+	}
+	return false
 }
 
 type StatusRequest struct {
@@ -8322,8 +8346,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x18\n" +
-	"\x16ScheduleSnapshotsReply\"\x14\n" +
-	"\x12UnderstandsRequest\"\xc3\x01\n" +
+	"\x16ScheduleSnapshotsReply\"0\n" +
+	"\x12UnderstandsRequest\x12\x1a\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xfe\x01\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -8332,7 +8357,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"kept_until\x18\x05 \x01(\x03R\tkeptUntil\x12\x16\n" +
 	"\x06parted\x18\x06 \x01(\tR\x06parted\x12\x12\n" +
-	"\x04host\x18\x0f \x01(\tR\x04host\"%\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
+	"\x05leads\x18\x10 \x01(\bR\x05leads\x12#\n" +
+	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
