@@ -1,14 +1,9 @@
 package installed
 
 import (
-	"bytes"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"lcfs/test/machine"
 )
@@ -16,12 +11,9 @@ import (
 // TestPackage installs the package on three machines, follows the README there, and takes it away
 // again: nothing is left but data and keys.
 func TestPackage(t *testing.T) {
-	if why := machine.Unavailable(); why != "" {
-		t.Skip(why)
-	}
-	finishPackage := startPackage(t)
+	t.Parallel()
 	machines := machine.Start(t, machine.Config{Names: []string{"a", "b", "c"}})
-	deb := finishPackage()
+	deb := debianPackage(t)
 	a, b := machines[0], machines[1]
 	const files = "find / -xdev -path /var/cache -prune -o -path /var/lib/apt -prune -o -path /var/lib/dpkg -prune -o " +
 		"-path /var/log -prune -o -print | sort"
@@ -132,29 +124,4 @@ mount -a; test "$(grep -c ' /mnt/team ' /proc/mounts)" = 1
 umount /mnt/team; test ! -e /mnt/team/hello
 systemctl daemon-reload; systemctl start remote-fs.target mnt-team.mount; grep hello /mnt/team/hello
 systemctl stop mnt-team.mount; test ! -e /mnt/team/hello`)
-}
-
-// startPackage begins to make the package of this tree. finish waits for the package, and returns
-// its content.
-func startPackage(t *testing.T) (finish func() []byte) {
-	t.Helper()
-	var out bytes.Buffer
-	cmd := exec.CommandContext(t.Context(), "../../scripts/package")
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	return func() []byte {
-		t.Helper()
-		asked := time.Now()
-		if err := cmd.Wait(); err != nil {
-			t.Fatalf("scripts/package: %v\n%s", err, &out)
-		}
-		t.Logf("the package was ready %v after the machines", time.Since(asked).Round(time.Millisecond))
-		deb, err := os.ReadFile(filepath.Join("../..", string(regexp.MustCompile(`\S+\.deb`).Find(out.Bytes()))))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return deb
-	}
 }
