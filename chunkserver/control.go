@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -116,7 +117,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 	master.Reached()
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: version, Usage: c.usage(), Servers: c.s.told}
+		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost()}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
 	hello.Position = &wire.LogPosition{}

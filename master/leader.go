@@ -73,6 +73,8 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	l.term.Go(l.sweep)
 	l.term.Go(l.reconcileMembers)
 	l.term.Go(l.term.RaiseVersion)
+	l.term.NoteHost(m.self.ID, status.ThisHost())
+	l.term.Go(l.term.StoreHosts)
 	m.leading.Store(l)
 	m.markServing()
 	l.log.Info("leading", "sessions", len(l.mounts.ListSessions()))

@@ -17,6 +17,7 @@ func (l *leader) register(id lcfs.ServerID, r *wire.EnrolRequest) error {
 	if !ok || row.State == state.ServerLeft || id == l.term.ID {
 		return lcfs.Errorf("register master", lcfs.Unauthenticated, "%s is not a member any more", id)
 	}
+	l.term.NoteHost(id, r.Host)
 	want := row
 	want.State, want.Addr, want.RaftID = state.ServerAlive, state.Text(r.Addr), state.Text(r.RaftId)
 	if want != row {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/consensus"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -111,6 +112,6 @@ func (m *Master) registerAt(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	_, err = wire.NewEnrolmentClient(conn).Enrol(ctx, &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster),
-		Id: string(m.self.ID), Addr: m.self.Addr, RaftId: m.self.Node.Peer()})
+		Host: status.ThisHost(), Id: string(m.self.ID), Addr: m.self.Addr, RaftId: m.self.Node.Peer()})
 	return wire.FromStatus(err)
 }

@@ -127,6 +127,7 @@ func (s *statusReport) verdict() error {
 }
 
 func (s *statusReport) print(w io.Writer) error {
+	s.SortServers() // an older master sorts them by their letters
 	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
 		func(c status.Chunkserver) bool { return c.State == status.Left })
 	fmt.Fprintf(w, "%s: %s\n", s.Health, s.chunks())
@@ -134,6 +135,7 @@ func (s *statusReport) print(w io.Writer) error {
 		fmt.Fprintf(w, "- %s: %s\n", plain(r.What), plain(r.Remedy))
 	}
 	s.printCopies(w)
+	s.printSpace(w)
 	if s.Snapshots.Total > 0 {
 		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total,
 			size(uint64(s.Snapshots.Bytes)))
@@ -150,6 +152,18 @@ func (s *statusReport) print(w io.Writer) error {
 		fmt.Fprintln(w)
 	}
 	return s.printParts(w)
+}
+
+// printSpace prints how much programs can still write.
+func (s *statusReport) printSpace(w io.Writer) {
+	if s.Space == nil {
+		return
+	}
+	fmt.Fprintf(w, "space: %s free for files", size(s.Space.Free))
+	if s.Space.Replicas > 1 {
+		fmt.Fprintf(w, ", with %d copies of each", s.Space.Replicas)
+	}
+	fmt.Fprintln(w)
 }
 
 // printParts prints a line for each server, mount and directory of undone changes.
@@ -173,7 +187,7 @@ func (s *statusReport) printParts(w io.Writer) error {
 		case !m.Votes:
 			state = "does not vote yet"
 		}
-		row("master", string(m.ID), state, m.Addr)
+		row("master", string(m.ID), state, m.Addr, m.Host)
 	}
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet
@@ -186,7 +200,7 @@ func (s *statusReport) printParts(w io.Writer) error {
 		if c.Trouble != "" {
 			used += ", " + c.Trouble
 		}
-		row("chunkserver", string(c.ID), c.State, c.Addr, used, c.Zone)
+		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, used, c.Zone)
 	}
 	for _, m := range s.Mounts {
 		row("mount", m.MountPoint, m.State, m.Host, describeMount(&m))

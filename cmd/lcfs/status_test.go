@@ -50,6 +50,13 @@ func TestStatusText(t *testing.T) {
 			"balance": {"moving": 2, "from": ["a", "b"], "to": ["c"], "left_bytes": 5000}}`,
 			"HEALTHY: 7 chunks with one copy\n" +
 				"moving chunks from a, b to c: 4.88 KiB left\n"},
+		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 3}, "space": {"free": 2048, "copies": 2},
+			"masters": [{"id": "m", "alive": true, "addr": "x:1", "host": "a"}],
+			"chunkservers": [{"id": "c-10", "state": "dead", "addr": "x:2", "host": "b"},
+				{"id": "c-2", "state": "alive", "addr": "x:3", "host": "c"}]}`,
+			"HEALTHY: no chunks yet\nspace: 2 KiB free for files, with 2 copies of each\n" +
+				"master       m     alive  x:1  a\n" +
+				"chunkserver  c-2   alive  x:3  c    \nchunkserver  c-10  dead   x:2  b    \n"},
 		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live"},
 			{"mount": "/b", "host": "i", "state": "live", "forgeable": true}]}`,
 			"HEALTHY: no chunks yet\nmount  /a  live  h  \n" +

@@ -26,6 +26,7 @@ type Cluster struct {
 	Masters      []Master      `json:"masters"`
 	Chunkservers []Chunkserver `json:"chunkservers"`
 	Chunks       Chunks        `json:"chunks"`
+	Space        *Space        `json:"space,omitempty"` // nil: unknown
 	Repair       Repair        `json:"recopies"`
 	Balance      Balance       `json:"balance"`
 	Snapshots    Snapshots     `json:"snapshots"`
@@ -73,6 +74,13 @@ type Chunks struct {
 	Healthy         uint64   `json:"healthy"`
 	UnderReplicated uint64   `json:"under_replicated"`
 	Damaged         uint64   `json:"damaged"` // on all replicas
+}
+
+// Space is the room for new data.
+type Space struct {
+	Free uint64 `json:"free"` // bytes that programs can still write, each with Replicas replicas
+	// Replicas is the wanted number, or the number of usable chunkservers if that is less.
+	Replicas int `json:"copies"`
 }
 
 // Repair is the progress of the copies that replace missing replicas.

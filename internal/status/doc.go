@@ -11,6 +11,8 @@
 //
 //	Master       master/internal/local/probe.go
 //	Chunkserver  master/internal/chunkservers/status.go
+//	their hosts  master/internal/local/hosts.go
+//	Space        master/internal/replicas/space.go
 //	Mount        master/internal/mounts/status.go
 //	Reason       master/internal/report/health.go
 //	all others   master/internal/report/reporter.go

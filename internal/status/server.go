@@ -12,6 +12,7 @@ import (
 type Master struct {
 	ID     lcfs.ServerID `json:"id"`
 	Addr   string        `json:"addr"`
+	Host   string        `json:"host"` // name of the machine on which the master ran last; "": unknown
 	Leader bool          `json:"leader"`
 	Alive  bool          `json:"alive"`
 	Votes  bool          `json:"votes"` // false: the master only follows, or has never run
@@ -57,6 +58,7 @@ type Chunkserver struct {
 	ID          lcfs.ServerID `json:"id"`
 	State       string        `json:"state"`
 	Addr        string        `json:"addr"`
+	Host        string        `json:"host"` // name of the machine on which the server ran last; "": unknown
 	Zone        string        `json:"zone"`
 	Chunks      uint64        `json:"chunks"`
 	Used        uint64        `json:"used"`

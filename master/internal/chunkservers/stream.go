@@ -99,6 +99,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 			return 0, err
 		}
 	}
+	all.term.NoteHost(c.id, a.Host)
 	all.term.View(func(v *state.View) { applied = v.Applied() })
 	c.since = time.Now()
 	c.push(all.attachedFor(c.id))

@@ -84,12 +84,16 @@ function bar(used, capacity) {
   return el("div.bar", part);
 }
 
+// place says where a server runs; an older server does not name its machine.
+const place = s => [s.host, s.addr].filter(x => x).join(" · ");
+
 function chunkserver(s, led) {
   const well = s.state === "alive", known = led && s.capacity > 0;
   const state = s.state === "suspect" ? "no answer" : s.state;
   return el("li",
     el("div.top", el("span", s.id), well ? known && el("span.soft", `${Math.round(100 * s.used / s.capacity)} %`) :
       el(state === "draining" ? "span.warn" : "span.bad", state)),
+    el("div.soft", place(s)),
     known && well && bar(s.used, s.capacity),
     el("div.soft", known && `${bytes(s.used)} of ${bytes(s.capacity)}`, known && s.zone && " · ", s.zone),
     ...(s.sick_disks ?? []).map(d => el("div.warn", `${d.dir}: ${d.why}`)));
@@ -98,7 +102,7 @@ function chunkserver(s, led) {
 function master(m) {
   const state = !m.alive ? "dead" : m.leader ? "leads" : m.votes ? "follows" : "does not vote yet";
   return el("li", el("div.top", el("span", m.id), el(m.alive ? "span.soft" : "span.bad", state)),
-    el("div.soft", m.addr, m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`));
+    el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`));
 }
 
 function mount(m) {
@@ -112,6 +116,7 @@ function facts(s, mounts) {
   const sum = field => bytes(live.reduce((n, c) => n + c[field], 0));
   const { total, healthy } = s.chunks;
   return [["Space used", `${sum("used")} of ${sum("capacity")}`],
+    ...(s.space ? [["Free for files", bytes(s.space.free)]] : []),
     ["Chunks with all copies", total === healthy ? `all ${number(total)}` : `${number(healthy)} of ${number(total)}`],
     ["Mounts", number(mounts)]].map(([name, value]) => el("div", el("dt", name), el("dd", value)));
 }
@@ -135,7 +140,7 @@ function draw(now) {
   show("master", now.master, m => [m]);
   show("reasons", others, all => all.map(r =>
     el("li", sentence(r.what, r.server), el("div.soft", ...prose(sentence(r.remedy))))));
-  show("facts", [led, s.chunkservers, s.chunks, now.mounts],
+  show("facts", [led, s.chunkservers, s.chunks, s.space, now.mounts],
     () => (led && s.chunkservers.length > 0 ? facts(s, now.mounts) : []));
   show("masters", s.masters.sort(byName), all => all.map(master));
   show("chunkservers", [led, s.chunkservers], () => s.chunkservers.map(c => chunkserver(c, led)));

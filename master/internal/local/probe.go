@@ -82,7 +82,7 @@ func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, 
 func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
 	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), DiskFree: space.Free, DiskSize: space.Size,
-		Kept: parted.Kept, Parted: parted.Unkept}
+		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost()}
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
 	}

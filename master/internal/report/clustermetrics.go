@@ -26,6 +26,7 @@ type clusterMetrics struct {
 	chunks, wanted, missing, damaged           emitter
 	capacity, used, replicas, failed           emitter
 	recopies, left, recopied, balance, yielded emitter
+	info, free                                 emitter
 	masterFree, masterSize                     emitter
 	mounts                                     emitter
 	leases, recalled, unsettled, oldest        emitter
@@ -43,6 +44,9 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.servers = c.gauge("lcfs_cluster_servers", "Masters and chunkservers, by state.", "role", "state")
 	c.up = c.gauge("lcfs_cluster_server_up", "1 for a master or chunkserver that answers, 0 for one that should.",
 		"server", "role")
+	c.info = c.gauge("lcfs_cluster_server_info", "Always 1; the labels have a server's machine and address.",
+		"server", "role", "host", "addr")
+	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
 		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
 	c.chunks = c.gauge("lcfs_cluster_chunks",
@@ -139,6 +143,7 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 			is = "alive"
 		}
 		server(m.ID, "master", is, m.Certificate)
+		c.info(ch, 1, string(m.ID), "master", m.Host, m.Addr)
 		if m.Size > 0 { // 0: the master has not answered yet
 			c.masterFree(ch, float64(m.Free), string(m.ID))
 			c.masterSize(ch, float64(m.Size), string(m.ID))
@@ -149,6 +154,7 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 			continue
 		}
 		server(cs.ID, "chunkserver", cs.State, cs.Certificate)
+		c.info(ch, 1, string(cs.ID), "chunkserver", cs.Host, cs.Addr)
 		for emit, value := range map[*emitter]uint64{&c.capacity: cs.Capacity, &c.used: cs.Used,
 			&c.replicas: cs.Chunks, &c.failed: uint64(cs.FailedDisks)} {
 			(*emit)(ch, float64(value), string(cs.ID), cs.Zone)
@@ -162,6 +168,9 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 func (c *clusterMetrics) collectChunks(ch chan<- prometheus.Metric, s *status.Cluster) {
 	for copies, chunks := range s.Chunks.ByReplicas {
 		c.chunks(ch, float64(chunks), strconv.Itoa(copies))
+	}
+	if s.Space != nil {
+		c.free(ch, float64(s.Space.Free))
 	}
 	c.wanted(ch, float64(s.Chunks.Wanted))
 	c.missing(ch, float64(s.Chunks.UnderReplicated))

@@ -26,6 +26,7 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 		}
 	})
 	s.Masters, s.Chunkservers = self.ProbeMasters(ctx, "", rows), chunkservers.Describe(rows, nil, "")
+	self.NameServers(s, nil)
 	return s
 }
 

@@ -68,6 +68,7 @@ func (r *Reporter) askMasters() {
 			}
 			if answer, err := r.Self.Ask(r.Term.Context(), s.Addr); err == nil { // a dead master keeps its last answer
 				known[s.ID] = answer
+				r.Term.NoteHost(s.ID, answer.Host)
 			}
 		}
 		now := maps.Clone(known)
@@ -97,6 +98,8 @@ func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
 	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
 	backlog := r.Replicas.Backlog()
 	r.addRepair(s, backlog)
+	r.Self.NameServers(s, r.Term.Hosts())
+	s.Space = r.Replicas.Space()
 	s.KeyRenewal = r.Mounts.KeyRenewal(n.Inodes)
 	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
 		s.Snapshots.Yielded = y.Count

@@ -2,13 +2,15 @@
 // log, the clock, the secrets, and the goroutines that end with the term.
 //
 // The package caches the cluster's settings (Cluster); code that changes them calls ReadCluster. It
-// also raises the cluster version, and answers whether the cluster has a version (version.go). The
-// leader's other knowledge is in the packages that import this one.
+// also raises the cluster version, and answers whether the cluster has a version (version.go). It
+// stores the names of the servers' machines (hosts.go). The leader's other knowledge is in the
+// packages that import this one.
 //
 // # Goroutines and locks
 //
 // Every goroutine that Go starts must heed Done, and ends before Stop returns. Term.mu guards only
-// the flag that the term is over, and no caller waits for Term.raising. Any method may be called
-// under any lock, except View, Propose, ClusterAtLeast, RaiseVersion and the function that Submit
-// returns: these wait for the state, the log or other masters.
+// the flag that the term is over, hosts.mu only two maps, and no caller waits for Term.raising. Any
+// method may be called under any lock, except View, Propose, ClusterAtLeast, RaiseVersion,
+// StoreHosts and the function that Submit returns: these wait for the state, the log or other
+// masters.
 package term

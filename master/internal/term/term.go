@@ -50,6 +50,7 @@ type Term struct {
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
 	raising  sync.Mutex // held by RaiseVersion
+	hosts    hosts
 
 	running sync.WaitGroup
 	mu      sync.Mutex
@@ -60,6 +61,7 @@ type Term struct {
 func New(ctx context.Context, c Config) *Term {
 	t := &Term{Config: c, work: make(chan struct{}, 1)}
 	t.ctx, t.cancel = context.WithCancel(ctx)
+	t.hosts.byID, t.hosts.unstored = map[lcfs.ServerID]string{}, map[lcfs.ServerID]string{}
 	t.Began = t.Now()
 	t.ReadCluster()
 	return t
