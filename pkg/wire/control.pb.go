@@ -1454,6 +1454,7 @@ type KeepAlive struct {
 	Tally         *Tally                 `protobuf:"bytes,5,opt,name=tally,proto3" json:"tally,omitempty"`          // operations of programs since the last KeepAlive
 	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`       // when the mount last saved undone changes in lost+found, 0: never
 	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`     // the number of those changes
+	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`  // chunkservers to which the mount cannot connect, at most 64
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -1546,10 +1547,18 @@ func (x *KeepAlive) GetChanges() uint32 {
 	return 0
 }
 
+func (x *KeepAlive) GetUnreached() []string {
+	if x != nil {
+		return x.Unreached
+	}
+	return nil
+}
+
 type Alive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	Now           int64                  `protobuf:"varint,2,opt,name=now,proto3" json:"now,omitempty"`
+	ProbeRound    uint32                 `protobuf:"varint,3,opt,name=probe_round,json=probeRound,proto3" json:"probe_round,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1594,6 +1603,13 @@ func (x *Alive) GetTerm() uint64 {
 func (x *Alive) GetNow() int64 {
 	if x != nil {
 		return x.Now
+	}
+	return 0
+}
+
+func (x *Alive) GetProbeRound() uint32 {
+	if x != nil {
+		return x.ProbeRound
 	}
 	return 0
 }
@@ -4647,6 +4663,7 @@ type Attach struct {
 	Servers       *KnownServers          `protobuf:"bytes,12,opt,name=servers,proto3" json:"servers,omitempty"`   // missing: the server takes only whole lists of chunkservers
 	Position      *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"` // the newest that any leader has sent
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`         // the name of its machine
+	Process       uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"` // random for each start: tells a server from a copy of it; older servers send 0
 	Group         uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4764,6 +4781,13 @@ func (x *Attach) GetHost() string {
 		return x.Host
 	}
 	return ""
+}
+
+func (x *Attach) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
 }
 
 func (x *Attach) GetGroup() uint32 {
@@ -4986,6 +5010,7 @@ type Usage struct {
 	Free          uint64                 `protobuf:"varint,3,opt,name=free,proto3" json:"free,omitempty"`
 	Chunks        uint64                 `protobuf:"varint,4,opt,name=chunks,proto3" json:"chunks,omitempty"`
 	FailedDisks   uint32                 `protobuf:"varint,5,opt,name=failed_disks,json=failedDisks,proto3" json:"failed_disks,omitempty"` // all that are sick
+	Unreached     []string               `protobuf:"bytes,9,rep,name=unreached,proto3" json:"unreached,omitempty"`                         // chunkservers to which this one cannot connect, at most 64
 	Sick          []*SickDisk            `protobuf:"bytes,6,rep,name=sick,proto3" json:"sick,omitempty"`
 	Disks         uint32                 `protobuf:"varint,7,opt,name=disks,proto3" json:"disks,omitempty"`
 	Resting       uint64                 `protobuf:"varint,8,opt,name=resting,proto3" json:"resting,omitempty"`
@@ -5056,6 +5081,13 @@ func (x *Usage) GetFailedDisks() uint32 {
 		return x.FailedDisks
 	}
 	return 0
+}
+
+func (x *Usage) GetUnreached() []string {
+	if x != nil {
+		return x.Unreached
+	}
+	return nil
 }
 
 func (x *Usage) GetSick() []*SickDisk {
@@ -6624,6 +6656,153 @@ func (x *UnderstandsReply) GetMissesCaller() bool {
 	return false
 }
 
+// FindOriginalRequest asks whether another process runs as the master `id`. Any other master passes
+// the question on, once, to the address that its state has for `id`.
+type FindOriginalRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Process       uint64                 `protobuf:"fixed64,2,opt,name=process,proto3" json:"process,omitempty"` // of the asking master: random for each start
+	Addr          string                 `protobuf:"bytes,3,opt,name=addr,proto3" json:"addr,omitempty"`         // of the asking master
+	Host          string                 `protobuf:"bytes,4,opt,name=host,proto3" json:"host,omitempty"`
+	Incarnation   uint32                 `protobuf:"varint,5,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // of its state: a master that was restored from a backup is no copy
+	PassedOn      bool                   `protobuf:"varint,6,opt,name=passed_on,json=passedOn,proto3" json:"passed_on,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindOriginalRequest) Reset() {
+	*x = FindOriginalRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindOriginalRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindOriginalRequest) ProtoMessage() {}
+
+func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
+func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+}
+
+func (x *FindOriginalRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *FindOriginalRequest) GetProcess() uint64 {
+	if x != nil {
+		return x.Process
+	}
+	return 0
+}
+
+func (x *FindOriginalRequest) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *FindOriginalRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *FindOriginalRequest) GetIncarnation() uint32 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *FindOriginalRequest) GetPassedOn() bool {
+	if x != nil {
+		return x.PassedOn
+	}
+	return false
+}
+
+// FindOriginalReply says where that other process runs; addr is "" if none has answered.
+type FindOriginalReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Addr          string                 `protobuf:"bytes,1,opt,name=addr,proto3" json:"addr,omitempty"`
+	Host          string                 `protobuf:"bytes,2,opt,name=host,proto3" json:"host,omitempty"`
+	Masters       []string               `protobuf:"bytes,3,rep,name=masters,proto3" json:"masters,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindOriginalReply) Reset() {
+	*x = FindOriginalReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindOriginalReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindOriginalReply) ProtoMessage() {}
+
+func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
+func (*FindOriginalReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+}
+
+func (x *FindOriginalReply) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *FindOriginalReply) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *FindOriginalReply) GetMasters() []string {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Alone         bool                   `protobuf:"varint,1,opt,name=alone,proto3" json:"alone,omitempty"`
@@ -6633,7 +6812,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6645,7 +6824,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6658,7 +6837,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -6677,7 +6856,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6689,7 +6868,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6702,7 +6881,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -6722,7 +6901,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6734,7 +6913,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6747,7 +6926,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -6773,7 +6952,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6785,7 +6964,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6798,7 +6977,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -6817,7 +6996,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6829,7 +7008,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6842,7 +7021,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -6861,7 +7040,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6873,7 +7052,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6886,7 +7065,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -6904,7 +7083,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6916,7 +7095,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6929,7 +7108,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 type BackupPart struct {
@@ -6941,7 +7120,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6953,7 +7132,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6966,7 +7145,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -6985,7 +7164,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6997,7 +7176,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7010,7 +7189,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -7030,7 +7209,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7042,7 +7221,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7055,7 +7234,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -7082,7 +7261,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7094,7 +7273,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7107,7 +7286,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -7137,7 +7316,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7149,7 +7328,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7162,7 +7341,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -7205,7 +7384,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7217,7 +7396,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7230,7 +7409,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7258,7 +7437,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7270,7 +7449,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7283,7 +7462,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -7308,7 +7487,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7320,7 +7499,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7333,7 +7512,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -7351,7 +7530,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7363,7 +7542,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7376,7 +7555,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -7435,7 +7614,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7447,7 +7626,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7460,7 +7639,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -7502,7 +7681,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7514,7 +7693,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7527,7 +7706,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -7564,7 +7743,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7576,7 +7755,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7589,7 +7768,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -7623,7 +7802,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7635,7 +7814,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7648,7 +7827,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -7679,7 +7858,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7691,7 +7870,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7704,7 +7883,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -7757,7 +7936,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7769,7 +7948,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7782,7 +7961,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -7800,7 +7979,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7812,7 +7991,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7825,7 +8004,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -7973,7 +8152,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
 	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
 	"\x04lane\x18\n" +
-	" \x01(\fR\x04lane\"\xc5\x01\n" +
+	" \x01(\fR\x04lane\"\xe3\x01\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -7981,10 +8160,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\treturning\x18\x04 \x01(\bR\treturning\x12$\n" +
 	"\x05tally\x18\x05 \x01(\v2\x0e.lcfs.v1.TallyR\x05tally\x12\x16\n" +
 	"\x06undone\x18\x06 \x01(\x03R\x06undone\x12\x18\n" +
-	"\achanges\x18\a \x01(\rR\achanges\"-\n" +
+	"\achanges\x18\a \x01(\rR\achanges\x12\x1c\n" +
+	"\tunreached\x18\b \x03(\tR\tunreached\"N\n" +
 	"\x05Alive\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
-	"\x03now\x18\x02 \x01(\x03R\x03now\"\xd4\x02\n" +
+	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1f\n" +
+	"\vprobe_round\x18\x03 \x01(\rR\n" +
+	"probeRound\"\xd4\x02\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -8208,7 +8390,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vheld_ranges\x18\n" +
 	" \x01(\v2\x13.lcfs.v1.HeldRangesH\x00R\n" +
 	"heldRangesB\x06\n" +
-	"\x04body\"\xf5\x02\n" +
+	"\x04body\"\x8f\x03\n" +
 	"\x06Attach\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
@@ -8221,7 +8403,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05usage\x18\b \x01(\v2\x0e.lcfs.v1.UsageR\x05usage\x12/\n" +
 	"\aservers\x18\f \x01(\v2\x15.lcfs.v1.KnownServersR\aservers\x120\n" +
 	"\bposition\x18\r \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x12\n" +
-	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\x12\x18\n" +
+	"\aprocess\x18\x10 \x01(\x06R\aprocess\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\"J\n" +
 	"\tInventory\x12)\n" +
@@ -8239,13 +8422,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06length\x18\x04 \x01(\rR\x06length\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
-	"\x04root\x18\x06 \x01(\fR\x04root\"\xdd\x01\n" +
+	"\x04root\x18\x06 \x01(\fR\x04root\"\xfb\x01\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
 	"\x04free\x18\x03 \x01(\x04R\x04free\x12\x16\n" +
 	"\x06chunks\x18\x04 \x01(\x04R\x06chunks\x12!\n" +
-	"\ffailed_disks\x18\x05 \x01(\rR\vfailedDisks\x12%\n" +
+	"\ffailed_disks\x18\x05 \x01(\rR\vfailedDisks\x12\x1c\n" +
+	"\tunreached\x18\t \x03(\tR\tunreached\x12%\n" +
 	"\x04sick\x18\x06 \x03(\v2\x11.lcfs.v1.SickDiskR\x04sick\x12\x14\n" +
 	"\x05disks\x18\a \x01(\rR\x05disks\x12\x18\n" +
 	"\aresting\x18\b \x01(\x04R\aresting\"F\n" +
@@ -8359,7 +8543,18 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06parted\x18\x06 \x01(\tR\x06parted\x12\x12\n" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
 	"\x05leads\x18\x10 \x01(\bR\x05leads\x12#\n" +
-	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\"%\n" +
+	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\"\xa6\x01\n" +
+	"\x13FindOriginalRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +
+	"\x04addr\x18\x03 \x01(\tR\x04addr\x12\x12\n" +
+	"\x04host\x18\x04 \x01(\tR\x04host\x12 \n" +
+	"\vincarnation\x18\x05 \x01(\rR\vincarnation\x12\x1b\n" +
+	"\tpassed_on\x18\x06 \x01(\bR\bpassedOn\"U\n" +
+	"\x11FindOriginalReply\x12\x12\n" +
+	"\x04addr\x18\x01 \x01(\tR\x04addr\x12\x12\n" +
+	"\x04host\x18\x02 \x01(\tR\x04host\x12\x18\n" +
+	"\amasters\x18\x03 \x03(\tR\amasters\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
@@ -8449,7 +8644,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xf5\a\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xbf\b\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12-\n" +
@@ -8464,7 +8659,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x0eDeleteSnapshot\x12\x1e.lcfs.v1.DeleteSnapshotRequest\x1a\x1c.lcfs.v1.DeleteSnapshotReply\x12W\n" +
 	"\x11ScheduleSnapshots\x12!.lcfs.v1.ScheduleSnapshotsRequest\x1a\x1f.lcfs.v1.ScheduleSnapshotsReply\x12?\n" +
 	"\tDashboard\x12\x19.lcfs.v1.DashboardRequest\x1a\x17.lcfs.v1.DashboardReply\x12E\n" +
-	"\vUnderstands\x12\x1b.lcfs.v1.UnderstandsRequest\x1a\x19.lcfs.v1.UnderstandsReply\x126\n" +
+	"\vUnderstands\x12\x1b.lcfs.v1.UnderstandsRequest\x1a\x19.lcfs.v1.UnderstandsReply\x12H\n" +
+	"\fFindOriginal\x12\x1c.lcfs.v1.FindOriginalRequest\x1a\x1a.lcfs.v1.FindOriginalReply\x126\n" +
 	"\x06Events\x12\x16.lcfs.v1.EventsRequest\x1a\x14.lcfs.v1.EventsReplyB\x0fZ\rlcfs/pkg/wireb\x06proto3"
 
 var (
@@ -8480,7 +8676,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 112)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -8568,33 +8764,35 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*ScheduleSnapshotsReply)(nil),   // 83: lcfs.v1.ScheduleSnapshotsReply
 	(*UnderstandsRequest)(nil),       // 84: lcfs.v1.UnderstandsRequest
 	(*UnderstandsReply)(nil),         // 85: lcfs.v1.UnderstandsReply
-	(*StatusRequest)(nil),            // 86: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 87: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 88: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 89: lcfs.v1.CreateTokenReply
-	(*SetRequest)(nil),               // 90: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 91: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 92: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 93: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 94: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 95: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 96: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 97: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 98: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 99: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 100: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 101: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 102: lcfs.v1.Tally
-	(*Operations)(nil),               // 103: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 104: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 105: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 106: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 107: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 108: lcfs.v1.DashboardReply
-	nil,                              // 109: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 110: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 111: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 112: lcfs.v1.SetReply.ValuesEntry
+	(*FindOriginalRequest)(nil),      // 86: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 87: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 88: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 89: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 90: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 91: lcfs.v1.CreateTokenReply
+	(*SetRequest)(nil),               // 92: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 93: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 94: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 95: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 96: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 97: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 98: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 99: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 100: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 101: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 102: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 103: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 104: lcfs.v1.Tally
+	(*Operations)(nil),               // 105: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 106: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 107: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 108: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 109: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 110: lcfs.v1.DashboardReply
+	nil,                              // 111: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 112: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 113: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 114: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	7,   // 0: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
@@ -8635,7 +8833,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	52,  // 35: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	46,  // 36: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	8,   // 37: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	102, // 38: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	104, // 38: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	13,  // 39: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	14,  // 40: lcfs.v1.Get.list:type_name -> lcfs.v1.List
 	15,  // 41: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
@@ -8683,53 +8881,55 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	70,  // 83: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
 	19,  // 84: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	41,  // 85: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	109, // 86: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	111, // 86: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	42,  // 87: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	110, // 88: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	111, // 89: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	112, // 90: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	103, // 91: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	106, // 92: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	112, // 88: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	113, // 89: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	114, // 90: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	105, // 91: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	108, // 92: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 93: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	3,   // 94: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
 	5,   // 95: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
 	56,  // 96: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	86,  // 97: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	88,  // 98: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	90,  // 99: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	92,  // 100: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	94,  // 101: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	96,  // 102: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	100, // 103: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	98,  // 104: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	88,  // 97: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	90,  // 98: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	92,  // 99: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	94,  // 100: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	96,  // 101: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	98,  // 102: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	102, // 103: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	100, // 104: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
 	76,  // 105: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
 	78,  // 106: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
 	80,  // 107: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
 	82,  // 108: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	107, // 109: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	109, // 109: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
 	84,  // 110: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	104, // 111: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	2,   // 112: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	4,   // 113: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	6,   // 114: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	66,  // 115: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	87,  // 116: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	89,  // 117: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	91,  // 118: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	93,  // 119: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	95,  // 120: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	97,  // 121: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	101, // 122: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	99,  // 123: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	77,  // 124: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	79,  // 125: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	81,  // 126: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	83,  // 127: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	108, // 128: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	85,  // 129: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	105, // 130: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	112, // [112:131] is the sub-list for method output_type
-	93,  // [93:112] is the sub-list for method input_type
+	86,  // 111: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	106, // 112: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	2,   // 113: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	4,   // 114: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	6,   // 115: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	66,  // 116: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	89,  // 117: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	91,  // 118: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	93,  // 119: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	95,  // 120: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	97,  // 121: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	99,  // 122: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	103, // 123: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	101, // 124: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	77,  // 125: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	79,  // 126: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	81,  // 127: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	83,  // 128: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	110, // 129: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	85,  // 130: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	87,  // 131: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	107, // 132: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	113, // [113:133] is the sub-list for method output_type
+	93,  // [93:113] is the sub-list for method input_type
 	93,  // [93:93] is the sub-list for extension type_name
 	93,  // [93:93] is the sub-list for extension extendee
 	0,   // [0:93] is the sub-list for field type_name
@@ -8812,7 +9012,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   112,
+			NumMessages:   114,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -381,6 +381,7 @@ const (
 	Admin_ScheduleSnapshots_FullMethodName = "/lcfs.v1.Admin/ScheduleSnapshots"
 	Admin_Dashboard_FullMethodName         = "/lcfs.v1.Admin/Dashboard"
 	Admin_Understands_FullMethodName       = "/lcfs.v1.Admin/Understands"
+	Admin_FindOriginal_FullMethodName      = "/lcfs.v1.Admin/FindOriginal"
 	Admin_Events_FullMethodName            = "/lcfs.v1.Admin/Events"
 )
 
@@ -406,6 +407,7 @@ type AdminClient interface {
 	ScheduleSnapshots(ctx context.Context, in *ScheduleSnapshotsRequest, opts ...grpc.CallOption) (*ScheduleSnapshotsReply, error)
 	Dashboard(ctx context.Context, in *DashboardRequest, opts ...grpc.CallOption) (*DashboardReply, error)
 	Understands(ctx context.Context, in *UnderstandsRequest, opts ...grpc.CallOption) (*UnderstandsReply, error)
+	FindOriginal(ctx context.Context, in *FindOriginalRequest, opts ...grpc.CallOption) (*FindOriginalReply, error)
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error)
 }
 
@@ -593,6 +595,16 @@ func (c *adminClient) Understands(ctx context.Context, in *UnderstandsRequest, o
 	return out, nil
 }
 
+func (c *adminClient) FindOriginal(ctx context.Context, in *FindOriginalRequest, opts ...grpc.CallOption) (*FindOriginalReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindOriginalReply)
+	err := c.cc.Invoke(ctx, Admin_FindOriginal_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *adminClient) Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (*EventsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EventsReply)
@@ -625,6 +637,7 @@ type AdminServer interface {
 	ScheduleSnapshots(context.Context, *ScheduleSnapshotsRequest) (*ScheduleSnapshotsReply, error)
 	Dashboard(context.Context, *DashboardRequest) (*DashboardReply, error)
 	Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error)
+	FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error)
 	Events(context.Context, *EventsRequest) (*EventsReply, error)
 	mustEmbedUnimplementedAdminServer()
 }
@@ -677,6 +690,9 @@ func (UnimplementedAdminServer) Dashboard(context.Context, *DashboardRequest) (*
 }
 func (UnimplementedAdminServer) Understands(context.Context, *UnderstandsRequest) (*UnderstandsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Understands not implemented")
+}
+func (UnimplementedAdminServer) FindOriginal(context.Context, *FindOriginalRequest) (*FindOriginalReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindOriginal not implemented")
 }
 func (UnimplementedAdminServer) Events(context.Context, *EventsRequest) (*EventsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Events not implemented")
@@ -926,6 +942,24 @@ func _Admin_Understands_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_FindOriginal_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindOriginalRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).FindOriginal(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_FindOriginal_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).FindOriginal(ctx, req.(*FindOriginalRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Admin_Events_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(EventsRequest)
 	if err := dec(in); err != nil {
@@ -990,6 +1024,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Understands",
 			Handler:    _Admin_Understands_Handler,
+		},
+		{
+			MethodName: "FindOriginal",
+			Handler:    _Admin_FindOriginal_Handler,
 		},
 		{
 			MethodName: "Events",
