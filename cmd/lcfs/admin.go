@@ -30,12 +30,16 @@ type admin struct {
 	dataDir  string
 	stateDir string
 	masters  []string
+	mount    string // a path in a mount of the cluster
+	notLocal error  // set if the chosen mount's masters are not in dataDir
 }
 
 func (a *admin) flags(cmd *cobra.Command) {
 	a.cmd = cmd
 	cmd.Flags().StringVar(&a.dataDir, "data-dir", defaultDataDir(),
 		"data directory of a master on this machine, or of a mount with its own cluster")
+	cmd.Flags().StringVar(&a.mount, "mount", "", "mount point of the cluster, if this machine has several")
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error { return a.chooseCluster(cmd) }
 }
 
 // places returns the directories in which a master on this machine may have its data: --data-dir
@@ -60,12 +64,18 @@ func serviceDir(cmd *cobra.Command) string {
 	}
 	settings, _, _ := readConfig(service) // configure has already refused a broken file
 	dir, _ := settings["data-dir"].(string)
+	if dir, _ = expandHome(dir); !filepath.IsAbs(dir) { // the master refuses such a setting
+		return ""
+	}
 	return dir
 }
 
 // local connects to the master whose data directory was given. The error has kind NotFound if no
 // master runs there.
 func (a *admin) local() (wire.AdminClient, func(), error) {
+	if a.notLocal != nil {
+		return nil, nil, a.notLocal
+	}
 	for _, dir := range a.places() {
 		what, socket := "reach the master in "+dir, filepath.Join(dir, client.ControlSocket)
 		// a killed master leaves its socket behind

@@ -22,22 +22,23 @@ import (
 
 // notSettings are flags that make sense on the command line only.
 var notSettings = map[string]bool{"config": true, "help": true, "version": true, "init": true, "foreground": true, "ready-fd": true,
-	"json": true,
+	"json": true, "bare": true,
 	"role": true, "hand-to": true, "ttl": true, "label": true, "mount": true,
 	"options": true, "source": true, "sloppy": true, "fake": true}
 
 // configure sets each flag that is not on the command line from the environment or the
-// configuration file.
+// configuration file, and resolves the paths among the flags.
 func configure(cmd *cobra.Command) error {
 	settings := false
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { settings = settings || !notSettings[f.Name] })
 	if !settings { // a broken file must not prevent unmounting
-		return nil
+		return resolvePaths(cmd, nil)
 	}
 	file, path, err := readConfig(cmd)
 	if err != nil {
 		return err
 	}
+	fileOf := map[string]string{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if err != nil || f.Changed || notSettings[f.Name] {
 			return
@@ -46,10 +47,22 @@ func configure(cmd *cobra.Command) error {
 		if value := os.Getenv(name); value != "" {
 			err = set(cmd, f, value, name)
 		} else if value, ok := file[f.Name]; ok {
-			err = set(cmd, f, text(value), path)
+			err, fileOf[f.Name] = set(cmd, f, text(value), path), path
 		}
 	})
-	return err
+	if err != nil {
+		return err
+	}
+	return resolvePaths(cmd, fileOf)
+}
+
+// configured is the annotation of a flag that configure has set.
+const configured = "configured"
+
+// onCommandLine reports whether the command has this flag, and the user has typed it.
+func onCommandLine(cmd *cobra.Command, name string) bool {
+	f := cmd.Flags().Lookup(name)
+	return f != nil && f.Changed && f.Annotations[configured] == nil
 }
 
 func set(cmd *cobra.Command, f *pflag.Flag, value, source string) error {
@@ -57,7 +70,7 @@ func set(cmd *cobra.Command, f *pflag.Flag, value, source string) error {
 		return &failure{what: source, why: fmt.Sprintf("%s cannot be %q: %s", f.Name, value, wanted(f, err)),
 			remedy: fmt.Sprintf("correct it; '%s --help' has the meaning", cmd.CommandPath()), status: exitFailure}
 	}
-	return nil
+	return cmd.Flags().SetAnnotation(f.Name, configured, []string{source})
 }
 
 // text formats a TOML value as it would appear on the command line.
@@ -86,7 +99,11 @@ func readConfig(cmd *cobra.Command) (map[string]any, string, error) {
 		path = filepath.Join(configDir(), "lcfs.toml")
 	}
 	var values map[string]any
-	_, err := toml.DecodeFile(path, &values)
+	full, err := expandHome(path)
+	if err == nil {
+		path = full
+		_, err = toml.DecodeFile(path, &values)
+	}
 	if errors.Is(err, fs.ErrNotExist) && !named {
 		return nil, path, nil
 	}

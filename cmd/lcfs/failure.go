@@ -43,6 +43,9 @@ func (f *failure) Unwrap() error { return f.cause }
 func misused(cmd *cobra.Command, format string, args ...any) error {
 	path := cmd.CommandPath()
 	what := strings.TrimPrefix(path, "lcfs ")
+	if !cmd.HasParent() { // the message begins with the program's name already
+		what = "command line"
+	}
 	return &failure{what: what, why: fmt.Sprintf(format, args...), remedy: "see '" + path + " --help'",
 		status: exitUsage}
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -124,10 +125,12 @@ func joined(stateDir, prefix string) ([]*membership, error) {
 }
 
 func keyRecovery(stateDir *string) *cobra.Command {
-	return &cobra.Command{
+	var bare bool
+	cmd := &cobra.Command{
 		Use: "recovery [VOLUME]", Short: "Print a copy of the key, locked with a passphrase",
 		Long: `Prints a copy of this machine's key, to keep on paper or elsewhere. The copy is locked with a
-passphrase, which the command asks for or reads from stdin. 'lcfs key restore' reads the copy back. If this machine
+passphrase, which the command asks for or reads from stdin. A note above the copy names the volume, and says how to use
+the copy. 'lcfs key restore' reads the copy back. If this machine
 has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'lcfs key show' lists the ids.`,
 		Example: "  lcfs key recovery > lcfs-recovery.txt", Args: between(0, 1, "at most one VOLUME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -139,7 +142,7 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 				return fail("make a recovery copy", fmt.Errorf("this machine has the keys of %d volumes", len(all)),
 					"choose one: lcfs key recovery "+all[0].keys.Volume.String()[:12])
 			}
-			pass, err := passphrase("Passphrase for the copy: ", "The same again: ")
+			pass, err := passphrase(cmd.Context(), "Passphrase for the copy: ", "The same again: ")
 			if err != nil {
 				return err
 			}
@@ -147,10 +150,15 @@ has the keys of several volumes, give VOLUME, the beginning of a volume's id; 'l
 			if err != nil {
 				return fail("make a recovery copy", err, "")
 			}
+			if !bare {
+				text = all[0].recoveryNote(time.Now()) + text
+			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.TrimSpace(text))
 			return err
 		},
 	}
+	cmd.Flags().BoolVar(&bare, "bare", false, "leave out the note, so that 'age -d' reads the copy as it is")
+	return cmd
 }
 
 func keyRestore(stateDir *string) *cobra.Command {
@@ -164,7 +172,7 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return fail("read "+args[0], withoutPath(err), "give the file with the recovery copy")
 			}
-			pass, err := passphrase("Passphrase of the copy: ")
+			pass, err := passphrase(cmd.Context(), "Passphrase of the copy: ")
 			if err != nil {
 				return err
 			}
@@ -218,7 +226,7 @@ func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 
 func keyAdd() *cobra.Command {
 	var label string
-	var mountPoint string
+	var mount keyMount
 	var reads bool
 	cmd := &cobra.Command{
 		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine open the volume",
@@ -226,7 +234,7 @@ func keyAdd() *cobra.Command {
 tries to mount. Run the command on the machine that made the volume, with the volume mounted.`,
 		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…", Args: exactly(2, "RECIPIENT and MEMBERKEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, q, err := keyed(cmd.Context(), mountPoint)
+			p, q, err := mount.find(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -238,7 +246,8 @@ tries to mount. Run the command on the machine that made the volume, with the vo
 					return err
 				}
 			}
-			err = post(cmd.Context(), p, call, q, nil)
+			err = changeKeyring(cmd.Context(), "add the key",
+				func(ctx context.Context) error { return post(ctx, p, call, q, nil) })
 			if lcfs.KindOf(err) == lcfs.Invalid {
 				return fail("add the key", err, "copy the whole line that the other machine has printed")
 			}
@@ -247,13 +256,13 @@ tries to mount. Run the command on the machine that made the volume, with the vo
 	}
 	cmd.Flags().StringVar(&label, "label", "machine", "name of the machine in 'lcfs key list'; the masters can read it")
 	cmd.Flags().BoolVar(&reads, "read-only", false, "the machine may read everything, and change nothing")
-	mountPointFlag(cmd, &mountPoint)
+	mount.flags(cmd)
 	return cmd
 }
 
 // passphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from
 // stdin.
-func passphrase(prompts ...string) (string, error) {
+func passphrase(ctx context.Context, prompts ...string) (string, error) {
 	if !term.IsTerminal(int(os.Stdin.Fd())) {
 		line, err := bufio.NewReader(io.LimitReader(os.Stdin, 1<<16)).ReadString('\n')
 		if line = strings.TrimRight(line, "\r\n"); line == "" {
@@ -268,17 +277,17 @@ func passphrase(prompts ...string) (string, error) {
 	var first string
 	for i, prompt := range prompts {
 		fmt.Fprint(os.Stderr, prompt)
-		b, err := term.ReadPassword(int(os.Stdin.Fd()))
+		b, err := readHidden(ctx)
 		fmt.Fprintln(os.Stderr)
 		switch {
 		case err != nil:
 			return "", fail("read the passphrase", err, "")
 		case len(b) == 0:
 			return "", fail("read the passphrase", errors.New("it is empty"), "give one that you will remember")
-		case i > 0 && string(b) != first:
+		case i > 0 && b != first:
 			return "", fail("read the passphrase", errors.New("the two differ"), "try again")
 		}
-		first = string(b)
+		first = b
 	}
 	return first, nil
 }

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -13,21 +10,20 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/fs"
 )
 
 func keyList() *cobra.Command {
-	var mountPoint string
+	var mount keyMount
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "list", Short: "List who can open the volume",
 		Long: `Lists the machines that can open the volume, in the order in which they were added, and where each has
 mounted the volume or mounted it last. 'lcfs key show' prints the same recipient on the machine itself. The volume has
-to be mounted here.`,
+to be mounted here. "(this machine)" marks the key in --state-dir, or with --mount the key of that mount.`,
 		Example: "  lcfs key list\n  lcfs key list --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, q, err := keyed(cmd.Context(), mountPoint)
+			p, q, err := mount.find(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -57,7 +53,8 @@ to be mounted here.`,
 			return w.Flush()
 		},
 	}
-	mountPointFlag(cmd, &mountPoint)
+	mount.flags(cmd)
+	stateDirFlag(cmd, &mount.stateDir)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }
@@ -81,30 +78,4 @@ func whereabouts(s fs.Slot) string {
 		return "last on " + s.Last.Since.Format(time.DateOnly) + " " + where(*s.Last)
 	}
 	return ""
-}
-
-func mountPointFlag(cmd *cobra.Command, point *string) {
-	cmd.Flags().StringVar(point, "mount", "", "mount point of the volume, if several volumes are mounted")
-}
-
-// keyed finds the process behind mountPoint. If mountPoint is empty, it finds the process behind
-// the only volume that is mounted here.
-func keyed(ctx context.Context, mountPoint string) (*daemon.Client, daemon.Request, error) {
-	volumes := map[string]string{} // one mount point for each volume
-	for _, p := range daemon.Processes(ctx) {
-		for _, m := range p.Mounts {
-			volumes[p.Volume] = m
-		}
-	}
-	if mountPoint == "" && len(volumes) == 0 {
-		return nil, daemon.Request{}, fail("find the volume", errors.New("this user has no volume mounted on this machine"), "mount it, or run the command as the user who mounted it")
-	}
-	if mountPoint == "" && len(volumes) > 1 {
-		return nil, daemon.Request{}, fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),
-			"choose one with --mount MOUNTPOINT")
-	}
-	for _, m := range volumes {
-		mountPoint = cmp.Or(mountPoint, m)
-	}
-	return serving(ctx, mountPoint)
 }

@@ -15,12 +15,12 @@ import (
 
 // rotation holds the flags of 'key remove' and 'key rotate', which both change the volume's key.
 type rotation struct {
-	mountPoint    string
+	mount         keyMount
 	force, asJSON bool
 }
 
 func (r *rotation) flags(cmd *cobra.Command) {
-	mountPointFlag(cmd, &r.mountPoint)
+	r.mount.flags(cmd)
 	cmd.Flags().BoolVar(&r.force, "force", false, "go on even if that ends mounts of the first release of lcfs")
 	cmd.Flags().BoolVar(&r.asJSON, "json", false, "print JSON")
 }
@@ -42,7 +42,7 @@ earlier.` + rotationText,
 		Example: "  lcfs key remove laptop\n  lcfs key remove age1l7eyd59z",
 		Args:    between(1, 1000, "the LABEL of each slot, as 'lcfs key list' has it"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			p, q, err := keyed(cmd.Context(), r.mountPoint)
+			p, q, err := r.mount.find(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -98,7 +98,7 @@ func keyRotate() *cobra.Command {
 		Long:    "Changes the key of the volume for all its members; they need not do anything." + rotationText,
 		Example: "  lcfs key rotate", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p, q, err := keyed(cmd.Context(), r.mountPoint)
+			p, q, err := r.mount.find(cmd.Context())
 			if err != nil {
 				return err
 			}
@@ -124,14 +124,17 @@ func (r *rotation) change(ctx context.Context, p *daemon.Client, q daemon.Reques
 			return err
 		}
 	}
-	return fail(what, post(ctx, p, "key-rotate", q, nil), "run this on the machine that made the volume, and see 'lcfs key list'")
+	err := changeKeyring(ctx, what, func(ctx context.Context) error { return post(ctx, p, "key-rotate", q, nil) })
+	return fail(what, err, "run this on the machine that made the volume, and see 'lcfs key list'")
 }
 
 // mountsSayWhose returns an error if the first release has mounts of the volume. They do not say
 // which member they belong to, so the change would end them.
 func mountsSayWhose(ctx context.Context, p *daemon.Client, q daemon.Request, what string) error {
 	var old []fs.Place
-	if err := post(ctx, p, "key-nameless", q, &old); err != nil {
+	if err := post(ctx, p, "key-nameless", q, &old); ctx.Err() != nil {
+		return keysUnchanged(what)
+	} else if err != nil {
 		return fail(what, err, "")
 	}
 	if len(old) == 0 {

@@ -91,7 +91,7 @@ func between(least, most int, what string) cobra.PositionalArgs {
 
 // group returns a command that only holds subcommands.
 func group(name, short string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: short,
+	cmd := &cobra.Command{Use: name, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				return unknownCommand(cmd, args[0])
@@ -100,4 +100,6 @@ func group(name, short string) *cobra.Command {
 		},
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
+	cmd.Flags().SetInterspersed(false) // the options behind an unknown command are not the group's
+	return cmd
 }

@@ -51,7 +51,7 @@ func unknownCommand(cmd *cobra.Command, name string) error {
 		}
 	}
 	f := &failure{what: "unknown command", why: strings.TrimPrefix(cmd.CommandPath()+" "+name, "lcfs "),
-		remedy: "see '" + cmd.CommandPath() + " --help'", status: exitUsage}
+		remedy: "there is no command of that name, see '" + cmd.CommandPath() + " --help'", status: exitUsage}
 	if meant := nearest(name, names); meant != "" {
 		f.remedy = "did you mean '" + cmd.CommandPath() + " " + meant + "'?"
 	}

@@ -90,10 +90,14 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 	}
 	plan := treecopy.Plan{}
 	counts, err := r.pass(ctx, all, plan, true)
-	if err != nil || r.dry || changes(counts) == 0 {
+	if err != nil || changes(counts) == 0 {
 		return err
 	}
-	if err := r.ask(); err != nil {
+	if r.dry {
+		_, err = fmt.Fprintln(r.out, "nothing was changed (--dry-run)")
+		return err
+	}
+	if err := r.ask(ctx); err != nil {
 		return err
 	}
 	_, err = r.pass(ctx, all, plan, false)
@@ -159,7 +163,7 @@ func changes(counts [4]int) int {
 	return counts[treecopy.Back] + counts[treecopy.Replaced] + counts[treecopy.Permitted]
 }
 
-func (r *restoreFiles) ask() error {
+func (r *restoreFiles) ask(ctx context.Context) error {
 	if r.yes {
 		return nil
 	}
@@ -167,7 +171,10 @@ func (r *restoreFiles) ask() error {
 		return &failure{what: "bring back files", why: "there is no terminal to ask for confirmation", remedy: "run it with --yes", status: exitUsage}
 	}
 	fmt.Fprint(r.out, "Bring them back? [y/N] ")
-	answer, _ := bufio.NewReader(os.Stdin).ReadString('\n')
+	answer, err := untilInterrupted(ctx, func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') })
+	if err != nil {
+		fmt.Fprintln(r.out)
+	}
 	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
 		return &failure{what: "bring back files", why: "nothing was changed", status: exitFailure}
 	}
@@ -193,7 +200,7 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 		case treecopy.Permitted:
 			fmt.Fprintln(r.out, "  mode, owner "+plain(path))
 		default:
-			fmt.Fprintln(r.out, "  replaced    "+plain(path)+", which stays as "+plain(filepath.Base(path))+kept+now)
+			fmt.Fprintln(r.out, "  to replace  "+plain(path)+", which stays as "+plain(filepath.Base(path))+kept+now)
 		}
 	}
 	for _, f := range all {
@@ -202,6 +209,9 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 		}
 	}
 	failed := finish()
+	if dry && ctx.Err() != nil {
+		return counts, fail("bring back files", errors.New("interrupted"), "nothing was changed")
+	}
 	summary := "%d to bring back, %d to replace, %d to get mode and owner, %d as they were\n"
 	if !dry {
 		summary = "%d brought back, %d replaced, %d with mode and owner of then, %d as they were\n"
@@ -211,6 +221,9 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 	switch {
 	case ctx.Err() != nil:
 		return counts, fail("bring back files", errors.New("interrupted"), "run the command again to resume")
+	case failed > 0 && dry:
+		return counts, fail("bring back files", fmt.Errorf("%d files cannot be compared, so nothing was changed", failed),
+			"see above")
 	case failed > 0:
 		return counts, fail("bring back files", fmt.Errorf("%d files were left as they are, or lack attributes", failed), "see above")
 	}

@@ -73,11 +73,20 @@ func statusCommand() *cobra.Command {
 	a := &admin{}
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Show the health of the cluster",
-		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each problem with its remedy. Without --master, the
-command asks the master whose data is in --data-dir, or the masters of the cluster that this machine has joined. Exit
-status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.`,
-		Example: "  lcfs status\n  lcfs status --master host-a:9400 --json", Args: exactly(0, "no arguments"),
+		Use: "status [MOUNTPOINT]", Short: "Show the health of the cluster",
+		Long: `Shows masters, chunkservers, chunks and mounts, and a line for each problem with its remedy. The command asks the
+cluster that MOUNTPOINT, --master or --data-dir names. Without these it asks the cluster of the mount with the working
+directory; else this machine's master, or the cluster that this machine has joined; else the cluster of this user's
+mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged beyond repair.`,
+		Example: "  lcfs status\n  lcfs status /mnt/data\n  lcfs status --master host-a:9400 --json",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && a.mount != "" {
+				return misused(cmd, "expected MOUNTPOINT or --mount, not both")
+			} else if len(args) > 0 {
+				a.mount = args[0]
+			}
+			return between(0, 1, "at most one MOUNTPOINT")(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := patient(cmd.Context())
 			defer cancel()

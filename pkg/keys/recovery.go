@@ -2,7 +2,10 @@ package keys
 
 import (
 	"bytes"
+	"encoding/base64"
+	"errors"
 	"io"
+	"regexp"
 	"strings"
 
 	"filippo.io/age"
@@ -37,18 +40,43 @@ func recovery(id *Identity, passphrase string, workFactor int) (string, error) {
 	return out.String(), nil
 }
 
-// Restore opens a recovery copy. Text around it is ignored. Kind Unauthenticated if the passphrase
-// is wrong, Invalid if this is no recovery copy.
+// Restore opens a recovery copy, also after mail programs and editors have handled it: see
+// unarmor. Kind Unauthenticated if the passphrase is wrong, Invalid if this is no recovery copy.
 func Restore(text, passphrase string) (*Identity, error) {
-	from, to := strings.Index(text, armor.Header), strings.Index(text, armor.Footer)
-	if from < 0 || to < from || to > maxAgeFile {
-		return nil, lcfs.Errorf("restore identity", lcfs.Invalid, "the text has no line %s", armor.Header)
-	}
-	b, err := io.ReadAll(armor.NewReader(strings.NewReader(text[from : to+len(armor.Footer)])))
+	b, err := unarmor(text)
 	if err != nil {
 		return nil, lcfs.E("restore identity", lcfs.Invalid, err)
 	}
 	return unlock(b, passphrase)
+}
+
+var (
+	// the words of the armor's first and last line, however the spaces between them have changed
+	armorBegin = regexp.MustCompile(`BEGIN[^A-Za-z0-9]+AGE[^A-Za-z0-9]+ENCRYPTED[^A-Za-z0-9]+FILE`)
+	armorEnd   = regexp.MustCompile(`END[^A-Za-z0-9]+AGE[^A-Za-z0-9]+ENCRYPTED[^A-Za-z0-9]+FILE`)
+	// all but the digits of base64; the padding is not needed
+	notBase64 = regexp.MustCompile(`[^A-Za-z0-9+/]+`)
+)
+
+// unarmor returns the first age file in text. Only the digits of base64 between the armor's first
+// and last line count. So spaces, line ends, marks of quotation and text around the armor do no
+// harm. age authenticates every byte of the result.
+func unarmor(text string) ([]byte, error) {
+	text = strings.ReplaceAll(text, "\x00", "") // UTF-16, as Windows programs write it
+	begin := armorBegin.FindStringIndex(text)
+	if begin == nil {
+		return nil, errors.New("the text has no line " + armor.Header)
+	}
+	text = text[begin[1]:]
+	end := armorEnd.FindStringIndex(text)
+	if end == nil || end[0] > maxAgeFile {
+		return nil, errors.New("the text lacks its last line, " + armor.Footer)
+	}
+	b, err := base64.RawStdEncoding.DecodeString(notBase64.ReplaceAllString(text[:end[0]], ""))
+	if err != nil {
+		return nil, errors.New("the copy has too few or too many letters")
+	}
+	return b, nil
 }
 
 // lock puts an identity into an age file under a passphrase.

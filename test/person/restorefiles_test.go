@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -25,7 +26,8 @@ func TestRestoreFiles(t *testing.T) {
 
 	says := h.run(t, "restore-files", point+"/docs", "--from", "before", "--dry-run")
 	for _, line := range []string{"from snapshot before:", "  comes back  " + point + "/docs/a", "  comes back  " + point + "/docs/old",
-		"  replaced    " + point + "/docs/b, which stays as b.until-20", "2 to bring back, 1 to replace, 0 to get mode and owner, 0 as they were"} {
+		"  to replace  " + point + "/docs/b, which stays as b.until-20", "2 to bring back, 1 to replace, 0 to get mode and owner, 0 as they were",
+		"nothing was changed"} {
 		if !strings.Contains(says, line) {
 			t.Errorf("it does not say %q, but\n%s", line, says)
 		}
@@ -34,6 +36,7 @@ func TestRestoreFiles(t *testing.T) {
 		"lcfs: bring back files: there is no terminal to ask for confirmation; run it with --yes"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
+	interruptQuestion(t, h, "restore-files", point+"/docs", "--from", "before")
 	h.shell(t, `test "$(ls "$1/docs" | tr '\n' ' ')" = "b d "`, point)
 
 	h.run(t, "restore-files", point+"/docs/old/deep/c", "--from", "before", "--yes") // alone
@@ -66,6 +69,26 @@ func TestRestoreFiles(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	h.run(t, "umount", point)
+}
+
+// interruptQuestion presses Ctrl-C when a command asks for confirmation.
+func interruptQuestion(t *testing.T, h *home, args ...string) {
+	t.Helper()
+	cmd := h.command(args...)
+	var stderr strings.Builder
+	_, cmd.Stdin = terminal(t)
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	defer time.AfterFunc(time.Minute, func() { _ = cmd.Process.Kill() }).Stop()
+	asked, err := bufio.NewReader(out).ReadString('?')
+	must(t, err)
+	must(t, cmd.Process.Signal(os.Interrupt))
+	if err := cmd.Wait(); err == nil || strings.Contains(asked, "replaced") ||
+		!strings.Contains(stderr.String(), "nothing was changed") {
+		t.Errorf("after Ctrl-C: %v\n%s\n%s", err, asked, stderr.String())
+	}
 }
 
 // terminal returns both ends of a terminal, that of a person and that of a program.

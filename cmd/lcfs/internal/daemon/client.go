@@ -36,6 +36,28 @@ var (
 // listed twice.
 func Processes(ctx context.Context) []*Client { return processes(ctx, "*", nil) }
 
+// Mounting returns this user's processes that have mounts in this mount namespace, each once and in
+// the order of their mount points. Mounts and Devices list only those mounts.
+func Mounting(ctx context.Context) (all []*Client) {
+	visible := places("fuse.lcfs")
+	if len(visible) == 0 {
+		return nil
+	}
+	for _, c := range Processes(ctx) {
+		var points, devices []string
+		for _, at := range visible {
+			if c.has(at) {
+				points, devices = append(points, at.point), append(devices, at.device)
+			}
+		}
+		if c.Mounts, c.Devices = points, devices; len(points) > 0 {
+			all = append(all, c)
+		}
+	}
+	slices.SortFunc(all, func(a, b *Client) int { return slices.Compare(a.Mounts, b.Mounts) })
+	return slices.CompactFunc(all, func(a, b *Client) bool { return slices.Equal(a.Mounts, b.Mounts) })
+}
+
 // Owner returns the process that runs the cluster in dataDir, or nil.
 func Owner(ctx context.Context, dataDir string) *Client {
 	return one(processes(ctx, dataKey(dataDir), func(c *Client) bool { return c.DataDir == dataDir }))

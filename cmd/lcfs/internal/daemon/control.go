@@ -33,6 +33,9 @@ type State struct {
 	Ending   bool     `json:"ending"`
 	// Given is Config.Given. Older processes do not send it.
 	Given map[string]string `json:"given,omitempty"`
+	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
+	IdentityDir string   `json:"identity_dir,omitempty"`
+	Masters     []string `json:"masters,omitempty"`
 }
 
 // Request is the body of all other calls.
@@ -164,9 +167,10 @@ func answer(w http.ResponseWriter, result any, err error) {
 }
 
 func (s *Server) state() State {
+	masters := s.masters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	is := State{Ending: s.life.ending, Given: s.cfg.Given}
+	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters}
 	if s.cfg.Cluster != nil {
 		is.DataDir = s.cfg.DataDir
 	}

@@ -1,0 +1,26 @@
+package main
+
+import (
+	"io"
+	"strings"
+	"testing"
+)
+
+func TestUnknownCommand(t *testing.T) {
+	const none = "; there is no command of that name, see "
+	for line, want := range map[string]string{
+		"project --quota 1G":    "unknown command: project" + none + "'lcfs --help'",
+		"-v project -q --help":  "unknown command: project" + none + "'lcfs --help'",
+		"key export --to paper": "unknown command: key export" + none + "'lcfs key --help'",
+		"statsu --json":         "unknown command: statsu; did you mean 'lcfs status'?",
+		"--quota":               "command line: there is no option --quota; see 'lcfs --help'",
+	} {
+		cmd := root()
+		cmd.SetArgs(strings.Fields(line))
+		cmd.SetOut(io.Discard)
+		var said strings.Builder
+		if status := report(&said, cmd.Execute()); status != exitUsage || said.String() != "lcfs: "+want+"\n" {
+			t.Errorf("lcfs %s ends with %d and %q", line, status, said.String())
+		}
+	}
+}

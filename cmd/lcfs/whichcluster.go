@@ -1,0 +1,184 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/embedded"
+	"lcfs/master"
+	"lcfs/pkg/client"
+	"lcfs/pkg/pki"
+)
+
+// onlyLook lists the commands that ask a master and change nothing.
+var onlyLook = []string{"lcfs status", "lcfs events", "lcfs dashboard", "lcfs snapshot list"}
+
+// chooseCluster points a at the cluster of a mount, if the user means that one. The first rule that
+// applies decides:
+//
+//  1. --mount names a mount.
+//  2. --data-dir or --master names a cluster.
+//  3. The working directory lies in a mount. If the machine has another usual cluster, a command
+//     that changes something refuses to choose.
+//  4. The machine has a usual cluster: a master in the default place, or a cluster that it has
+//     joined.
+//  5. All mounts of this user belong to one cluster.
+func (a *admin) chooseCluster(cmd *cobra.Command) error {
+	ctx, looks := cmd.Context(), slices.Contains(onlyLook, cmd.CommandPath())
+	if a.mount != "" {
+		for _, name := range []string{"data-dir", "master"} {
+			if onCommandLine(cmd, name) {
+				return misused(cmd, "the mount and --%s both choose a cluster: give one of them", name)
+			}
+		}
+		p, err := processAround(ctx, a.mount)
+		if err != nil {
+			return err
+		}
+		return a.useMount(p)
+	}
+	if cmd.Flags().Changed("data-dir") || len(a.masters) > 0 {
+		return nil
+	}
+	if here := mountAround(workingDir()); here != "" {
+		if p, _, err := daemon.Serving(ctx, here); err == nil && clusterID(p) != "" {
+			return a.useWorkingDir(p, here, looks)
+		}
+	}
+	// the unmounted volume of the default directory is less likely meant than a mounted one
+	id, runs := a.localCluster()
+	if runs || id != "" && !(looks && embedded.Exists(a.dataDir)) || len(joinedElsewhere(a.identities())) > 0 {
+		return nil
+	}
+	return a.useOnlyMount(ctx)
+}
+
+// useWorkingDir chooses the cluster of the mount at point, in which the working directory lies.
+func (a *admin) useWorkingDir(p *daemon.Client, point string, looks bool) error {
+	local, runs := a.localCluster()
+	joined := len(joinedElsewhere(a.identities())) > 0
+	switch {
+	case local == clusterID(p):
+	case !runs && p.DataDir == "" && filepath.Dir(p.IdentityDir) == a.identities(): // a joined cluster
+	case local == "" && !joined:
+	case looks:
+		a.cmd.PrintErrf("lcfs: asking the cluster of %s, as the working directory lies there\n", point)
+	default:
+		return fail("choose a cluster",
+			fmt.Errorf("the working directory lies in %s, which belongs to another cluster than this machine", point),
+			"add '--mount "+point+"' for the cluster of that mount, or run this in another directory")
+	}
+	return a.useMount(p)
+}
+
+// useOnlyMount chooses the cluster of this user's mounts, if there are any.
+func (a *admin) useOnlyMount(ctx context.Context) error {
+	clusters := map[string]*daemon.Client{}
+	for _, p := range daemon.Mounting(ctx) {
+		// the process that runs a cluster offers all commands
+		if id := clusterID(p); id != "" && (clusters[id] == nil || p.DataDir != "") {
+			clusters[id] = p
+		}
+	}
+	var choices []string
+	for _, p := range clusters {
+		if len(clusters) == 1 {
+			return a.useMount(p)
+		}
+		choices = append(choices, "'--mount "+p.Mounts[0]+"'")
+	}
+	if len(choices) == 0 {
+		return nil
+	}
+	slices.Sort(choices)
+	return fail("choose a cluster", fmt.Errorf("this user has mounts of %d clusters", len(choices)),
+		"add "+strings.Join(choices, " or "))
+}
+
+// useMount points a at the cluster of a mount's process.
+func (a *admin) useMount(p *daemon.Client) error {
+	local, runs := a.localCluster()
+	switch {
+	case p.DataDir != "":
+		a.dataDir, a.masters = p.DataDir, nil
+	case p.IdentityDir == "":
+		return ifOlder(daemon.ErrOlder)
+	case runs && local == clusterID(p):
+		a.masters = nil
+	default:
+		a.stateDir, a.masters = filepath.Dir(p.IdentityDir), p.Masters
+		a.notLocal = fail("find a master", errors.New("no master of "+p.Mounts[0]+" runs in "+a.dataDir),
+			"run this on a master ("+strings.Join(p.Masters, ", ")+"), with its --data-dir if it has another")
+	}
+	return nil
+}
+
+// localCluster returns the id of the cluster whose master has its data in one of a's places, or "".
+// A master that runs goes first.
+func (a *admin) localCluster() (id string, runs bool) {
+	for _, dir := range a.places() {
+		identity, err := pki.Load(dir)
+		if err != nil || !master.Exists(dir) {
+			continue
+		}
+		if conn, err := net.Dial("unix", filepath.Join(dir, client.ControlSocket)); err == nil {
+			conn.Close()
+			return identity.CID.String(), true
+		}
+		id = cmp.Or(id, identity.CID.String())
+	}
+	return id, false
+}
+
+// clusterID returns the id of the cluster of a mount's process, or "" if an older process does not
+// tell it.
+func clusterID(p *daemon.Client) string {
+	if p.IdentityDir != "" {
+		return filepath.Base(p.IdentityDir)
+	}
+	if p.DataDir != "" {
+		if identity, err := pki.Load(filepath.Join(p.DataDir, "master")); err == nil {
+			return identity.CID.String()
+		}
+	}
+	return ""
+}
+
+// workingDir returns the working directory, or "". Unlike os.Getwd it asks no filesystem, so it
+// also returns in a mount whose masters are gone.
+func workingDir() string {
+	dir, _ := unix.Getwd()
+	return dir
+}
+
+// mountAround returns the lcfs mount point that is path or one of its parents, or "". It compares
+// only the names.
+func mountAround(path string) (point string) {
+	for _, p := range daemon.Places() {
+		if len(p) > len(point) && strings.HasPrefix(path+"/", strings.TrimSuffix(p, "/")+"/") {
+			point = p
+		}
+	}
+	return point
+}
+
+// processAround returns the process behind the mount that contains path. It does not enter that
+// mount, unless path is a link.
+func processAround(ctx context.Context, path string) (*daemon.Client, error) {
+	full := filepath.Clean(path)
+	if !filepath.IsAbs(full) {
+		full = filepath.Join(workingDir(), path)
+	}
+	p, _, err := serving(ctx, cmp.Or(mountAround(full), path))
+	return p, err
+}
