@@ -88,6 +88,9 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 		var a ops.Attr
 		a, err = at.Lookup(ctx, ino, parts[0])
 		if lcfs.KindOf(err) == lcfs.NotFound && at.rows == in.names && in.past.Hidden(ctx, parts[0]) {
+			if len(parts) > 2 && parts[1] == snapshotfs.Backup && parts[2] == snapshotfs.Latest {
+				parts = parts[1:]
+			}
 			if parts = parts[1:]; len(parts) == 0 {
 				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots; name one snapshot in it")
 			}

@@ -11,10 +11,16 @@ import (
 // is a directory elsewhere.
 func mounted(t *testing.T) (v *Volume, dir string, run func(what, script string)) {
 	t.Helper()
+	return mountedWith(t, newConfig(t))
+}
+
+// mountedWith is like mounted, for a volume that exists.
+func mountedWith(t *testing.T, cfg Config) (v *Volume, dir string, run func(what, script string)) {
+	t.Helper()
 	if _, err := os.Stat("/dev/fuse"); err != nil {
 		t.Skip("nothing can be mounted: ", err)
 	}
-	v, dir = open(t, newConfig(t)), t.TempDir()
+	v, dir = open(t, cfg), t.TempDir()
 	elsewhere := t.TempDir()
 	m, err := v.Mount(dir, false, false)
 	must(t, err)

@@ -51,9 +51,12 @@ type Config struct {
 	// file for the last keyring that this machine has seen; the mount refuses older keyrings. The
 	// file's directory must exist. "" = none
 	LastKeyring string
-	Metrics     *Metrics // counts this mount's operations; nil = none
-	Log         *slog.Logger
-	Fault       *fault.Set // nil except in tests
+	// directory for the times at which tar has read snapshots on this machine. An incremental tar
+	// needs them to find all changes after the volume was opened again. "" = none
+	TarRuns string
+	Metrics *Metrics // counts this mount's operations; nil = none
+	Log     *slog.Logger
+	Fault   *fault.Set // nil except in tests
 }
 
 // Volume is an open volume. Volume is safe for concurrent use.
@@ -160,7 +163,8 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	p := k.Params()
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite}
-	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Log: v.cfg.Log})
+	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,
+		Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
 			Fragmented: fragmented},

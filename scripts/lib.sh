@@ -110,7 +110,7 @@ closing() {
 need_test_tools() {
   PATH=$PATH:/usr/sbin need fusermount3=fuse3 spin=spin gcc=gcc git=git rsync=rsync sqlite3=sqlite3 setfattr=attr setfacl=acl tar=tar \
     flock=util-linux script=bsdutils ip=iproute2 mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs \
-    mmdebstrap=mmdebstrap mandoc=mandoc nft=nftables
+    mmdebstrap=mmdebstrap mandoc=mandoc perl=perl-base nft=nftables
   if [ "${CI:-}" = true ]; then # large, and not packages everywhere: elsewhere their tests are skipped
     need chromium=chromium
     apt_options=--no-install-recommends need qemu-system-x86_64=qemu-system-x86

@@ -141,7 +141,7 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slo
 		Show: o.show, Given: o.given,
 		Volume: fs.Config{Masters: o.masters, Identity: m.identity, Keys: m.keys,
 			LastKeyring: filepath.Join(m.dir, keyringFile), Host: host, Zone: o.zone, MemoryLimit: o.limit / 2,
-			LookFor: patience, Metrics: o.shown, Log: log, Fault: points},
+			TarRuns: filepath.Join(m.dir, "tar-runs"), LookFor: patience, Metrics: o.shown, Log: log, Fault: points},
 		Made: func() {
 			say(
 				"This volume is new. Its key is in %s\nWithout that file nobody can read the data: keep it, and keep a copy elsewhere,\nwhich 'lcfs key recovery' prints.", m.dir)

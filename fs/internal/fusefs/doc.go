@@ -5,7 +5,8 @@
 //
 // Node ids are inode numbers, so the mount keeps no state between a LOOKUP and its FORGET. Nodes in
 // snapshots are the exception: package snapshotfs allocates them and must learn when the kernel
-// forgets them. Requests about these nodes have a table of their own (past.go).
+// forgets them. Requests about these nodes have a table of their own (past.go). The name
+// "latest" leads different programs to different snapshots (latest.go).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/adr/0006). The kernel may cache metadata only as long as the mount trusts its leases. So

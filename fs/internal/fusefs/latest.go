@@ -1,74 +1,157 @@
 package fusefs
 
 import (
-	"fmt"
 	"maps"
-	"os"
-	"strconv"
-	"strings"
 	"sync"
+	"time"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+
+	"lcfs/fs/internal/snapshotfs"
 )
 
-// latest remembers which snapshot each program has seen as "latest", so that a backup which runs
-// for hours reads one snapshot.
+// shellReads is how long a shell keeps its snapshot after it has opened a file there by path.
+const shellReads = time.Minute
+
+// latest remembers which snapshots each program has got as the newest, so that a backup which runs
+// for hours reads one snapshot. See docs/adr/0011.
 type latest struct {
 	mu       sync.Mutex
-	programs map[program]uint64 // number of the snapshot
-	room     int                // at this many entries, programs that have exited are dropped
+	programs map[program]pins
+	room     int // at this many entries, programs that have exited are dropped
 }
 
-// program identifies a process. The pid alone does not, as pids are reused.
-type program struct {
-	pid   int
-	start string // in clock ticks since the machine started
+// pins are the numbers of the snapshots that one process keeps; 0 means none. A process can turn
+// from a shell into another program, and back, so the two have separate pins.
+type pins struct {
+	link   uint64 // the target of "latest"
+	backup uint64 // the snapshot in snapshotfs.Backup
+	tar    uint64 // the snapshot for which RecordTar was called
+
+	shell   uint64 // the snapshot in which the shell has opened a file
+	shellAt time.Time
 }
 
-// programOf returns the program that a thread belongs to, or zero if /proc does not show it.
-func programOf(thread uint32) (p program) {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	for line := range strings.Lines(string(status)) {
-		if pid, ok := strings.CutPrefix(line, "Tgid:"); ok {
-			p.pid, _ = strconv.Atoi(strings.TrimSpace(pid))
-			break
-		}
-	}
-	p.start = startOf(p.pid)
-	if p.start == "" {
-		return program{}
-	}
-	return p
-}
-
-// startOf returns a process's start time: field 22 of its stat file, see proc(5). Field 2 is the
-// name in parentheses, which may itself contain parentheses.
-func startOf(pid int) string {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if len(fields) < 20 {
-		return ""
-	}
-	return fields[19]
-}
-
-// shown returns the number of the snapshot that a program has seen, or 0.
-func (l *latest) shown(p program) uint64 {
+func (l *latest) pins(p program) pins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.programs[p]
 }
 
-func (l *latest) show(p program, number uint64) {
+// pin changes the pins of a program, unless the program is unknown.
+func (l *latest) pin(p program, change func(*pins)) {
 	if p == (program{}) {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.programs) >= l.room {
-		maps.DeleteFunc(l.programs, func(p program, _ uint64) bool { return startOf(p.pid) != p.start })
+		maps.DeleteFunc(l.programs, func(p program, _ pins) bool { return startOf(p.pid) != p.start })
 		l.room = 1000 + 2*len(l.programs)
 	}
 	if l.programs == nil {
-		l.programs = map[program]uint64{}
+		l.programs = map[program]pins{}
 	}
-	l.programs[p] = number
+	now := l.programs[p]
+	change(&now)
+	l.programs[p] = now
+}
+
+// ofShell returns the snapshot that a shell keeps at this time.
+func (p pins) ofShell(now time.Time) uint64 {
+	if now.Sub(p.shellAt) > shellReads {
+		return 0
+	}
+	return p.shell
+}
+
+// lookupLatest finds the link "latest". The link names one snapshot as long as a program runs. But
+// a shell only goes there to start other programs, day after day, so its link leads into Backup.
+func (fs *filesystem) lookupLatest(r *request) error {
+	if commandOf(r.thread).isShell() {
+		if a, err := fs.past.LatestInBackup(r.call); err != nil || fs.past.HasBackup(r.call) {
+			return fs.entry(r, &a, err)
+		}
+	}
+	p := programOf(r.thread)
+	a, number, err := fs.past.Latest(r.call, fs.latest.pins(p).link)
+	if err == nil {
+		fs.latest.pin(p, func(p *pins) { p.link = number })
+	}
+	return fs.entry(r, &a, err)
+}
+
+// lookupBackup finds Backup. A shell gets the newest snapshot, unless it is reading files itself.
+// Another program keeps its snapshot. That is the snapshot of its working directory if it works in
+// this Backup, because its absolute and relative paths must agree.
+func (fs *filesystem) lookupBackup(r *request) error {
+	p, shell := programOf(r.thread), commandOf(r.thread).isShell()
+	was := fs.latest.pins(p).backup
+	if shell {
+		was = fs.latest.pins(p).ofShell(time.Now())
+	} else if number, list := fs.past.InBackup(workingNode(r.thread, fs.files.handles.dev)); list == r.ino() {
+		was = number
+	}
+	a, node, err := fs.past.EnterBackup(r.call, r.ino(), was)
+	if err != nil {
+		return err
+	}
+	if !shell {
+		number, _ := fs.past.InBackup(node)
+		fs.latest.pin(p, func(p *pins) { p.backup = number })
+	}
+	r.fillPast(&a, node, result[fuse.EntryOut](r))
+	return nil
+}
+
+// noteOpenDir is called when a program opens a directory of a snapshot. A program that was started
+// in Backup has looked nothing up, and gets its pin here. The directories that a shell opens for
+// patterns and completions do not count.
+func (fs *filesystem) noteOpenDir(r *request) error {
+	number, _ := fs.past.InBackup(r.ino())
+	if number == 0 {
+		return nil
+	}
+	command := commandOf(r.thread)
+	if command.isShell() {
+		return nil
+	}
+	p := programOf(r.thread)
+	fs.latest.pin(p, func(p *pins) { p.backup = number })
+	if !command.isTar() || fs.latest.pins(p).tar == number {
+		return nil
+	}
+	r.Done() // the record waits for a disk
+	if err := fs.past.RecordTar(r.call, number); err != nil {
+		return err
+	}
+	fs.latest.pin(p, func(p *pins) { p.tar = number })
+	return nil
+}
+
+// noteOpen is called when a program opens a file of a snapshot. A shell that works in Backup needs
+// no pin for its relative paths, and a pin would keep its next cd from the newest snapshot.
+func (fs *filesystem) noteOpen(r *request) {
+	number, _ := fs.past.InBackup(r.ino())
+	if number == 0 {
+		return
+	}
+	if !commandOf(r.thread).isShell() {
+		fs.latest.pin(programOf(r.thread), func(p *pins) { p.backup = number })
+	} else if inside, _ := fs.past.InBackup(workingNode(r.thread, fs.files.handles.dev)); inside == 0 {
+		fs.latest.pin(programOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
+	}
+}
+
+// lookupList finds a name in the list of a directory's snapshots.
+func (fs *filesystem) lookupList(r *request, name string) error {
+	switch {
+	case name == snapshotfs.Latest:
+		return fs.lookupLatest(r)
+	case name == snapshotfs.Backup && fs.past.HasBackup(r.call):
+		return fs.lookupBackup(r)
+	}
+	a, node, err := fs.past.Enter(r.call, r.ino(), name)
+	r.fillPast(&a, node, result[fuse.EntryOut](r))
+	return err
 }

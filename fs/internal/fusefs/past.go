@@ -81,29 +81,18 @@ func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	return readOnly
 }
 
-// lookupPast finds a name in a snapshot, or a snapshot in the list of snapshots. For one program,
-// "latest" names the same snapshot as long as the program runs.
+// lookupPast finds a name in a snapshot, or in the list of snapshots.
 func (fs *filesystem) lookupPast(r *request) error {
 	name := name[fuse.InHeader](r)
-	if !snapshotfs.IsList(r.ino()) {
-		a, err := fs.past.Lookup(r.call, r.ino(), name)
-		if err != nil {
-			return fs.found(r, &a, err)
-		}
-		r.fillPast(&a, fs.past.Node(r.ino(), &a), result[fuse.EntryOut](r))
-		return nil
+	if snapshotfs.IsList(r.ino()) {
+		return fs.lookupList(r, name)
 	}
-	if name != snapshotfs.Latest {
-		a, node, err := fs.past.Enter(r.call, r.ino(), name)
-		r.fillPast(&a, node, result[fuse.EntryOut](r))
-		return err
+	a, err := fs.past.Lookup(r.call, r.ino(), name)
+	if err != nil {
+		return fs.found(r, &a, err)
 	}
-	p := programOf(r.thread)
-	a, number, err := fs.past.Latest(r.call, fs.latest.shown(p))
-	if err == nil {
-		fs.latest.show(p, number)
-	}
-	return fs.entry(r, &a, err)
+	r.fillPast(&a, fs.past.Node(r.ino(), &a), result[fuse.EntryOut](r))
+	return nil
 }
 
 func (r *request) fillPast(a *ops.Attr, node lcfs.Ino, out *fuse.EntryOut) {
@@ -168,6 +157,7 @@ func (fs *filesystem) openPast(r *request) error {
 	if _, err := fs.past.GetAttr(r.call, r.ino()); err != nil {
 		return err
 	}
+	fs.noteOpen(r)
 	result[fuse.OpenOut](r).OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
 	return nil
 }
@@ -183,6 +173,9 @@ func (fs *filesystem) lseekPast(r *request) error {
 }
 
 func (fs *filesystem) opendirPast(r *request) error {
+	if err := fs.noteOpenDir(r); err != nil {
+		return err
+	}
 	out := result[fuse.OpenOut](r)
 	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(ops.File{Ino: r.ino()}, 0)
 	return nil

@@ -21,7 +21,14 @@
 // directory through which a program entered the snapshot (views.go).
 //
 // Tree serves all nodes outside the present: the directories that list the snapshots of a
-// directory, the link to the latest snapshot, and the files in snapshots.
+// directory, the links to snapshots (links.go), and the files in snapshots.
+//
+// # The place for backups
+//
+// Incremental backups recognise files by path and inode number. So the directory Backup shows any
+// snapshot under one path, and with the same upper bits (backup.go). Each snapshot still has its
+// own nodes there, so the kernel caches never mix two moments. The caller chooses the snapshot.
+// For the sake of tar, a few files there show a later ctime (gaps.go). See docs/adr/0011.
 //
 // # Caching
 //
@@ -31,6 +38,7 @@
 //
 // # Locks and goroutines
 //
-// Each type's mu guards its fields and is never held over a request. One goroutine can outlive a
-// call: it refreshes the list of snapshots, and runs until the masters answer or the session ends.
+// Each type's mu guards its fields and is never held over a request or a sync. One goroutine can
+// outlive a call: it refreshes the list of snapshots, and runs until the masters answer or the
+// session ends.
 package snapshotfs

@@ -71,6 +71,25 @@ func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
 	}
 }
 
+// sameOrNewest returns the snapshot numbered was if that still exists, otherwise the newest. Kind
+// NotFound: there is no snapshot.
+func (k *known) sameOrNewest(ctx context.Context, was uint64) (*Info, error) {
+	said, err := k.get(ctx, listAge)
+	if err != nil {
+		return nil, err
+	}
+	if i := said.find(func(i *Info) bool { return i.Number == was }); i != nil {
+		return i, nil
+	}
+	if said, err = k.get(ctx, 0); err != nil {
+		return nil, err
+	}
+	if len(said.snapshots) == 0 {
+		return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot yet")
+	}
+	return &said.snapshots[len(said.snapshots)-1], nil
+}
+
 func (k *known) ask(ctx context.Context) (*said, error) {
 	now := &said{at: time.Now()}
 	r, err := k.master.Snapshots(ctx)

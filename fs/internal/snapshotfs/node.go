@@ -7,9 +7,12 @@ const (
 	inoBits = 48
 	// how many snapshots can be told apart; the masters make sure that the numbers of no two
 	// existing snapshots have the same remainder
-	slots      = 65533
-	slotLatest = slots + 1 // the link "latest"; the lower bits are the slot of its target
-	slotList   = slots + 2 // the directory that lists a directory's snapshots
+	slots    = 65533
+	slotLink = slots + 1 // the links to snapshots; links.go has their lower bits
+	slotList = slots + 2 // the directory that lists a directory's snapshots
+	// Files in Backup show these bits to programs, in every snapshot. The kernel knows the files by
+	// the nodes of a view, so it never takes one for a link.
+	slotBackup = slotLink
 )
 
 // Is reports whether a node lies outside the present, and so belongs to this package.
@@ -27,6 +30,12 @@ func List(dir lcfs.Ino) lcfs.Ino { return nodeOf(slotList, dir) }
 
 // IsList reports whether a node is a result of List.
 func IsList(node lcfs.Ino) bool { return node>>inoBits == slotList }
+
+// isBackupDir reports whether a node is the directory Backup: inode 0 of its view.
+func isBackupDir(node lcfs.Ino) bool {
+	id, ino := split(node)
+	return id <= slots && ino == 0
+}
 
 // slot returns the upper bits of the inode numbers in a snapshot.
 func (i *Info) slot() uint64 { return i.Number%slots + 1 }

@@ -32,6 +32,7 @@ type Config struct {
 	Master Master
 	Ring   *keys.Ring // the volume's present keys
 	Root   lcfs.FID   // fid that the root directory must have
+	Gaps   string     // directory in which the gaps outlive the process; "" = none
 	Log    *slog.Logger
 }
 
@@ -39,6 +40,7 @@ type Config struct {
 type Snapshots struct {
 	cfg   Config
 	known known
+	gaps  gaps
 	data  *filedata.Data
 
 	mu   sync.Mutex
@@ -56,7 +58,7 @@ type Snapshot struct {
 
 // New returns a Snapshots. Call Join before reading files.
 func New(cfg Config) *Snapshots {
-	return &Snapshots{cfg: cfg, known: known{master: cfg.Master}}
+	return &Snapshots{cfg: cfg, known: known{master: cfg.Master}, gaps: gaps{dir: cfg.Gaps, log: cfg.Log}}
 }
 
 // Join sets the Data through which files are read. That Data calls Extents to locate the bytes.
@@ -109,6 +111,11 @@ func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 // slot returns the snapshot whose inode numbers have these upper bits. Kind Stale: it was deleted.
 func (s *Snapshots) slot(ctx context.Context, slot uint64) (*Snapshot, error) {
 	return s.at(ctx, func(i *Info) bool { return i.slot() == slot })
+}
+
+// numbered returns the snapshot with this number. Kind Stale: it was deleted.
+func (s *Snapshots) numbered(ctx context.Context, number uint64) (*Snapshot, error) {
+	return s.at(ctx, func(i *Info) bool { return i.Number == number })
 }
 
 func (s *Snapshots) at(ctx context.Context, is func(*Info) bool) (*Snapshot, error) {

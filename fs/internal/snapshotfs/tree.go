@@ -10,8 +10,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Latest is the name of the link to the newest snapshot, beside the snapshots of a directory.
-const Latest = "latest"
+// lastCookie is the cookie of Latest, the last entry of a listing.
+const lastCookie = math.MaxInt64
 
 // Times names an extended attribute of the directory that lists snapshots. Its value is a JSON
 // object that maps each snapshot's name to the time it was taken. ListXattr does not show it. The
@@ -41,20 +41,62 @@ func NewTree(all *Snapshots, now Present) *Tree {
 // Hidden reports whether name is the hidden name under which directories show their snapshots.
 func (t *Tree) Hidden(ctx context.Context, name string) bool { return t.all.Hidden(ctx, name) }
 
+// viewed is a snapshot as one view shows it.
+type viewed struct {
+	*Snapshot
+	entry
+	all *Snapshots
+}
+
 // in calls ask with the snapshot and the inode that a node stands for.
-func in[T any](ctx context.Context, t *Tree, node lcfs.Ino, ask func(*Snapshot, lcfs.Ino) (T, error)) (T, error) {
+func in[T any](ctx context.Context, t *Tree, node lcfs.Ino, ask func(*viewed, lcfs.Ino) (T, error)) (T, error) {
 	id, ino := split(node)
-	number := t.views.number(id)
-	s, err := t.all.at(ctx, func(i *Info) bool { return i.Number == number })
+	e := t.views.find(id)
+	s, err := t.all.numbered(ctx, e.number)
 	if err != nil {
 		return *new(T), err
 	}
-	return ask(s, ino)
+	return ask(&viewed{s, e, t.all}, ino)
+}
+
+// ino returns the inode number that programs see.
+func (v *viewed) ino(ino lcfs.Ino) lcfs.Ino {
+	if v.backup {
+		return nodeOf(slotBackup, ino)
+	}
+	return nodeOf(v.slot(), ino)
+}
+
+// show turns an inode's attributes into those that programs see.
+func (v *viewed) show(ctx context.Context, a *ops.Attr) (err error) {
+	if a.Ino == 0 {
+		return nil
+	}
+	if v.backup && !a.IsDir() { // tar stores every directory anyway
+		a.Ctime, err = v.all.backupCtime(ctx, v.number, a)
+	}
+	a.Ino = v.ino(a.Ino)
+	return err
+}
+
+// top returns the attributes of the directory at which the view begins.
+func (v *viewed) top(ctx context.Context) (ops.Attr, error) {
+	a, err := v.GetAttr(ctx, v.dir)
+	if lcfs.KindOf(err) == lcfs.Stale {
+		err = lcfs.E("find snapshot", lcfs.NotFound, err) // the directory was made later
+	}
+	if err != nil {
+		return ops.Attr{}, err
+	}
+	return a, v.show(ctx, &a)
 }
 
 // Node returns the node of an inode that was found in a directory of a snapshot. It counts one
 // lookup, so the caller must pass the node to the kernel.
 func (t *Tree) Node(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
+	if isBackupDir(parent) && !a.IsDir() {
+		return a.Ino // a link, which belongs to no view
+	}
 	id, _ := split(parent)
 	_, ino := split(a.Ino)
 	t.views.tell(id)
@@ -67,18 +109,17 @@ func (t *Tree) Forget(node lcfs.Ino, times uint64) {
 	t.views.forget(id, times)
 }
 
-// number replaces the inode number in a with the number that programs see.
-func (i *Info) number(a ops.Attr, err error) (ops.Attr, error) {
-	if a.Ino != 0 {
-		a.Ino = nodeOf(i.slot(), a.Ino)
-	}
-	return a, err
-}
-
 // Lookup finds a name in a directory of a snapshot.
 func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.Attr, error) {
-	return in(ctx, t, parent, func(s *Snapshot, ino lcfs.Ino) (ops.Attr, error) {
-		return s.number(s.Lookup(ctx, ino, name))
+	return in(ctx, t, parent, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
+		if isBackupDir(parent) {
+			return t.lookupBackup(ctx, s, name)
+		}
+		a, err := s.Lookup(ctx, ino, name)
+		if err == nil {
+			err = s.show(ctx, &a)
+		}
+		return a, err
 	})
 }
 
@@ -90,43 +131,12 @@ func (t *Tree) Enter(ctx context.Context, list lcfs.Ino, name string) (a ops.Att
 		return a, 0, err
 	}
 	_, dir := split(list)
-	a, err = s.number(s.GetAttr(ctx, dir))
-	if lcfs.KindOf(err) == lcfs.Stale {
-		err = lcfs.E("find snapshot", lcfs.NotFound, err) // the directory was made later
-	}
-	if err != nil {
+	v := viewed{s, entry{number: s.Number, dir: dir}, t.all}
+	if a, err = v.top(ctx); err != nil {
 		return a, 0, err
 	}
-	id, err := t.views.enter(entry{s.Number, dir})
+	id, err := t.views.enter(v.entry)
 	return a, nodeOf(id, dir), err
-}
-
-// Latest returns a link to a snapshot, and the snapshot's number. It chooses the snapshot numbered
-// was if that still exists, otherwise the newest. Kind NotFound: there is no snapshot.
-func (t *Tree) Latest(ctx context.Context, was uint64) (a ops.Attr, number uint64, err error) {
-	said, err := t.all.known.get(ctx, listAge)
-	if err != nil {
-		return a, 0, err
-	}
-	i := said.find(func(i *Info) bool { return i.Number == was })
-	if i == nil {
-		if said, err = t.all.known.get(ctx, 0); err != nil {
-			return a, 0, err
-		}
-		if len(said.snapshots) == 0 {
-			return a, 0, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot yet")
-		}
-		i = &said.snapshots[len(said.snapshots)-1]
-	}
-	return i.link(), i.Number, nil
-}
-
-// link returns the attributes of the link Latest that points to this snapshot. Each snapshot has
-// its own link inode, because the target of a link never changes.
-func (i *Info) link() ops.Attr {
-	taken := i.Taken.UnixNano()
-	return ops.Attr{Inode: meta.Inode{Ino: nodeOf(slotLatest, lcfs.Ino(i.slot())), Mode: meta.TypeSymlink | 0o777,
-		Nlink: 1, Size: int64(len(i.Name)), Atime: taken, Mtime: taken, Ctime: taken, Btime: taken}}
 }
 
 // GetAttr reads the attributes of a node.
@@ -134,14 +144,23 @@ func (t *Tree) GetAttr(ctx context.Context, node lcfs.Ino) (ops.Attr, error) {
 	switch slot, ino := split(node); slot {
 	case slotList:
 		return t.list(ctx, ino)
-	case slotLatest:
-		s, err := t.all.slot(ctx, uint64(ino))
+	case slotLink:
+		s, kind, err := t.findLink(ctx, ino)
 		if err != nil {
 			return ops.Attr{}, err
 		}
-		return s.link(), nil
+		return s.link(kind), nil
 	}
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (ops.Attr, error) { return s.number(s.GetAttr(ctx, ino)) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
+		if isBackupDir(node) {
+			return s.backupDir(), nil
+		}
+		a, err := s.GetAttr(ctx, ino)
+		if err == nil {
+			err = s.show(ctx, &a)
+		}
+		return a, err
+	})
 }
 
 // list returns the attributes of the directory that lists the snapshots of dir. A user who may read
@@ -162,14 +181,14 @@ func (t *Tree) list(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
 
 // Readlink returns the target of a symbolic link.
 func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
-	if slot, ino := split(node); slot == slotLatest {
-		s, err := t.all.slot(ctx, uint64(ino))
+	if slot, ino := split(node); slot == slotLink {
+		s, kind, err := t.findLink(ctx, ino)
 		if err != nil {
 			return nil, err
 		}
-		return []byte(s.Name), nil
+		return []byte(s.target(kind)), nil
 	}
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) ([]byte, error) { return s.Readlink(ctx, ino) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.Readlink(ctx, ino) })
 }
 
 // Next reads the next page of a directory.
@@ -177,14 +196,18 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 	if IsList(node) {
 		return t.snapshots(ctx, node, w)
 	}
-	_, err := in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (none struct{}, err error) {
+	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
+		if isBackupDir(node) {
+			listBackup(s, w)
+			return none, nil
+		}
 		if err := s.Next(ctx, ino, w); err != nil {
 			return none, err
 		}
 		for i := range w.Page {
-			w.Page[i].Ino = nodeOf(s.slot(), w.Page[i].Ino)
+			w.Page[i].Ino = s.ino(w.Page[i].Ino)
 		}
-		w.Parent = nodeOf(s.slot(), w.Parent)
+		w.Parent = s.ino(w.Parent)
 		return none, nil
 	})
 	return err
@@ -204,9 +227,9 @@ func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCurs
 			Cookie: s.Number + 2})
 	}
 	if len(there) > 0 {
-		latest := there[len(there)-1].link()
+		latest := there[len(there)-1].link(linkToName)
 		w.Page = append(w.Page, metadata.Entry{Name: Latest, Ino: latest.Ino, Type: meta.TypeSymlink >> 12,
-			Cookie: math.MaxInt64})
+			Cookie: lastCookie})
 	}
 	return nil
 }
@@ -214,17 +237,17 @@ func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCurs
 // Present returns the current attributes of the entries of a listing. For a list of snapshots it
 // returns only the inode numbers, because reading every snapshot would take long.
 func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) ([]ops.Attr, error) {
-	if IsList(dir) {
+	if IsList(dir) || isBackupDir(dir) {
 		attrs := make([]ops.Attr, len(part))
 		for i := range part {
 			attrs[i].Ino = part[i].Ino
 		}
 		return attrs, nil
 	}
-	return in(ctx, t, dir, func(s *Snapshot, ino lcfs.Ino) ([]ops.Attr, error) {
+	return in(ctx, t, dir, func(s *viewed, ino lcfs.Ino) ([]ops.Attr, error) {
 		attrs, err := s.Present(ctx, ino, part)
-		for i := range attrs {
-			attrs[i], _ = s.number(attrs[i], nil)
+		for i := 0; i < len(attrs) && err == nil; i++ {
+			err = s.show(ctx, &attrs[i])
 		}
 		return attrs, err
 	})
@@ -237,30 +260,30 @@ func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
 		return t.all.times(ctx)
-	case slot > slots:
+	case slot > slots || isBackupDir(node):
 		return nil, lcfs.E("get attribute", lcfs.NoAttr, nil)
 	}
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) ([]byte, error) { return s.GetXattr(ctx, ino, name) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.GetXattr(ctx, ino, name) })
 }
 
 // ListXattr returns the names of all extended attributes.
 func (t *Tree) ListXattr(ctx context.Context, node lcfs.Ino) ([]string, error) {
-	if slot, _ := split(node); slot > slots {
+	if slot, _ := split(node); slot > slots || isBackupDir(node) {
 		return nil, nil
 	}
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) ([]string, error) { return s.ListXattr(ctx, ino) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]string, error) { return s.ListXattr(ctx, ino) })
 }
 
 // Read reads from a file.
 func (t *Tree) Read(ctx context.Context, node lcfs.Ino, off int64, dst []byte) (int, error) {
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (int, error) {
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (int, error) {
 		return s.Read(ctx, ops.File{Ino: ino}, off, dst)
 	})
 }
 
 // Extents returns the extents of a file that overlap r, and the file's size.
 func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64, err error) {
-	size, err = in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (size int64, err error) {
+	size, err = in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (size int64, err error) {
 		list, size, err = s.files.Extents(ctx, ino, r)
 		return size, err
 	})
@@ -269,5 +292,5 @@ func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list [
 
 // Seek finds the next data or hole at or after off.
 func (t *Tree) Seek(ctx context.Context, node lcfs.Ino, off int64, hole bool) (int64, error) {
-	return in(ctx, t, node, func(s *Snapshot, ino lcfs.Ino) (int64, error) { return s.Seek(ctx, ino, off, hole) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (int64, error) { return s.Seek(ctx, ino, off, hole) })
 }

@@ -21,6 +21,7 @@ type views struct {
 type entry struct {
 	number uint64 // of the snapshot
 	dir    lcfs.Ino
+	backup bool // the view is Backup, and has dir as Latest
 }
 
 type view struct {
@@ -29,7 +30,8 @@ type view struct {
 }
 
 // enter returns the view that begins at a directory, and counts one lookup. If all ids are taken,
-// it returns another view of the same snapshot. Kind Limit: there is no such view either.
+// it returns another view of the same snapshot; a view of Backup cannot be shared. Kind Limit:
+// there is no such view either.
 func (v *views) enter(e entry) (id uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -44,7 +46,7 @@ func (v *views) enter(e entry) (id uint64, err error) {
 		if ok {
 			break
 		}
-		id, ok = other, at.number == e.number
+		id, ok = other, at.number == e.number && !at.backup && !e.backup
 	}
 	if !ok {
 		return 0, lcfs.Errorf("find snapshot", lcfs.Limit, "programs look at too many")
@@ -53,14 +55,14 @@ func (v *views) enter(e entry) (id uint64, err error) {
 	return id, nil
 }
 
-// number returns the snapshot that a view shows, 0 if there is no such view.
-func (v *views) number(id uint64) uint64 {
+// find returns where a view begins, zero if there is no such view.
+func (v *views) find(id uint64) entry {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if at := v.all[id]; at != nil {
-		return at.number
+		return at.entry
 	}
-	return 0
+	return entry{}
 }
 
 // tell counts one lookup of a node in a view.

@@ -25,13 +25,16 @@ func TestViews(t *testing.T) {
 	if _, err := v.enter(entry{number: 3, dir: 1}); lcfs.KindOf(err) != lcfs.Limit {
 		t.Errorf("without room, another snapshot gives %v", err)
 	}
+	if _, err := v.enter(entry{number: 1, dir: 1, backup: true}); lcfs.KindOf(err) != lcfs.Limit {
+		t.Errorf("without room, Backup shares the view of a named snapshot: %v", err)
+	}
 	v.tell(first)
 	v.forget(first, 3)
-	if v.number(first) != 1 {
+	if v.find(first).number != 1 {
 		t.Error("a node is forgotten that the kernel still has")
 	}
 	v.forget(first, 1)
-	if id, err := v.enter(entry{number: 3, dir: 1}); err != nil || id != first || v.number(id) != 3 {
+	if id, err := v.enter(entry{number: 3, dir: 1}); err != nil || id != first || v.find(id).number != 3 {
 		t.Errorf("once there is room, another snapshot is %d, %v", id, err)
 	}
 }

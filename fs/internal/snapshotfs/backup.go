@@ -1,0 +1,80 @@
+package snapshotfs
+
+import (
+	"context"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// Backup is the name of a hidden directory beside the snapshots of a directory. Its subdirectory
+// Latest shows one snapshot, with the same path and inode numbers as every other snapshot there.
+//
+// Programs may get different snapshots under that path, and the kernel unhashes a name when a
+// lookup returns another node. getcwd(2) fails in an unhashed directory, but not below one. So the
+// node of Backup differs between snapshots, and programs work one level further down.
+const Backup = ".backup"
+
+// HasBackup reports whether the name Backup is free. A snapshot with this name takes precedence.
+func (t *Tree) HasBackup(ctx context.Context) bool {
+	said, err := t.all.known.get(ctx, listAge)
+	return err != nil || said.find(func(i *Info) bool { return i.Name == Backup }) == nil
+}
+
+// EnterBackup finds Backup in a directory's list of snapshots. It chooses the snapshot like Latest.
+// It counts one lookup, so the caller must pass the node to the kernel.
+func (t *Tree) EnterBackup(ctx context.Context, list lcfs.Ino, was uint64) (a ops.Attr, node lcfs.Ino, err error) {
+	i, err := t.all.known.sameOrNewest(ctx, was)
+	if err != nil {
+		return a, 0, err
+	}
+	_, dir := split(list)
+	id, err := t.views.enter(entry{number: i.Number, dir: dir, backup: true})
+	return i.backupDir(), nodeOf(id, 0), err
+}
+
+// InBackup returns the number of the snapshot that a node in Backup belongs to, and the list in
+// which that Backup lies. The number is 0 for all other nodes.
+func (t *Tree) InBackup(node lcfs.Ino) (number uint64, list lcfs.Ino) {
+	id, _ := split(node)
+	if e := t.views.find(id); e.backup {
+		return e.number, List(e.dir)
+	}
+	return 0, 0
+}
+
+// RecordTar records that tar has begun to read a snapshot in Backup; see gaps.
+func (t *Tree) RecordTar(ctx context.Context, number uint64) error {
+	s, err := t.all.numbered(ctx, number)
+	if err != nil {
+		return err
+	}
+	t.all.gaps.add(&s.Info)
+	return nil
+}
+
+// backupDir returns the attributes of Backup. The list above it has checked the permissions.
+func (i *Info) backupDir() ops.Attr {
+	return i.attr(meta.Inode{Ino: List(0), Mode: meta.TypeDir | 0o555, Nlink: 3})
+}
+
+// lookupBackup finds a name in Backup itself. The names of snapshots are links there, so that
+// ../NAME works in Latest as it does in every snapshot.
+func (t *Tree) lookupBackup(ctx context.Context, v *viewed, name string) (ops.Attr, error) {
+	if name == Latest {
+		return v.top(ctx)
+	}
+	s, err := t.all.Find(ctx, name)
+	if err != nil {
+		return ops.Attr{}, err
+	}
+	return s.link(linkOutBackup), nil
+}
+
+// listBackup lists Backup itself.
+func listBackup(v *viewed, w *metadata.DirCursor) {
+	*w = metadata.DirCursor{End: true, Parent: List(v.dir),
+		Page: []metadata.Entry{{Name: Latest, Ino: v.ino(v.dir), Type: meta.TypeDir >> 12, Cookie: lastCookie}}}
+}
