@@ -56,10 +56,21 @@ func Fill(t *testing.T, dir string) (free func()) {
 	}
 	return func() {
 		t.Helper()
-		if err := errors.Join(f.Truncate(0), os.Remove(f.Name()), unix.Syncfs(int(f.Fd())), f.Close()); err != nil {
+		if err := errors.Join(f.Truncate(0), os.Remove(f.Name()), syncAll(f), f.Close()); err != nil {
 			t.Fatal(err)
 		}
 	}
+}
+
+// syncAll syncs the filesystem of a file. A nearly full btrfs sometimes accepts a write, and finds
+// no room when it writes the pages back. The next syncfs(2) reports that old failure once, even if
+// fsync has reported it and the file is gone. A second call reports only new failures.
+func syncAll(f *os.File) error {
+	err := unix.Syncfs(int(f.Fd()))
+	if errors.Is(err, unix.ENOSPC) {
+		err = unix.Syncfs(int(f.Fd()))
+	}
+	return err
 }
 
 // Run runs a program, and fails the test if the program fails.
