@@ -2,6 +2,7 @@ package machine
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -11,9 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// bootScript turns the namespaces that it runs in into the machine $2, whose /etc/hosts is $3: the
-// files of the image $1, the machine's changes of them in memory, and systemd as the first process.
-const bootScript = `set -eu
+// assembleScript turns the namespaces that it runs in into the parts of the machine $2 that outlast
+// a reboot: the files of the image $1, the machine's changes of them in memory, and the network. $3
+// is the content of /etc/hosts. The script prints a line, and keeps the namespaces until its stdin
+// ends. It keeps none of the host's mounts, because other tests want to unmount theirs.
+const assembleScript = `set -eu
 umask 022
 mount --make-rprivate /
 hostname "$2"
@@ -21,44 +24,79 @@ cd "$1"
 mount -t tmpfs -o mode=755 tmpfs /mnt
 mkdir /mnt/changed /mnt/work /mnt/root
 mount -t overlay -o lowerdir=.,upperdir=/mnt/changed,workdir=/mnt/work overlay /mnt/root ||
-  { echo "the filesystem of $1 cannot be below an overlay; set XDG_CACHE_HOME to a directory on another one"; exit 1; }
+  { echo "the filesystem of $1 cannot be below an overlay; set XDG_CACHE_HOME to a directory on another one" >&2; exit 1; }
 cd /mnt/root
 echo "$2" >etc/hostname
 printf %s "$3" >etc/hosts
 mount -t proc proc proc
 mount -t sysfs -o ro sysfs sys
-mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs dev
 for device in null zero full random urandom tty fuse; do touch dev/$device; mount --bind /dev/$device dev/$device; done
 ln -s /proc/self/fd dev/fd
 ln -s pts/ptmx dev/ptmx
-mount -t tmpfs -o mode=755 tmpfs run
-mount -t tmpfs tmpfs tmp
 pivot_root . mnt
-umount -l /mnt
+umount -l /mnt /proc
+echo
+read -r`
+
+// assemble returns a process in the namespaces that each boot of a new machine begins with.
+func assemble(t testing.TB, image, name, hosts string) (pid int) {
+	t.Helper()
+	var said bytes.Buffer
+	cmd := exec.Command("bash", "-c", assembleScript, "assemble", image, name, hosts)
+	cmd.Stderr = &said
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true,
+		Cloneflags: unix.CLONE_NEWNS | unix.CLONE_NEWNET | unix.CLONE_NEWUTS}
+	lifeline, err := cmd.StdinPipe()
+	must(t, err)
+	ready, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	if _, err := ready.Read(make([]byte, 1)); err != nil {
+		t.Fatalf("assemble %s: %v\n%s", name, cmd.Wait(), &said)
+	}
+	t.Cleanup(func() {
+		lifeline.Close()
+		_ = cmd.Wait() // read fails at the end of its input
+	})
+	return cmd.Process.Pid
+}
+
+// bootScript mounts the filesystems that are new at each boot, and becomes systemd.
+const bootScript = `set -eu
+umask 022
+mount -t proc proc /proc
+mount -t cgroup2 cgroup2 /sys/fs/cgroup
+mount -t tmpfs -o mode=755 tmpfs /run
+mount -t tmpfs tmpfs /tmp
 mount --make-rshared /
 exec env -i container=lcfs-test PATH=/usr/sbin:/usr/bin /lib/systemd/systemd`
 
-// boot returns the first process of a new machine. With that the kernel ends all others.
-func boot(t testing.TB, image, name, hosts string) (pid int) {
+// boot starts the machine's first process. When that process ends, the kernel ends all others.
+func (m *Machine) boot(t testing.TB) {
 	t.Helper()
-	group := newGroup(t, name)
+	group := newGroup(t, m.Name)
 	var console bytes.Buffer
-	cmd := exec.Command("bash", "-c", bootScript, "boot", image, name, hosts)
+	cmd := exec.Command("nsenter", "--target", fmt.Sprint(m.frame), "--mount", "--net", "--uts",
+		"/usr/bin/unshare", "--mount", "/bin/bash", "-c", "PATH=/usr/sbin:/usr/bin; "+bootScript)
 	cmd.Stdout, cmd.Stderr = &console, &console
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL,
 		UseCgroupFD: true, CgroupFD: int(group.Fd()),
-		Cloneflags: unix.CLONE_NEWNS | unix.CLONE_NEWPID | unix.CLONE_NEWNET | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC |
-			unix.CLONE_NEWCGROUP}
+		Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWIPC | unix.CLONE_NEWCGROUP}
 	must(t, cmd.Start())
+	off := make(chan struct{})
+	go func() {
+		_ = cmd.Wait() // a signal ends the process, also after a poweroff
+		close(off)
+	}()
 	t.Cleanup(func() {
 		_ = cmd.Process.Kill()
-		_ = cmd.Wait() // it was killed
+		<-off
 		if t.Failed() {
-			t.Logf("console of %s:\n%s", name, console.String())
+			t.Logf("console of %s:\n%s", m.Name, console.String())
 		}
 	})
-	return cmd.Process.Pid
+	m.pid, m.off = cmd.Process.Pid, off
 }
 
 // guardScript waits for its stdin to end, and removes the control group $0 as soon as the processes

@@ -7,6 +7,7 @@
 //	})
 //	machines[0].WriteFile(t, "/root/greeting", []byte("hello"))
 //	machines[1].Run(t, "getent hosts a")
+//	machines[1].Reboot(t)
 //
 // A machine is a set of namespaces. It ends with its test, or with the test's process, however that
 // process ends. A machine leaves nothing behind, because the files that it changes are in memory.

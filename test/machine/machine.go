@@ -20,8 +20,10 @@ type Config struct {
 
 // Machine is one machine in the test's network.
 type Machine struct {
-	Name string
-	pid  int // of its systemd
+	Name  string
+	frame int             // the process that keeps its files and its network
+	pid   int             // of its systemd
+	off   <-chan struct{} // closed when that systemd has ended
 }
 
 // Unavailable returns why this host cannot run machines, or "" if it can.
@@ -48,18 +50,44 @@ func Start(t testing.TB, config Config) []*Machine {
 	}
 	var all []*Machine
 	for _, name := range config.Names {
-		all = append(all, &Machine{Name: name, pid: boot(t, image, name, hosts)})
+		all = append(all, &Machine{Name: name, frame: assemble(t, image, name, hosts)})
 	}
 	connect(t, all)
 	for _, m := range all {
-		cluster.Wait(t, m.Name+" to start", func() error {
-			_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.pid))
-			return err
-		})
-		m.Run(t, "systemctl is-system-running --wait")
+		m.boot(t)
+	}
+	for _, m := range all {
+		m.waitForBoot(t)
 	}
 	t.Logf("with the machines, %v", time.Since(started).Round(time.Millisecond))
 	return all
+}
+
+// waitForBoot fails the test unless all units of the machine start.
+func (m *Machine) waitForBoot(t testing.TB) {
+	t.Helper()
+	cluster.Wait(t, m.Name+" to start", func() error {
+		_, err := os.Stat(fmt.Sprintf("/proc/%d/root/run/systemd/private", m.pid))
+		return err
+	})
+	m.Run(t, "systemctl is-system-running --wait")
+}
+
+// Reboot shuts the machine down as 'systemctl poweroff' does, and starts it again with the same
+// files, except /run and /tmp. The test fails if a unit does not start.
+func (m *Machine) Reboot(t testing.TB) {
+	t.Helper()
+	const limit = 5 * time.Minute
+	began := time.Now()
+	said, _ := m.command("systemctl", "poweroff").CombinedOutput() // the shutdown may kill the command
+	select {
+	case <-m.off:
+	case <-time.After(limit):
+		t.Fatalf("%s is still on %v after 'systemctl poweroff': %s", m.Name, limit, said)
+	}
+	t.Logf("%s went off in %v", m.Name, time.Since(began).Round(time.Millisecond))
+	m.boot(t)
+	m.waitForBoot(t)
 }
 
 func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
@@ -74,7 +102,7 @@ func connect(t testing.TB, all []*Machine) {
 			m.ip(t, "link", "add", "name", port, "type", "bridge")
 		} else {
 			port = "eth0"
-			all[0].ip(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", port, "netns", fmt.Sprint(m.pid))
+			all[0].ip(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", port, "netns", fmt.Sprint(m.frame))
 			all[0].ip(t, "link", "set", "dev", m.Name, "master", "switch", "up")
 		}
 		m.ip(t, "link", "set", "dev", "lo", "up")
@@ -86,7 +114,7 @@ func connect(t testing.TB, all []*Machine) {
 // ip calls ip in the network of the machine, and with the processes of this one.
 func (m *Machine) ip(t testing.TB, args ...string) {
 	t.Helper()
-	cmd := exec.Command("nsenter", append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", m.pid), "ip"}, args...)...)
+	cmd := exec.Command("nsenter", append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", m.frame), "ip"}, args...)...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: ip %s: %v\n%s", m.Name, strings.Join(args, " "), err, out)
 	}
