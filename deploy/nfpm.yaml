@@ -18,6 +18,7 @@ contents:
   - {src: /usr/bin/lcfs, dst: /usr/sbin/mount.lcfs, type: symlink}
   - {src: /usr/bin/lcfs, dst: /usr/sbin/mount.fuse.lcfs, type: symlink}
   - {src: /usr/bin/lcfs, dst: /usr/sbin/umount.fuse.lcfs, type: symlink}
+  - {src: /usr/bin/lcfs, dst: /usr/lib/systemd/system-generators/lcfs-fstab-generator, type: symlink}
   - {src: deploy/*.service, dst: /usr/lib/systemd/system/}
   - {src: bin/package/man/, dst: /usr/share/man/man1/}
   - {src: deploy/mount.lcfs.8, dst: /usr/share/man/man8/mount.lcfs.8}
@@ -27,7 +28,8 @@ contents:
   - {src: bin/package/lcfs.zsh, dst: /usr/share/zsh/site-functions/_lcfs, packager: rpm}
   - {src: LICENSE, dst: /usr/share/doc/lcfs/copyright}
   - {src: README.md, dst: /usr/share/doc/lcfs/README.md}
-  - {src: docs/, dst: /usr/share/doc/lcfs/docs/}
+  - {src: CONTRIBUTING.md, dst: /usr/share/doc/lcfs/CONTRIBUTING.md}
+  - {src: docs, dst: /usr/share/doc/lcfs/docs, type: tree}
   - {src: deploy/monitoring/grafana.json, dst: /usr/share/doc/lcfs/monitoring/grafana.json}
   - {src: deploy/monitoring/lcfs.rules.yml, dst: /usr/share/doc/lcfs/monitoring/lcfs.rules.yml}
   - {src: deploy/monitoring/prometheus.yml, dst: /usr/share/doc/lcfs/monitoring/prometheus.yml}

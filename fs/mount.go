@@ -72,7 +72,7 @@ func (m *Mount) Abandon() { _ = m.srv.Detach() }
 
 // Seize removes the mount even if programs use it, and reports whether any did. Their pending and
 // later calls fail. Seize first writes back their dirty memory mappings, for at most patience. Call
-// it once, in a process that is about to exit.
+// it once. The mount's goroutines last until those programs let go, or the process exits.
 func (m *Mount) Seize(patience time.Duration) (used bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()

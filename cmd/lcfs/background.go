@@ -62,7 +62,9 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 	if err := closeCallersFilesOnExec(); err != nil {
 		return fail("start in the background", err, "")
 	}
-	child := exec.Command(self, slices.Insert(slices.Clone(os.Args), flags, options...)[1:]...)
+	scope, mounted := o.orderShutdown(cmd)
+	args := slices.Concat(scope, []string{self}, os.Args[1:flags], options, os.Args[flags:])
+	child := exec.Command(args[0], args[1:]...)
 	child.ExtraFiles, child.Stderr = []*os.File{w}, log
 	if token != "" {
 		child.Stdin = strings.NewReader(token)
@@ -71,7 +73,11 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 		return fail("start in the background", err, "")
 	}
 	w.Close()
-	return o.follow(cmd, child, r, log.Name())
+	if err := o.follow(cmd, child, r, log.Name()); err != nil {
+		return err
+	}
+	mounted()
+	return nil
 }
 
 // closeCallersFilesOnExec keeps child processes from inheriting the files that the caller of this

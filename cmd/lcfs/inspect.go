@@ -21,7 +21,10 @@ func umountCommand() *cobra.Command {
 		Use: "umount MOUNTPOINT", Short: "Flush all pending changes and unmount",
 		Long: `Unmounts, and returns when the servers have all data that programs have written. If no server accepts
 the data, the command fails within 30 s and says which changes are missing. The process behind the mount then keeps
-trying for five minutes.`,
+trying for five minutes.
+
+A container or a bind mount may have a copy of the mount. The command names these copies, and the process serves them
+until they are gone.`,
 		Example: "  lcfs umount /mnt/data", Args: exactly(1, "one MOUNTPOINT"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if daemon.RemoveDead(cmd.Context(), args[0]) {
@@ -36,7 +39,8 @@ trying for five minutes.`,
 			if q.Path != "" {
 				return fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
-			err = post(cmd.Context(), p, "umount", q, nil)
+			var copies []daemon.Copy
+			err = post(cmd.Context(), p, "umount", q, &copies)
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
 					"find it with 'fuser -vm "+args[0]+"'")
@@ -47,6 +51,7 @@ trying for five minutes.`,
 			if err != nil {
 				return fail("unmount "+args[0], err, "")
 			}
+			reportCopies(cmd.ErrOrStderr(), args[0], copies)
 			p.WaitIfEnding(cmd.Context())
 			return nil
 		},

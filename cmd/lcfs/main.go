@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"slices"
 	"syscall"
 
@@ -14,6 +15,9 @@ import (
 func main() {
 	withoutCoreDumps()
 	limitMemory()
+	if filepath.Base(os.Args[0]) == generatorName {
+		os.Exit(report(os.Stderr, runGenerator(os.Args[1:])))
+	}
 	exit := asHelper()
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) { // nohup

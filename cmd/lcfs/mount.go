@@ -40,6 +40,7 @@ type mountOptions struct {
 	foreground bool
 	sloppy     bool              // ignore unknown options
 	fake       bool              // only check that the mount would work
+	netdev     bool              // -o has _netdev
 	remount    bool              // change the options of an existing mount
 	given      map[string]string // settings that came with -o, as they were written
 	readyFD    int

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"slices"
@@ -27,4 +28,21 @@ func silent(path, mount string) error {
 	}
 	return fail(path, errors.New("the process behind "+mount+" does not answer"),
 		"see its log; if it has died, 'lcfs umount "+mount+"' removes the dead mount")
+}
+
+// reportCopies names the copies that keep a mount's process alive after the unmount at path.
+func reportCopies(w io.Writer, path string, copies []daemon.Copy) {
+	if len(copies) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "lcfs: %s is unmounted, and the servers have all data. The files stay in use elsewhere, "+
+		"and the mount's process runs until these copies of the mount are gone:\n", path)
+	for _, c := range copies {
+		if c.PID == 0 {
+			fmt.Fprintf(w, "  %q, a bind mount: unmount it, too\n", c.Point)
+		} else {
+			fmt.Fprintf(w, "  %q in the mount namespace of process %d (%q): stop that container or program\n",
+				c.Point, c.PID, c.Program)
+		}
+	}
 }

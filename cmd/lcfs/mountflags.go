@@ -55,7 +55,7 @@ func (t *tableOptions) Type() string { return "LIST" }
 
 // forOthers lists the options that lcfs ignores: they are meant for mount(8), systemd and other
 // readers of /etc/fstab. default_permissions is always on.
-var forOthers = []string{"", "defaults", "auto", "noauto", "nofail", "_netdev", "user", "nouser", "users", "nousers",
+var forOthers = []string{"", "defaults", "auto", "noauto", "nofail", "user", "nouser", "users", "nousers",
 	"owner", "noowner", "group", "nogroup", "comment", "uhelper", "helper", "loud", "silent", "mand", "nomand",
 	"iversion", "noiversion", "default_permissions"}
 
@@ -65,6 +65,8 @@ func (t *tableOptions) Set(list string) error {
 		name, value, valued := strings.Cut(option, "=")
 		f := t.cmd.Flags().Lookup(strings.ReplaceAll(name, "_", "-"))
 		switch {
+		case option == "_netdev":
+			t.o.netdev = true
 		case slices.Contains(forOthers, name), strings.HasPrefix(strings.ToLower(name), "x-"):
 		case option == "ro", option == "rw":
 			t.o.show.ReadOnly = option == "ro"

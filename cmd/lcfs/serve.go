@@ -46,13 +46,15 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 		}
 	}
 	o.shown = fs.NewMetrics()
-	s, err := o.startOnceThere(cmd.Context(), log, manager, say)
+	s, err := o.startOrHold(cmd.Context(), log, manager, say)
+	if errors.Is(err, errReleased) {
+		return nil
+	}
 	if errors.Is(err, errAttached) {
 		say("mounted at %s by the process that uses %s already", o.point, o.dataDir)
 		if o.starter != nil {
 			fmt.Fprintln(o.starter, readyLine)
 		}
-		manager.ready("mounted at " + o.point + " by another process")
 		return nil
 	}
 	if err != nil {

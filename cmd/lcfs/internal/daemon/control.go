@@ -85,7 +85,9 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 		}
 		return nil, s.attach(ctx, q.Mount, *q.Show)
 	})
-	on("umount", func(_ context.Context, q Request) (any, error) { return nil, s.unmount(q.Mount) })
+	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q.Mount) })
+	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q.Mount) })
+	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.release(q.Mount) })
 	for name, call := range calls {
 		on(name, func(ctx context.Context, q Request) (any, error) {
 			m, err := s.at(q.Mount)

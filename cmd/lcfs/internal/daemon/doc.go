@@ -13,6 +13,8 @@
 //   - A process that is ending accepts no mount. A command that is refused, or gets no answer, asks
 //     again until the data directory is free. life.go has the rules, and TestLife tries all orders
 //     of events.
+//   - A service whose mount is made by this process holds the mount with a request (hold.go). The
+//     mount and that service end together.
 //   - Only this user gets an answer at the control socket (socket.go).
 //   - Requests and answers only gain fields, because processes of different releases talk to each
 //     other.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -20,6 +22,7 @@ type mount struct {
 	how    Showing
 	volume *fs.Volume
 	kernel *fs.Mount
+	seized sync.Once
 	gone   chan struct{} // closed when the final flush has ended
 	err    error         // valid once gone is closed
 }
@@ -156,9 +159,11 @@ func (s *Server) follow(n int, m *mount) {
 
 // seize takes a mount away from the programs that use it.
 func (s *Server) seize(m *mount) {
-	if m.kernel.Seize(seizeLimit) {
-		s.log.Warn("programs still used the mount; they get errors from now on", "mount", m.point)
-	}
+	m.seized.Do(func() {
+		if m.kernel.Seize(seizeLimit) {
+			s.log.Warn("programs still used the mount; they get errors from now on", "mount", m.point)
+		}
+	})
 }
 
 // at returns the newest mount at point. Programs may still use older, detached mounts there.
@@ -175,14 +180,17 @@ func (s *Server) at(point string) (*mount, error) {
 
 // unmount returns when everything is flushed, or when the servers have been unreachable for
 // silenceLimit. In that case the process keeps trying.
-func (s *Server) unmount(point string) error {
+//
+// The kernel releases a filesystem only with its last mount. If copies of the mount remain, unmount
+// syncs the volume and returns them. The process goes on serving the copies.
+func (s *Server) unmount(ctx context.Context, point string) ([]Copy, error) {
 	m, err := s.at(point)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := m.kernel.Unmount(); err != nil {
-		return err
-	}
+	unmounted, synced := make(chan error, 1), make(chan error, 1)
+	go func() { unmounted <- m.kernel.Unmount() }()
+	var copies []Copy
 	began := time.Now()
 	answered := began
 	tick := time.NewTicker(time.Second)
@@ -190,15 +198,36 @@ func (s *Server) unmount(point string) error {
 	for {
 		select {
 		case <-m.gone:
-			return m.err
+			return nil, m.err
+		case err := <-unmounted:
+			if err != nil {
+				return nil, err
+			}
+			synced = nil // no copy is left, so the final flush decides
+		case err := <-synced:
+			return copies, err
 		case now := <-tick.C:
+			if copies == nil && synced != nil && now.Sub(began) > copyLimit {
+				if copies = m.copiesLeft(); copies != nil {
+					go func(done chan<- error) { done <- m.volume.Sync(ctx) }(synced)
+				}
+			}
 			if err = m.volume.CutOff(); err == nil {
 				answered = now
 			} else if now.Sub(answered) > silenceLimit {
-				return lcfs.Errorf("unmount", lcfs.Unavailable, "%w: process %d tries until %s, "+
+				return copies, lcfs.Errorf("unmount", lcfs.Unavailable, "%w: process %d tries until %s, "+
 					"and then gives these changes up, as it does after 'kill %d'", errors.Unwrap(err), os.Getpid(),
 					began.Add(flushLimit).Format("15:04:05"), os.Getpid())
 			}
 		}
 	}
+}
+
+// copiesLeft lists the copies of a mount that has left its own mount point, and nil before that.
+func (m *mount) copiesLeft() []Copy {
+	copies := findCopies(m.kernel.Device())
+	if slices.Contains(copies, Copy{Point: m.point}) {
+		return nil
+	}
+	return copies
 }

@@ -17,25 +17,30 @@ import (
 // place is an entry of the kernel's mount table. The device distinguishes successive mounts at the
 // same point.
 type place struct {
-	point, device, kind string
-	options             string // of the filesystem; user_id is the user who mounted it
+	id, point, device string
+	kind, source      string
+	options           string // of the filesystem; user_id is the user who mounted it
 }
 
-// places lists the mounts of one filesystem type, or all mounts if kind is "". It reads fields 5, 3
-// and, after "-", 1 and 3 of /proc/self/mountinfo, proc(5). A mount comes after the mount that it
-// covers.
-func places(kind string) []place {
-	b, err := os.ReadFile("/proc/self/mountinfo")
+// places lists the mounts of one filesystem type, or all mounts if kind is "". A mount comes after
+// the mount that it covers.
+func places(kind string) []place { return placesOf("/proc/self", kind) }
+
+// placesOf is places for the process with this directory in /proc. It reads fields 1, 5, 3 and,
+// after "-", 1 to 3 of mountinfo, proc(5).
+func placesOf(process, kind string) []place {
+	b, err := os.ReadFile(process + "/mountinfo")
 	if err != nil {
 		return nil
 	}
 	var list []place
-	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+	unescape := strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`, `\043`, "#")
 	for line := range strings.Lines(string(b)) {
 		where, source, _ := strings.Cut(line, " - ")
 		if f := strings.Fields(where); len(f) > 4 && (kind == "" || strings.HasPrefix(source, kind+" ")) {
 			of := strings.Fields(source)
-			list = append(list, place{unescape.Replace(f[4]), f[2], of[0], of[len(of)-1]})
+			list = append(list, place{f[0], unescape.Replace(f[4]), f[2], of[0], unescape.Replace(of[1]),
+				of[len(of)-1]})
 		}
 	}
 	return list
@@ -52,6 +57,16 @@ func Mounted(dir string) bool {
 // Automounted reports whether dir is an autofs mount point, whose first access triggers a mount.
 func Automounted(dir string) bool {
 	return slices.ContainsFunc(places(automount), func(m place) bool { return m.point == dir })
+}
+
+// Source returns the source of the lcfs mount at point, as in /proc/mounts.
+func Source(point string) (source string) {
+	for _, m := range places("fuse.lcfs") {
+		if m.point == point {
+			source = m.source
+		}
+	}
+	return source
 }
 
 // Places lists the lcfs mount points of all users.

@@ -19,6 +19,8 @@ const (
 	flushLimit = 5 * time.Minute
 	// how long an unmount waits while no server can be reached
 	silenceLimit = 20 * time.Second
+	// how long an unmount waits for copies of the mount to go, as those of a short command do
+	copyLimit = 2500 * time.Millisecond
 	// replaces flushLimit once the process is told to stop, because service managers and shutdowns
 	// kill slow processes
 	stopLimit = 40 * time.Second

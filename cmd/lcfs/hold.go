@@ -1,0 +1,55 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/pkg/lcfs"
+)
+
+// errReleased means that a service's mount has ended in another process, and the service is done.
+var errReleased = errors.New("the mount has ended")
+
+// startOrHold calls startOnceThere. If another process makes the mount, a service must stay alive
+// all the same, because systemd takes the end of the process for the end of the mount. So the
+// service holds that mount, and mounts again when the other process stops or dies.
+func (o *mountOptions) startOrHold(ctx context.Context, log *slog.Logger, manager *serviceManager,
+	say func(string, ...any)) (*daemon.Server, error) {
+	s, err := o.startOnceThere(ctx, log, manager, say)
+	for manager != nil && errors.Is(err, errAttached) {
+		say("mounted at %s by the process that uses %s already", o.point, o.dataDir)
+		manager.ready("mounted at " + o.point + " by another process")
+		if err := o.hold(ctx); err != nil {
+			return nil, err
+		}
+		say("the process that used %s has ended: mounting again", o.dataDir)
+		daemon.RemoveDead(ctx, o.point)
+		if s, err = o.startOnceThere(ctx, log, manager, say); err != nil && ctx.Err() != nil {
+			return nil, errReleased // systemd stops both services
+		}
+	}
+	return s, err
+}
+
+// hold waits while another process serves the mount. It returns nil if that process has ended, and
+// errReleased after an unmount. When ctx ends, hold has the mount removed and flushed.
+func (o *mountOptions) hold(ctx context.Context) error {
+	owner, q := daemon.Owner(context.WithoutCancel(ctx), o.dataDir), daemon.Request{Mount: o.point}
+	if owner == nil {
+		return nil
+	}
+	var stopped bool
+	err := owner.Call(ctx, "hold", q, &stopped)
+	if ctx.Err() != nil {
+		stopped, err = false, owner.Call(context.WithoutCancel(ctx), "release", q, nil)
+	}
+	switch gone := errors.Is(err, daemon.ErrNoAnswer) || lcfs.KindOf(err) == lcfs.NotFound; {
+	case ctx.Err() == nil && (stopped || gone):
+		return nil
+	case err == nil, gone, errors.Is(err, daemon.ErrOlder): // an older process keeps the mount until an unmount
+		return errReleased
+	}
+	return fail("unmount "+o.point, err, "")
+}

@@ -1,0 +1,39 @@
+package daemon
+
+import "context"
+
+// hold ties the mount at point to a request of the service that has asked for the mount. It returns
+// when the mount is over, and reports whether this process was told to stop. If the request ends
+// first, the service has stopped or died, and hold removes the mount.
+func (s *Server) hold(ctx context.Context, point string) (stopped bool, err error) {
+	m, err := s.at(point)
+	if err != nil {
+		return false, err
+	}
+	select {
+	case <-m.gone:
+	case <-ctx.Done():
+		s.seize(m)
+	}
+	return s.told.Err() != nil, nil
+}
+
+// release removes the mount at point even if programs use it, and returns when every mount that was
+// there is flushed.
+func (s *Server) release(point string) (err error) {
+	var all []*mount
+	s.mu.Lock()
+	for _, m := range s.mounts {
+		if m.point == point {
+			all = append(all, m)
+		}
+	}
+	s.mu.Unlock()
+	for _, m := range all {
+		s.seize(m)
+		if <-m.gone; m.err != nil {
+			err = m.err
+		}
+	}
+	return err
+}
