@@ -41,6 +41,9 @@ type Config struct {
 	Patience    time.Duration  // wait after which a disk counts as hanging; 0 = 30 seconds
 	Network     client.Network // zero = TCP
 	Log         *slog.Logger   // nil = no log
+	// KeptOut, if not nil, is called when the leader begins to refuse this server because another
+	// process with its identity serves, and with nil when the leader accepts this server again.
+	KeptOut func(why error)
 	// Fault has the points chunkserver.append, .forwarded, .receipt, .read, and those of the store.
 	Fault *fault.Set
 }

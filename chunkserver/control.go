@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/reach"
 	"lcfs/internal/status"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -40,7 +41,7 @@ func (s *Server) control(ctx context.Context) (err error) {
 	if len(s.masters.Addrs()) == 0 {
 		s.log.Error("no master is known: give the address of one")
 	}
-	var rival duplicateDetector
+	rival := rivalry{s: s}
 	var leave removalNotices
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
 		c := &controlStream{s: s, reports: make(chan *wire.Report, 16), orders: make(chan *wire.Order, maxOrders),
@@ -48,6 +49,7 @@ func (s *Server) control(ctx context.Context) (err error) {
 		c.attached = func(a *wire.Attached) {
 			s.masters.SetAddrs(a.Masters)
 			master.Leads()
+			rival.accepted()
 			s.noteMasters(a.Masters)
 			g.join(a)
 		}
@@ -60,18 +62,10 @@ func (s *Server) control(ctx context.Context) (err error) {
 			err = lcfs.E("run chunkserver", lcfs.Unauthenticated, fmt.Errorf("%s %w", s.id, ErrLeft))
 			return false
 		}
-		if rest := rival.pause(c, ended); rest > 0 {
-			s.log.Error(
-				"another server with this identity is running, 'lcfs status' shows where; one of them is a copy: stop it and empty its disk",
-				"server", s.id, "addr", s.Addr(), "pause", rest)
-			select {
-			case <-time.After(rest):
-			case <-ctx.Done():
-			}
-		}
+		rival.giveWay(ctx, c, ended)
 		return true
 	}, func(rounds int) time.Duration {
-		if rounds == roundsToWarn {
+		if rounds == roundsToWarn && !rival.keptOut {
 			s.log.Warn(
 				"no master accepts this chunkserver; if the masters have moved, start it once with --master HOST:PORT",
 				"masters", s.masters.Addrs())
@@ -117,7 +111,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 	master.Reached()
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost()}
+		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
 	hello.Position = &wire.LogPosition{}
@@ -212,7 +206,8 @@ func (c *controlStream) usage() *wire.Usage {
 	u := c.s.store.Usage()
 	out := &wire.Usage{Capacity: uint64(u.Capacity), Used: uint64(u.Used), Free: uint64(u.Free),
 		Chunks:      uint64(u.Chunks),
-		FailedDisks: uint32(len(u.Sick)), Disks: uint32(len(u.Disks)), Resting: uint64(u.Resting)}
+		FailedDisks: uint32(len(u.Sick)), Disks: uint32(len(u.Disks)), Resting: uint64(u.Resting),
+		Unreached: c.s.prober.Unreached()}
 	for _, d := range u.Sick {
 		out.Sick = append(out.Sick, &wire.SickDisk{Dir: d.Dir, Why: d.Why, Failed: d.Failed})
 	}
@@ -283,6 +278,7 @@ func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
 			}
 		}
 		c.s.keysOnce.Do(func() { close(c.s.keyed) })
+		c.s.prober.Probe(reach.ShortestRound)
 		return nil
 	case *wire.Order_Distrust:
 		c.s.store.Distrust()
@@ -290,6 +286,7 @@ func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
 	case *wire.Order_Peers:
 		c.s.told = b.Peers.Told()
 		c.s.peers.SetServers(b.Peers)
+		c.s.prober.SetServers(b.Peers)
 		return nil
 	case *wire.Order_Copy:
 		queue = c.copies

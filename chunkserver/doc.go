@@ -11,5 +11,6 @@
 //
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that
 // carry out orders. Another goroutine scrubs the replicas (scrub.go). Run ends all goroutines, and
-// closes the store last.
+// closes the store last. At each heartbeat of the leader, the server probes the ports of a few
+// peers (package reach).
 package chunkserver

@@ -1,6 +1,7 @@
 package chunkserver
 
 import (
+	"context"
 	"errors"
 	"io"
 	"time"
@@ -9,7 +10,54 @@ import (
 const (
 	manyLosses        = 3                // lost streams in a row that indicate a duplicate
 	longestRivalPause = 30 * time.Second // the pause doubles from one second up to this
+	// A refused server disturbs nothing when it tries again, and so stays in the leader's status.
+	refusedPause = 3 * time.Second
 )
+
+// rivalry makes this server give way to another process with its identity. Only the control loop
+// uses it.
+type rivalry struct {
+	s        *Server
+	detector duplicateDetector
+	keptOut  bool // the leader has refused this server, and not accepted it since
+}
+
+// giveWay records the end of a stream, and pauses if another process has this server's identity.
+func (r *rivalry) giveWay(ctx context.Context, c *controlStream, ended error) {
+	const advice = "another server with this identity is running, 'lcfs status' shows where; " +
+		"one of them is a copy: stop it and empty its disk"
+	s, rest := r.s, r.detector.pause(c, ended)
+	switch {
+	case c.refused:
+		if rest = min(rest, refusedPause); !r.keptOut {
+			r.keptOut = true
+			s.log.Error(advice, "server", s.id, "addr", s.Addr(), "err", ended)
+			r.tell(ended)
+		}
+	case rest > 0: // an older leader lets the two take turns
+		s.log.Error(advice, "server", s.id, "addr", s.Addr(), "pause", rest)
+	}
+	if rest > 0 {
+		select {
+		case <-time.After(rest):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// accepted records that the leader has accepted this server.
+func (r *rivalry) accepted() {
+	if r.keptOut {
+		r.keptOut = false
+		r.tell(nil)
+	}
+}
+
+func (r *rivalry) tell(why error) {
+	if r.s.cfg.KeptOut != nil {
+		r.s.cfg.KeptOut(why)
+	}
+}
 
 // duplicateDetector detects that a server's disk has been copied and that both servers run. The
 // leader then refuses one server, or keeps ending one server's stream in favour of the other's.

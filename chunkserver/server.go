@@ -5,12 +5,14 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/reach"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -37,6 +39,8 @@ type Server struct {
 	store    *store.Store
 	keys     *pki.ServerKeys
 	peers    *client.Data
+	prober   *reach.Prober
+	process  uint64             // random, never 0: tells this process from one that runs on a copy of the disks
 	told     *wire.KnownServers // the last list of peers; only control uses it
 	buffers  *buf.Pool
 	listener net.Listener
@@ -128,9 +132,12 @@ func start(c Config, identity *pki.Identity) (*Server, error) {
 		st.Close()
 		return nil, lcfs.E("listen", lcfs.Invalid, err)
 	}
+	prober := reach.New(id, c.Network.Dial)
 	s := &Server{
 		cfg: c, identity: identity, id: id, log: c.Log, store: st, listener: l, keys: pki.NewServerKeys(id),
-		peers:   client.NewData(client.Config{CID: identity.CID, Zone: c.Zone, Log: c.Log, Network: c.Network}),
+		peers: client.NewData(client.Config{CID: identity.CID, Zone: c.Zone, Log: c.Log, Network: c.Network,
+			DialFailed: prober.Doubt}),
+		prober: prober, process: rand.Uint64() | 1,
 		buffers: buf.New(c.MemoryLimit), strange: pki.NewStrangers(maxStrangers, wire.HelloTimeout),
 		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), took: newTook(), told: &wire.KnownServers{},
 		slots: make(chan struct{}, c.Connections), keyed: make(chan struct{}), conns: map[net.Conn]pki.Ticket{},
@@ -160,6 +167,7 @@ func (s *Server) close() {
 	s.mu.Unlock()
 	s.store.Stop()
 	s.running.Wait()
+	s.prober.Close()
 	s.peers.Close()
 	s.store.Close()
 }

@@ -18,6 +18,7 @@ import (
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/reach"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -66,6 +67,7 @@ type Volume struct {
 	cfg     Config
 	session *session.Session
 	servers *client.Data
+	prober  *reach.Prober
 	chunks  chunks
 	names   *metadata.DB
 	data    *filedata.Data
@@ -126,13 +128,15 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 		defer cancel()
 		ctx = look
 	}
-	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network})
+	v.prober = reach.New("", cfg.Network.Dial)
+	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
+		DialFailed: v.prober.Doubt})
 	s, err := session.Open(ctx, session.Config{Masters: cfg.Masters, Mount: cfg.Name, Host: cfg.Host,
 		ReadOnly: cfg.ReadOnly, Events: sessionEvents{v}, Log: cfg.Log, Clock: cfg.Clock, LockDir: cfg.Remains,
 		Claim: func(sid lcfs.SessionID) (member, proof []byte) {
 			return cfg.Keys.Sign(keys.Claim{CID: cfg.Identity.CID, Session: sid, Machine: cfg.Identity.ID})
 		},
-		Flush: v.flush, Tally: &v.tally, Fault: cfg.Fault,
+		Flush: v.flush, Prober: v.prober, Tally: &v.tally, Fault: cfg.Fault,
 		RecallLocks: func(file locks.File) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -142,6 +146,7 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 		},
 		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)})
 	if err != nil {
+		v.prober.Close()
 		v.servers.Close()
 		return nil, errors.Join(v.why(), err)
 	}
@@ -289,6 +294,7 @@ func (v *Volume) end(ctx context.Context) error {
 	case <-kept:
 	case <-ctx.Done():
 	}
+	v.prober.Close()
 	v.servers.Close()
 	return err
 }

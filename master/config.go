@@ -56,6 +56,10 @@ type Config struct {
 	// CatchUp is how long a new master must keep up with the log before it votes; 0 = 10 s.
 	CatchUp time.Duration
 
+	// KeptOut, if not nil, is called when this master stops taking part, or does not begin to,
+	// because another process runs on a copy of its directory or on the original.
+	KeptOut func(why error)
+
 	now       func() time.Time // the clock by which credentials expire; nil = time.Now
 	heartbeat time.Duration    // consensus.Config.Heartbeat; for tests
 

@@ -85,10 +85,10 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 func (l *leader) createParts() (err error) {
 	m := l.m
 	l.servers = chunkservers.New(chunkservers.Config{Term: l.term, Network: m.cfg.Network, Gossip: m.gossip.addr,
-		Copied: &m.self.Copied})
+		Copied: &m.self.Copied, Private: m.cfg.Private})
 	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied)
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
-		CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
+		Ports: l.servers, CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})
 	if err != nil {
 		l.servers.Close()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"math/rand/v2"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -28,16 +29,17 @@ const fatalTimeout = 5 * time.Second // for an orderly stop after a fatal error
 
 // Master is a running master. It is safe for concurrent use.
 type Master struct {
-	cfg       Config
-	log       *slog.Logger
-	self      *local.Master
-	gate      *access.Gate
-	authority *access.Authority
-	metrics   *report.Metrics
-	web       *report.Web
-	gossip    gossip
-	parting   parting
-	inside    *inside.Server // for mounts and chunkservers in this process
+	cfg         Config
+	log         *slog.Logger
+	self        *local.Master
+	gate        *access.Gate
+	authority   *access.Authority
+	metrics     *report.Metrics
+	web         *report.Web
+	gossip      gossip
+	parting     parting
+	duplication duplication
+	inside      *inside.Server // for mounts and chunkservers in this process
 
 	streams  sync.WaitGroup // goroutines that serve streams; they end after the gRPC server
 	election election
@@ -50,7 +52,8 @@ type Master struct {
 
 // Run runs the master whose data is in c.Dir until ctx ends or a fatal error occurs, and returns
 // that error. It calls ready, which may be nil, once the master serves. A master whose state has
-// parted from the others' starts again as a new Master, without another call of ready.
+// parted from the others' starts again as a new Master, without another call of ready. A
+// master that finds itself to be a duplicate calls c.KeptOut, and waits for the end of ctx.
 //
 // Kinds: NotFound if the directory holds no master; Busy, VersionMismatch, Corrupt; NotPermitted if
 // c.Private is set and the cluster has other servers.
@@ -78,9 +81,9 @@ func Run(ctx context.Context, c Config, ready func(*Master)) error {
 
 func newMaster(c Config, dir *datadir.Dir) *Master {
 	m := &Master{cfg: c, log: c.logger(), serving: make(chan struct{})}
-	m.parting.m = m
+	m.parting.m, m.duplication.m = m, m
 	m.self = &local.Master{ID: lcfs.ServerID(dir.Identity.ID), Dir: dir, Network: c.Network, Log: m.log,
-		Private: c.Private, Parted: m.parting.describe}
+		Process: rand.Uint64(), Private: c.Private, Parted: m.parting.describe}
 	m.gate = access.NewGate(m.self, func() bool { return m.leading.Load() != nil })
 	m.authority = access.NewAuthority(m.self, m.gate, c.CertificateLife)
 	m.metrics = report.NewMetrics(m.self, c.Version, func() *report.Reporter {
@@ -95,7 +98,13 @@ func newMaster(c Config, dir *datadir.Dir) *Master {
 func runOnce(ctx context.Context, cancel func(error), c Config, dir *datadir.Dir, ready func(*Master)) (err error) {
 	m := newMaster(c, dir)
 	done := make(chan error, 1)
-	go func() { done <- m.run(ctx, cancel, ready) }()
+	go func() {
+		err := m.run(ctx, cancel, ready)
+		if err == nil && m.duplication.original.Load() != nil {
+			m.duplication.standBy(ctx)
+		}
+		done <- err
+	}()
 	select {
 	case err = <-done:
 	case <-ctx.Done():
@@ -152,6 +161,9 @@ func (m *Master) run(ctx context.Context, fatal func(error), ready func(*Master)
 	}
 	if err := m.checkPrivate(); err != nil {
 		return errors.Join(err, forRaft.Close())
+	}
+	if m.duplication.askIfMoved(ctx) {
+		return forRaft.Close()
 	}
 	stream := &raftStream{Listener: forRaft, m: m}
 	m.self.Node, err = consensus.Open(consensus.Config{ID: m.self.ID, Dir: m.self.Dir.File(datadir.LogDir),

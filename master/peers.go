@@ -111,6 +111,9 @@ func (m *Master) registerAt(ctx context.Context, addr string) error {
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
+	if err := m.duplication.askOn(ctx, conn); err != nil {
+		return err
+	}
 	_, err = wire.NewEnrolmentClient(conn).Enrol(ctx, &wire.EnrolRequest{Role: uint32(lcfs.RoleMaster),
 		Host: status.ThisHost(), Id: string(m.self.ID), Addr: m.self.Addr, RaftId: m.self.Node.Peer()})
 	return wire.FromStatus(err)

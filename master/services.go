@@ -48,6 +48,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
+	m.duplication.end = cancel
 	running.Go(func() { _ = server.Serve(listener) })
 	running.Go(func() { _ = door.Serve(forEnrol) })
 	running.Go(func() { m.serveLanes(ctx, forLanes) })
@@ -59,6 +60,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	running.Go(func() { m.gate.Watch(ctx) })
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
 	running.Go(func() { m.parting.watch(ctx, cancel) })
+	running.Go(func() { m.duplication.watch(ctx) })
 	running.Go(func() {
 		select {
 		case <-m.serving:

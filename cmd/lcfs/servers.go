@@ -117,6 +117,7 @@ func runMaster(ctx context.Context, c master.Config, first bool) error {
 	manager := managerOf()
 	manager.endsWith(ctx, "ending")
 	ready := manager.readySoon(ctx, "not serving yet: most masters have to run, and this one has to be a member")
+	c.KeptOut = func(why error) { sayKeptOut(ready, why) }
 	return beginMaster(c).explain(master.Run(ctx, c, func(m *master.Master) {
 		if first {
 			welcome(os.Stderr, m, c.Dir)
@@ -124,6 +125,13 @@ func runMaster(ctx context.Context, c master.Config, first bool) error {
 		fmt.Fprintln(os.Stderr, "ready")
 		ready("serving at " + c.Listen)
 	}))
+}
+
+// sayKeptOut ends the start of a server whose identity another process has, so that neither a
+// script nor the service manager waits for it.
+func sayKeptOut(ready func(status string), why error) {
+	fmt.Fprintln(os.Stderr, "ready, but not serving:", plain(reason(why)))
+	ready("not serving: " + plain(reason(why)))
 }
 
 func welcome(w io.Writer, m *master.Master, dir string) {
@@ -223,9 +231,17 @@ func runChunkserver(ctx context.Context, c chunkserver.Config) error {
 	manager := managerOf()
 	manager.endsWith(ctx, "ending")
 	ready := manager.readySoon(ctx, "not serving yet: no master has accepted this chunkserver")
+	serving := "serving " + strings.Join(c.Disks, ", ")
+	c.KeptOut = func(why error) {
+		if why == nil {
+			ready(serving)
+		} else {
+			sayKeptOut(ready, why)
+		}
+	}
 	err := chunkserver.Run(ctx, c, func(*chunkserver.Server) {
 		fmt.Fprintln(os.Stderr, "ready")
-		ready("serving " + strings.Join(c.Disks, ", "))
+		ready(serving)
 	})
 	if errors.Is(err, pki.ErrEnded) {
 		return fail("start chunkserver", err,

@@ -41,6 +41,24 @@ groups:
           description: >-
             Its copies are made anew elsewhere. Start it again, or take it out for good with 'lcfs drain {{ $labels.server }}'.
 
+      - alert: LcfsPortClosed
+        expr: sum by (server, port) (max by (server, port, kind) (lcfs_cluster_server_unreached_by)) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} servers or mounts cannot connect to port {{ $labels.port }} of {{ $labels.server }}"
+          description: >-
+            The chunkserver runs, but programs may wait for it. 'lcfs status' names the machines. Open the port in the firewalls between
+            them.
+
+      - alert: LcfsServerRunsTwice
+        expr: max by (server, role) (lcfs_cluster_server_duplicate) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.server }} runs twice"
+          description: Its directory was copied to another machine. 'lcfs status' names both machines. Stop the copy.
+
       - alert: LcfsDiskFailed
         expr: max by (server) (lcfs_cluster_server_failed_disks) > 0
         for: 15m

@@ -38,6 +38,34 @@ tests:
           - { labels: '{alertname="LcfsServerDown"}', value: 1 }
           - { labels: '{alertname="LcfsCopiesStandStill"}', value: 1 }
 
+  - name: a closed port and a copied server; another port is closed for a minute only
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_server_unreached_by{instance="a",server="chunkserver-3",port="9410",kind="servers"}', values: "0 3x9 0x9" }
+      - { series: 'lcfs_cluster_server_unreached_by{instance="a",server="chunkserver-3",port="9410",kind="mounts"}', values: "0 1x9 0x9" }
+      - { series: 'lcfs_cluster_server_unreached_by{instance="a",server="chunkserver-2",port="9410",kind="mounts"}', values: "0x4 1 0x14" }
+      - { series: 'lcfs_cluster_server_duplicate{instance="a",server="master-2",role="master"}', values: "0 1x9 0x9" }
+      - { series: 'lcfs_cluster_server_duplicate{instance="a",server="master-3",role="master"}', values: "0x20" }
+    alert_rule_test:
+      - alertname: LcfsPortClosed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, server: chunkserver-3, port: "9410" }
+            exp_annotations:
+              summary: 4 servers or mounts cannot connect to port 9410 of chunkserver-3
+              description: >-
+                The chunkserver runs, but programs may wait for it. 'lcfs status' names the machines. Open the port in the firewalls
+                between them.
+      - alertname: LcfsServerRunsTwice
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, server: master-2, role: master }
+            exp_annotations:
+              summary: master-2 runs twice
+              description: Its directory was copied to another machine. 'lcfs status' names both machines. Stop the copy.
+      - { alertname: LcfsPortClosed, eval_time: 15m }
+      - { alertname: LcfsServerRunsTwice, eval_time: 15m }
+
   - name: no master at all
     interval: 1m
     input_series:

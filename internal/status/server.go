@@ -10,12 +10,13 @@ import (
 
 // Master is the condition of one master.
 type Master struct {
-	ID     lcfs.ServerID `json:"id"`
-	Addr   string        `json:"addr"`
-	Host   string        `json:"host"` // name of the machine on which the master ran last; "": unknown
-	Leader bool          `json:"leader"`
-	Alive  bool          `json:"alive"`
-	Votes  bool          `json:"votes"` // false: the master only follows, or has never run
+	ID        lcfs.ServerID `json:"id"`
+	Addr      string        `json:"addr"`
+	Host      string        `json:"host"` // name of the machine on which the master ran last; "": unknown
+	Leader    bool          `json:"leader"`
+	Alive     bool          `json:"alive"`
+	Votes     bool          `json:"votes"` // false: the master only follows, or has never run
+	Duplicate *Duplicate    `json:"duplicate,omitempty"`
 	Disk
 	Parted
 	Certificate
@@ -66,12 +67,17 @@ type Chunkserver struct {
 	FailedDisks uint32        `json:"failed_disks"` // disks that take no new data
 	Trouble     string        `json:"trouble"`      // names the failed disks that may recover by themselves
 	Sick        []SickDisk    `json:"sick_disks"`   // the failed disks; an older chunkserver lists none
+	Unreached   *Unreached    `json:"unreached,omitempty"`
+	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
 	Certificate
 
 	NeverServed bool   `json:"-"` // the server has joined and never attached; its State is Dead
 	Reported    bool   `json:"-"` // the server has reported its disks to this leader
 	Leaving     bool   `json:"-"` // a drain is under way, whatever the State
 	Silence     string `json:"-"` // the result of the leader's last probe, if that failed
+
+	PortsJudged  bool   `json:"-"` // the server has run long enough for Unreached to count
+	ClosedGossip string `json:"-"` // HOST:PORT of its gossip, if the leader cannot connect to it
 }
 
 // SickDisk is a disk of a chunkserver that takes no new data.

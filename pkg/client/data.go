@@ -28,6 +28,8 @@ type Config struct {
 	Tree    merkle.Algo // of chunks that are opened; 0 = BLAKE3
 	Log     *slog.Logger
 	Network Network
+	// DialFailed, if not nil, is called when a server accepts no connection. It must not block.
+	DialFailed func(lcfs.ServerID)
 }
 
 // Data is the client of all chunkservers. Data is safe for concurrent use.
@@ -145,6 +147,9 @@ func (d *Data) acquire(ctx context.Context, id lcfs.ServerID, fresh bool) (c *wi
 	defer cancel()
 	conn, err := d.cfg.Network.Dial(dial, addr)
 	if err != nil {
+		if d.cfg.DialFailed != nil {
+			d.cfg.DialFailed(id)
+		}
 		return fail(lcfs.Unavailable, err)
 	}
 	defer context.AfterFunc(dial, func() { conn.Close() })()

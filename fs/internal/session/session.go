@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/reach"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -92,7 +93,10 @@ type Config struct {
 	// for. If it is nil, the snapshot is taken without this mount's pending changes.
 	Flush func(context.Context) error
 	Tally *tally.Counter // counts the operations of programs, for the masters; nil = none are reported
-	Log   *slog.Logger
+	// Prober gets the list of chunkservers and the leader's heartbeats, and keep-alives carry its
+	// findings; nil = none.
+	Prober *reach.Prober
+	Log    *slog.Logger
 	// LockDir is a directory through which the sessions of this machine detect one another's death;
 	// "" = none. It must vanish at a reboot.
 	LockDir string

@@ -93,6 +93,11 @@ func (s *Service) Understands(context.Context, *wire.UnderstandsRequest) (*wire.
 	return s.Self.Answer(), nil
 }
 
+// FindOriginal tells a master whether another process has its identity.
+func (s *Service) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest) (*wire.FindOriginalReply, error) {
+	return s.Self.FindOriginal(ctx, q), nil
+}
+
 // Dashboard returns links to this master's dashboard.
 func (s *Service) Dashboard(context.Context, *wire.DashboardRequest) (*wire.DashboardReply, error) {
 	r, err := s.Web.DashboardLinks()

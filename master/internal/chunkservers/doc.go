@@ -35,6 +35,18 @@
 //   - Every chunkserver refuses the sessions that have ended while their tickets are still valid
 //     (refuse.go).
 //
+// # Closed ports
+//
+// The leader, the chunkservers and the mounts probe the chunkservers' data ports (package reach),
+// and report the servers to which they cannot connect. The leader gathers the reports for the
+// status (reach.go). They never make a server dead and start no copy, since the replicas are intact
+// and any member could lie. If two servers agree, new replicas go elsewhere if they can.
+//
+// # Copied directories
+//
+// Two processes may have one identity. The process that serves keeps its place while it runs; the
+// leader refuses the other, and names both in the status (duplicate.go).
+//
 // # The list of chunkservers
 //
 // Mounts and chunkservers follow the list of live chunkservers (follow.go). The cost of updating a
@@ -59,13 +71,15 @@
 //
 // # Goroutines and locks
 //
-// Start launches two goroutines that run until the term ends: one watches the servers, one updates
-// the followers. Each stream has a reader and a writer goroutine, which end with it. Nothing waits
-// for a server that does not read: that server loses its stream. A third goroutine per stream
-// compares the inventory; only a few comparisons run at a time.
+// Start launches three goroutines that run until the term ends. They watch the servers, watch their
+// ports, and update the followers.
+//
+// Each stream has a reader and a writer goroutine, which end with it. Nothing waits for a server
+// that does not read: that server loses its stream. A third goroutine per stream compares the
+// inventory; only a few comparisons run at a time.
 //
 // Servers.mu guards the servers' records and the orders of their streams. It is held for a few map
 // operations, never while reading the state or calling an interface. Each follower has its own
 // lock, taken before Servers.mu and held during an update, so that the follower's messages leave in
-// order.
+// order. The lock of the members' findings is never held together with another.
 package chunkservers

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/client"
@@ -19,6 +20,7 @@ type Config struct {
 	Network client.Network
 	Gossip  func() string  // HOST:PORT of this master's gossip, "" if there is none
 	Copied  *atomic.Uint64 // counts the bytes of replicas that were copied and verified
+	Private bool           // the cluster belongs to one mount, on one machine
 }
 
 // Repair is notified of chunks whose replicas have changed.
@@ -34,6 +36,7 @@ type Servers struct {
 	changed chan struct{} // signals that followers may need an update
 
 	comparing chan struct{} // semaphore: one element per running comparison
+	findings  findings
 
 	mu        sync.Mutex
 	found     time.Time // when a server last attached for the first time in this term
@@ -51,18 +54,23 @@ type server struct {
 	probed  time.Time // when the last probe began
 	// the last probe could not connect; matters only until the server attaches
 	unreachable bool
+	missed      time.Time // when the server was last away or suspect
+	attaching   bool      // a stream has been admitted, and is not the server's stream yet
+	refused     refusal
 	Info
 }
 
 // Info describes a chunkserver to other packages.
 type Info struct {
-	Here     bool   // the server has a stream now
-	Attached bool   // the server has attached in this term
-	Suspect  bool   // mounts are told to avoid the server
-	Silent   string // the reason that the last probe gave for the server's silence
-	Usage    *wire.Usage
-	Written  int64  // state.View.Written when Usage arrived
-	Trouble  string // the error that came with Usage: disks that do not answer
+	Here      bool   // the server has a stream now
+	Attached  bool   // the server has attached in this term
+	Suspect   bool   // mounts are told to avoid the server
+	Silent    string // the reason that the last probe gave for the server's silence
+	Usage     *wire.Usage
+	Written   int64  // state.View.Written when Usage arrived
+	Trouble   string // the error that came with Usage: disks that do not answer
+	Ports     Ports
+	Duplicate *status.Duplicate // nil if the server runs once
 }
 
 // New returns a Servers with a record for each chunkserver in the state. None has a stream yet.
@@ -90,6 +98,9 @@ func (all *Servers) Start(r Repair) {
 	all.followAs(all.term.ID, &wire.KnownServers{}, all.peers.SetServers)
 	all.term.Go(all.watch)
 	all.term.Go(all.tellOn)
+	if !all.cfg.Private {
+		all.term.Go(all.watchPorts)
+	}
 }
 
 // Close closes the data connections to the chunkservers. Call it after the term has ended.
@@ -114,7 +125,7 @@ func (all *Servers) ListServers() map[lcfs.ServerID]Info {
 	defer all.mu.Unlock()
 	out := make(map[lcfs.ServerID]Info, len(all.byID))
 	for id, s := range all.byID {
-		s.Here = s.stream != nil
+		s.Here, s.Duplicate = s.stream != nil, s.duplicate()
 		out[id] = s.Info
 	}
 	return out

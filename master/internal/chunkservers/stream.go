@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/peer"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -24,7 +25,8 @@ const (
 type Stream struct {
 	all     *Servers
 	id      lcfs.ServerID
-	boot    uint64
+	process process
+	gossip  string // HOST:PORT; "" if the server has none
 	since   time.Time
 	cancel  context.CancelFunc
 	ended   <-chan struct{}
@@ -45,7 +47,7 @@ func (all *Servers) Serve(stream grpc.BidiStreamingServer[wire.Report, wire.Orde
 	a *wire.Attach) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	c := &Stream{all: all, id: id, boot: a.Boot, since: time.Now(), cancel: cancel, ended: ctx.Done(),
+	c := &Stream{all: all, id: id, since: time.Now(), cancel: cancel, ended: ctx.Done(),
 		toSend:  make(chan *wire.Order, maxToSend),
 		keysDue: make(chan struct{}, 1), orders: map[lcfs.ChunkID]*order{}}
 	applied, err := c.attach(stream.Context(), a)
@@ -75,25 +77,25 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 		return 0, lcfs.Errorf(op, lcfs.VersionMismatch, "%s looks for the masters' group %d, this lcfs knows one group",
 			c.id, a.Group)
 	}
-	var row state.Server
-	var ok bool
-	all.term.View(func(v *state.View) { row, ok = v.Server(c.id) })
-	if !ok || row.State == state.ServerLeft {
-		return 0, lcfs.Errorf(op, lcfs.Unauthenticated, "%s is not a member any more", c.id)
-	}
-	if a.Boot < row.Boot && all.isHeard(c.id) {
-		return 0, lcfs.Errorf(op, lcfs.Fenced, "a later process of %s has taken over", c.id)
-	} // with no later process, the directory is an old copy; the inventory shows what it lacks
-	want := row
-	want.State, want.Boot, want.Zone = state.ServerAlive, a.Boot, state.Text(a.Zone)
-	if want.Addr, err = withHost(ctx, a.Addr); err != nil {
+	row, err := c.readRow()
+	if err != nil {
 		return 0, err
 	}
-	if want.Gossip = ""; a.Gossip != "" {
-		if want.Gossip, err = withHost(ctx, a.Gossip); err != nil {
-			return 0, err
-		}
+	if err := c.identify(ctx, a); err != nil {
+		return 0, err
 	}
+	done, err := c.admit(ctx, row.Addr)
+	if err != nil {
+		return 0, err
+	}
+	defer done()
+	if row, err = c.readRow(); err != nil { // admit may have waited
+		return 0, err
+	}
+	// With an earlier boot, the directory is an old copy; the inventory shows what it lacks.
+	want := row
+	want.State, want.Boot, want.Zone = state.ServerAlive, a.Boot, state.Text(a.Zone)
+	want.Addr, want.Gossip = c.process.addr, c.gossip
 	if want != row {
 		if _, err := all.term.Propose(&state.PutServer{Server: want}); err != nil {
 			return 0, err
@@ -105,11 +107,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	c.push(all.attachedFor(c.id))
 	written := c.written()
 	all.mu.Lock()
-	s := all.byID[c.id]
-	if s == nil {
-		s = &server{}
-		all.byID[c.id] = s
-	}
+	s := all.record(c.id)
 	if s.stream != nil {
 		s.stream.cancel()
 	}
@@ -137,12 +135,23 @@ func (c *Stream) written() (bytes int64) {
 	return bytes
 }
 
-// isHeard reports whether a server has a stream and has recently sent a message on it.
-func (all *Servers) isHeard(id lcfs.ServerID) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	s := all.byID[id]
-	return s != nil && s.stream != nil && time.Since(s.heard) < suspectAfter
+// readRow returns the server's row. Kind Unauthenticated if the server has left.
+func (c *Stream) readRow() (row state.Server, err error) {
+	var ok bool
+	c.all.term.View(func(v *state.View) { row, ok = v.Server(c.id) })
+	if !ok || row.State == state.ServerLeft {
+		return row, lcfs.Errorf("attach chunkserver", lcfs.Unauthenticated, "%s is not a member any more", c.id)
+	}
+	return row, nil
+}
+
+// identify sets the stream's process and addresses.
+func (c *Stream) identify(ctx context.Context, a *wire.Attach) (err error) {
+	c.process = process{number: a.Process, boot: a.Boot, host: status.CleanHost(a.Host)}
+	if c.process.addr, err = withHost(ctx, a.Addr); err == nil && a.Gossip != "" {
+		c.gossip, err = withHost(ctx, a.Gossip)
+	}
+	return err
 }
 
 // withHost fills in the peer's IP address if addr names no host.
@@ -244,6 +253,7 @@ func (c *Stream) read(stream grpc.BidiStreamingServer[wire.Report, wire.Order], 
 		case *wire.Report_Inventory:
 			err = inventory.add(b.Inventory)
 		case *wire.Report_Usage:
+			c.all.findings.put(witness{name: string(c.id)}, b.Usage.GetUnreached())
 		default:
 			c.report(r)
 		}

@@ -54,11 +54,7 @@ func (all *Servers) watch() {
 func (all *Servers) check(row state.Server) (changed bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	s := all.byID[row.ID]
-	if s == nil {
-		s = &server{heard: time.Now()}
-		all.byID[row.ID] = s
-	}
+	s := all.record(row.ID)
 	away, silent := s.stream == nil, time.Since(s.heard)
 	// No server has a stream when a term begins, so that alone makes no server suspect.
 	suspect := away && (s.Attached || s.unreachable) || !away && silent >= suspectAfter

@@ -87,6 +87,9 @@ function bar(used, capacity) {
 // place says where a server runs; an older server does not name its machine.
 const place = s => [s.host, s.addr].filter(x => x).join(" · ");
 
+const duplicate = s => s.duplicate && el("div.bad", `a copy runs on ${place(s.duplicate)}`);
+const witnesses = u => [u.servers && some(u.servers, "server"), u.mounts && some(u.mounts, "mount")].filter(x => x).join(" and ");
+
 function chunkserver(s, led) {
   const well = s.state === "alive", known = led && s.capacity > 0;
   const state = s.state === "suspect" ? "no answer" : s.state;
@@ -94,6 +97,8 @@ function chunkserver(s, led) {
     el("div.top", el("span", s.id), well ? known && el("span.soft", `${Math.round(100 * s.used / s.capacity)} %`) :
       el(state === "draining" ? "span.warn" : "span.bad", state)),
     el("div.soft", place(s)),
+    s.unreached && el("div.bad", `port ${s.unreached.port} is not reached by ${witnesses(s.unreached)}`),
+    duplicate(s),
     known && well && bar(s.used, s.capacity),
     el("div.soft", known && `${bytes(s.used)} of ${bytes(s.capacity)}`, known && s.zone && " · ", s.zone),
     ...(s.sick_disks ?? []).map(d => el("div.warn", `${d.dir}: ${d.why}`)));
@@ -102,7 +107,7 @@ function chunkserver(s, led) {
 function master(m) {
   const state = !m.alive ? "dead" : m.leader ? "leads" : m.votes ? "follows" : "does not vote yet";
   return el("li", el("div.top", el("span", m.id), el(m.alive ? "span.soft" : "span.bad", state)),
-    el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`));
+    el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`), duplicate(m));
 }
 
 function mount(m) {

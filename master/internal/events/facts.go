@@ -105,6 +105,7 @@ func (f *facts) leader() {
 }
 
 func (f *facts) master(m *status.Master) {
+	f.duplicate(m.ID, m.Host, m.Addr, m.Duplicate)
 	switch {
 	case !m.Alive && !m.Leader:
 		f.server(m.ID, status.Dead, "", briefly)
@@ -136,6 +137,8 @@ func (f *facts) chunkserver(c *status.Chunkserver) {
 		state = status.Alive
 	}
 	f.server(c.ID, state, c.Silence, 0)
+	f.dataPort(c)
+	f.duplicate(c.ID, c.Host, c.Addr, c.Duplicate)
 	if c.Reported && state != status.Left {
 		f.sickDisks(c)
 	}

@@ -22,6 +22,7 @@ type Master struct {
 	ID      lcfs.ServerID
 	Addr    string // under which other processes reach this master
 	Dir     *datadir.Dir
+	Process uint64 // random: tells this process from another with the same ID
 	State   *state.Machine
 	Node    *consensus.Node
 	Network client.Network
@@ -32,7 +33,8 @@ type Master struct {
 	Copied   atomic.Uint64 // bytes of replicas that were copied and verified since the start
 	BackedUp atomic.Int64  // Unix time of the last backup since the start; 0: none
 
-	room disk.Room // of Dir
+	room       disk.Room // of Dir
+	duplicates duplicates
 }
 
 // CID returns the cluster's id.

@@ -35,6 +35,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 	var probes sync.WaitGroup
 	for i := range all {
 		s := &all[i]
+		s.Duplicate = m.Duplicate(s.ID)
 		if s.ID != m.ID {
 			probes.Go(func() { m.probe(ctx, s) })
 			continue

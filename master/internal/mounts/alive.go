@@ -29,6 +29,8 @@ func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 		t.tell(k.Tally.Sum())
 		k.Tally = nil // the rest of the message is stored below
 	}
+	t.all.cfg.Ports.ReportUnreached(t.sid, t.place, k.Unreached)
+	k.Unreached = nil
 	t.tellUndone(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
@@ -42,12 +44,13 @@ func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 // the next confirmation.
 func (all *Mounts) answerAlive(beats []beat) {
 	err := all.term.Node.Verify(all.term.Context())
+	round := uint32(all.cfg.Ports.MountRound().Milliseconds())
 	for _, b := range beats {
 		b.from.beats.Add(-1)
 		switch {
 		case err == nil:
 			b.from.out.push(&wire.Down{Id: b.id, Body: &wire.Down_Alive{Alive: &wire.Alive{Term: all.term.Number,
-				Now: time.Now().UnixNano()}}})
+				Now: time.Now().UnixNano(), ProbeRound: round}}})
 		case !errors.Is(err, lcfs.Interrupted):
 			b.from.out.push(refusal(b.id, err))
 		}

@@ -3,6 +3,7 @@ package mounts
 import (
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
@@ -98,6 +99,7 @@ func servedBefore(h *wire.Hello) bool {
 func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
 	const op = "open session"
 	all := t.all
+	t.place = status.CleanHost(h.Host) + ":" + state.Text(h.Mount)
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
 	all.update(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts

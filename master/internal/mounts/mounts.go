@@ -25,6 +25,7 @@ import (
 type Config struct {
 	Term    *term.Term
 	Servers Servers
+	Ports   Ports
 	Chunks  Chunks
 	Metrics Metrics
 	// ShutOut makes the cluster refuse a machine's certificate, and reports whether that succeeded.
@@ -43,6 +44,15 @@ type Servers interface {
 	Follow(sid lcfs.SessionID, has *wire.KnownServers, send func(*wire.Servers)) (stop func())
 	// Refuse tells the chunkservers to refuse sessions that have ended.
 	Refuse(sessions ...lcfs.SessionID)
+}
+
+// Ports gathers the results of the mounts' probes (package reach).
+type Ports interface {
+	// MountRound returns the pause that a mount should leave between two probes of a chunkserver; 0
+	// for no probes.
+	MountRound() time.Duration
+	// ReportUnreached records the chunkservers to which the mount at place cannot connect.
+	ReportUnreached(sid lcfs.SessionID, place string, servers []string)
 }
 
 // Chunks places new chunks and knows the free space.

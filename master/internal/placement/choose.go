@@ -13,7 +13,9 @@ type Doubt uint8
 // The doubts, the weakest first.
 const (
 	Trusted Doubt = iota
-	Avoided       // has just failed the writer but answers: used if there are too few other servers
+	// answers, but has just failed the writer or has a closed port: used if there are too few other
+	// servers
+	Avoided
 	// answers but keeps failing the writer: used only to reach Wish.Least
 	Shunned
 	Suspect // may be dead: gets nothing

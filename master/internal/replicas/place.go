@@ -106,10 +106,10 @@ func (m *Manager) applyDoubts(candidates []placement.Server, avoid []string, d *
 	for i := range candidates {
 		c := &candidates[i]
 		switch {
-		case c.Doubt != placement.Trusted:
+		case c.Doubt > placement.Avoided:
 		case d.Shun(time.Now(), c.ID):
 			c.Doubt = placement.Shunned
-		case slices.Contains(avoid, string(c.ID)):
+		case c.Doubt == placement.Avoided || slices.Contains(avoid, string(c.ID)):
 			c.Doubt = placement.Avoided
 		case c.Free >= wish.Size:
 			trusted++
@@ -182,6 +182,9 @@ func (m *Manager) Candidates() []placement.Server {
 				// its free space is on disks that keep failing or do not answer
 				c.Doubt = placement.Shunned
 			}
+		}
+		if s.Ports.Unreached.Confirmed() {
+			c.Doubt = max(c.Doubt, placement.Avoided)
 		}
 		if s.Suspect {
 			c.Doubt = placement.Suspect

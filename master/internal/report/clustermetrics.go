@@ -27,6 +27,7 @@ type clusterMetrics struct {
 	capacity, used, replicas, failed           emitter
 	recopies, left, recopied, balance, yielded emitter
 	info, free                                 emitter
+	unreached, duplicate                       emitter
 	masterFree, masterSize                     emitter
 	mounts                                     emitter
 	leases, recalled, unsettled, oldest        emitter
@@ -47,6 +48,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.info = c.gauge("lcfs_cluster_server_info", "Always 1; the labels have a server's machine and address.",
 		"server", "role", "host", "addr")
 	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
+	c.describeReach()
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
 		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
 	c.chunks = c.gauge("lcfs_cluster_chunks",
@@ -115,6 +117,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	c.health(ch, float64(status.Severity(s.Health)))
 	c.collectServers(ch, s)
+	c.collectReach(ch, s)
 	c.collectChunks(ch, s)
 	c.collectMounts(ch, s.Mounts)
 	c.tally.Collect(r.Mounts.Tally(), ch)

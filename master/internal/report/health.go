@@ -30,7 +30,7 @@ type diagnosis struct {
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
-		d.checkChunkservers(), d.checkCertificates())
+		d.checkDuplicates(), d.checkPorts(), d.checkChunkservers(), d.checkCertificates())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})

@@ -1,0 +1,171 @@
+package reach
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	// ShortestRound is the least pause between two probes of a server that answers. With a
+	// heartbeat every 2 s, that makes a probe every 4 s.
+	ShortestRound = 3 * time.Second
+	// MaxReported is the largest number of servers that one report names.
+	MaxReported = 64
+
+	leastPause  = 1500 * time.Millisecond // between two calls of Probe that start probes
+	timeout     = 1750 * time.Millisecond // long enough for a second SYN, and over by the next heartbeat
+	maxFailures = 3                       // in a row, after which a server is unreached
+	maxRoutine  = 8                       // probes in one call, of servers that have answered
+	maxRetries  = 16                      // probes in one call, of servers that have failed
+)
+
+// Prober probes a changing set of servers. It is safe for concurrent use.
+type Prober struct {
+	self    lcfs.ServerID
+	dial    func(ctx context.Context, addr string) (net.Conn, error)
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+
+	mu      sync.Mutex
+	targets map[lcfs.ServerID]*target
+	started time.Time // when Probe last looked for due servers
+}
+
+// target is one server. Prober.mu guards all fields but addr, which never changes.
+type target struct {
+	addr     string
+	probed   time.Time // start of the last probe
+	probing  bool
+	doubted  bool // a real connection has failed since the last probe
+	failures int  // probes in a row
+}
+
+// New returns a Prober without servers. It never probes self, which may be "".
+func New(self lcfs.ServerID, dial func(ctx context.Context, addr string) (net.Conn, error)) *Prober {
+	p := &Prober{self: self, dial: dial, targets: map[lcfs.ServerID]*target{}}
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	return p
+}
+
+// Close ends the running probes.
+func (p *Prober) Close() {
+	p.mu.Lock()
+	p.cancel()
+	p.mu.Unlock()
+	p.running.Wait()
+}
+
+// SetServers applies the leader's list of chunkservers, or a change of that list.
+func (p *Prober) SetServers(list *wire.Servers) {
+	change, err := list.Changes()
+	if err != nil {
+		return // client.Data gets the same list, and logs the error
+	}
+	addrs := make(map[lcfs.ServerID]string, len(change.Servers))
+	for _, s := range change.Servers {
+		addrs[lcfs.ServerID(s.Id)] = s.Addr
+	}
+	if change.Whole {
+		p.SetAddrs(addrs)
+		return
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, id := range change.Gone {
+		delete(p.targets, lcfs.ServerID(id))
+	}
+	p.add(addrs)
+}
+
+// SetAddrs replaces the servers. The Prober keeps its findings on a server whose address stays.
+func (p *Prober) SetAddrs(addrs map[lcfs.ServerID]string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.targets, func(id lcfs.ServerID, _ *target) bool { return addrs[id] == "" })
+	p.add(addrs)
+}
+
+func (p *Prober) add(addrs map[lcfs.ServerID]string) {
+	for id, addr := range addrs {
+		if t := p.targets[id]; id != p.self && addr != "" && (t == nil || t.addr != addr) {
+			p.targets[id] = &target{addr: addr}
+		}
+	}
+}
+
+// Doubt has a server probed out of turn, because a real connection to it has failed.
+func (p *Prober) Doubt(id lcfs.ServerID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t := p.targets[id]; t != nil {
+		t.doubted = true
+	}
+}
+
+// Probe starts the probes that are due, and does not wait for them. round is the pause between two
+// probes of a server that answers; with 0, Probe does nothing.
+func (p *Prober) Probe(round time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	if round <= 0 || now.Sub(p.started) < leastPause || p.ctx.Err() != nil {
+		return
+	}
+	p.started = now
+	var routine, retries []*target
+	for _, t := range p.targets { // in random order, so that processes begin with different servers
+		switch {
+		case t.probing:
+		case t.failures > 0 || t.doubted:
+			retries = append(retries, t)
+		case now.Sub(t.probed) >= round:
+			routine = append(routine, t)
+		}
+	}
+	for _, t := range slices.Concat(longestWaiting(retries, maxRetries), longestWaiting(routine, maxRoutine)) {
+		t.probed, t.probing, t.doubted = now, true, false
+		p.running.Go(func() { p.probe(t) })
+	}
+}
+
+func longestWaiting(all []*target, most int) []*target {
+	slices.SortFunc(all, func(a, b *target) int { return a.probed.Compare(b.probed) })
+	return all[:min(len(all), most)]
+}
+
+func (p *Prober) probe(t *target) {
+	ctx, cancel := context.WithTimeout(p.ctx, timeout)
+	defer cancel()
+	conn, err := p.dial(ctx, t.addr)
+	if err == nil {
+		conn.Close()
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	t.probing = false
+	if t.failures++; err == nil {
+		t.failures = 0
+	}
+}
+
+// Unreached returns the sorted names of the servers to which this process cannot connect, at most
+// MaxReported.
+func (p *Prober) Unreached() (ids []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for id, t := range p.targets {
+		if t.failures >= maxFailures {
+			ids = append(ids, string(id))
+		}
+	}
+	slices.Sort(ids)
+	return ids[:min(len(ids), MaxReported)]
+}

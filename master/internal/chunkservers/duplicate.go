@@ -1,0 +1,139 @@
+package chunkservers
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	admitEvery = 50 * time.Millisecond
+	// A message that arrives this long after a newcomer was not under way when the newcomer came.
+	inFlightFor = time.Second
+	// A server that answers at its data port has this long to find the leader. The newcomer waits
+	// 10 s for an answer.
+	returnWithin = 7 * time.Second
+	// A refused duplicate takes over after this silence of the original, so not during a restart.
+	restartWithin = 10 * time.Second
+	// A duplicate tries again within 5 s, or within 30 s if it is of an older release.
+	duplicateLife, olderDuplicateLife = 15 * time.Second, 40 * time.Second
+)
+
+// process identifies one run of a chunkserver. A copy of the server's directory has the same name
+// and certificate, and may have the same number of starts and advertise the same address.
+type process struct {
+	number     uint64 // random; 0 for an older release
+	boot       uint64
+	addr, host string
+}
+
+// replaces reports whether p is certainly old itself, or its successor. Without numbers, only the
+// address tells processes apart.
+func (p process) replaces(old process) bool {
+	if p.number == 0 || old.number == 0 {
+		return p.addr == old.addr && p.boot >= old.boot
+	}
+	return p.number == old.number
+}
+
+// refusal records the last process that had to give way to the running server.
+type refusal struct {
+	process
+	shown status.Duplicate
+	until time.Time // the duplicate counts as stopped from then on
+}
+
+// duplicate returns the process that is being refused, or nil. Servers.mu is held.
+func (s *server) duplicate() *status.Duplicate {
+	if time.Now().After(s.refused.until) {
+		return nil
+	}
+	d := s.refused.shown
+	return &d
+}
+
+// admit decides whether the process of c may be the server, whose address in the log is known. The
+// process that serves keeps its place as long as it runs. A newcomer gets in at once if the stream
+// of that process has ended, which is the case after a restart; otherwise admit waits for the
+// process's heartbeats or its silence. After success, the caller must call done. Kind Fenced:
+// another process serves.
+func (c *Stream) admit(ctx context.Context, known string) (done func(), err error) {
+	all, came := c.all, time.Now()
+	answers := known != "" && known != c.process.addr // another process may run at the known address
+	for pinged := false; ; {
+		all.mu.Lock()
+		s := all.record(c.id)
+		if old := s.stream; old != nil && !c.process.replaces(old.process) && s.heard.Sub(came) > inFlightFor {
+			all.mu.Unlock()
+			return nil, c.refuseFor(ctx, old.process)
+		}
+		returning := s.stream != nil && c.process.replaces(s.stream.process)
+		vacant := returning || c.isVacant(s)
+		if vacant && (returning || !answers || time.Since(came) > returnWithin) && !s.attaching {
+			if s.attaching = true; c.process.replaces(s.refused.process) {
+				s.refused = refusal{}
+			}
+			all.mu.Unlock()
+			return func() {
+				all.mu.Lock()
+				defer all.mu.Unlock()
+				s.attaching = false
+			}, nil
+		}
+		all.mu.Unlock()
+		if vacant && answers && !pinged { // the server may still be looking for this leader
+			answers, pinged = all.PingServer(c.id) == nil, true
+			continue
+		}
+		select {
+		case <-time.After(admitEvery):
+		case <-ctx.Done():
+			return nil, lcfs.E("attach chunkserver", lcfs.Interrupted, ctx.Err())
+		case <-all.term.Done():
+			return nil, lcfs.Errorf("attach chunkserver", lcfs.Unavailable, "this master leads no longer")
+		}
+	}
+}
+
+// isVacant reports whether the process that served last has been away long enough for c to take its
+// place. Servers.mu is held.
+func (c *Stream) isVacant(s *server) bool {
+	if s.duplicate() != nil && c.process.replaces(s.refused.process) {
+		return time.Since(s.heard) >= restartWithin
+	}
+	return s.stream == nil || time.Since(s.heard) >= suspectAfter
+}
+
+// refuseFor records the process of c as a duplicate of the one that serves, and returns its
+// refusal.
+func (c *Stream) refuseFor(ctx context.Context, serving process) error {
+	r := refusal{c.process, status.Duplicate{Addr: state.Text(c.process.addr), Host: c.process.host},
+		time.Now().Add(duplicateLife)}
+	if c.process.number == 0 {
+		r.until = time.Now().Add(olderDuplicateLife)
+	}
+	if _, port, _ := net.SplitHostPort(serving.addr); serving.addr == c.process.addr { // --advertise was copied, too
+		if from, err := withHost(ctx, ":"+port); err == nil {
+			r.shown.Addr = state.Text(from)
+		}
+	}
+	c.all.mu.Lock()
+	c.all.record(c.id).refused = r
+	c.all.mu.Unlock()
+	return lcfs.Errorf("attach chunkserver", lcfs.Fenced, "%s runs already on %s", c.id,
+		status.Where(serving.host, serving.addr))
+}
+
+// record returns the record of a server, and makes one if needed. Servers.mu is held.
+func (all *Servers) record(id lcfs.ServerID) *server {
+	s := all.byID[id]
+	if s == nil {
+		s = &server{heard: time.Now()}
+		all.byID[id] = s
+	}
+	return s
+}

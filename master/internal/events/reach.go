@@ -1,0 +1,40 @@
+package events
+
+import (
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+// duplicateStays is the time within which a new leader hears of a duplicate.
+const duplicateStays = 30 * time.Second
+
+// dataPort adds whether all members can connect to a chunkserver. The value stays while that is
+// unknown.
+func (f *facts) dataPort(c *status.Chunkserver) {
+	fact := fact{subject: "port " + string(c.ID)}
+	switch {
+	case c.State == status.Left:
+	case !c.PortsJudged:
+		return
+	case c.Unreached != nil:
+		fact.value = "closed"
+		fact.event = event("port-closed", c.ID, c.Addr, "%s", c.Unreached.Describe(c.ID, c.Host, c.Addr))
+	default:
+		fact.after = stays
+		fact.event = event("port-open", c.ID, c.Addr, "%s can be reached at %s again", c.ID, c.Addr)
+	}
+	f.list = append(f.list, fact)
+}
+
+// duplicate adds whether a second process has the identity of a server. other may be nil.
+func (f *facts) duplicate(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
+	fact := fact{subject: "duplicate " + string(id), after: duplicateStays,
+		event: event("duplicate-gone", id, "", "%s no longer runs twice", id)}
+	if other != nil {
+		fact.value, fact.after = "running", 0
+		fact.event = event("duplicate-found", id, other.Addr, "%s", other.Describe(id, host, addr))
+	}
+	f.list = append(f.list, fact)
+}

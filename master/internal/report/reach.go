@@ -1,0 +1,91 @@
+package report
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+// checkPorts reports the running chunkservers to which other members cannot connect.
+func (d *diagnosis) checkPorts() (out []status.Reason) {
+	serving, closed := 0, 0
+	for _, c := range d.Chunkservers {
+		if c.State != status.Alive && c.State != status.Draining {
+			continue
+		}
+		serving++
+		if c.Unreached.Confirmed() {
+			closed++
+		}
+		host, _, _ := net.SplitHostPort(c.Addr)
+		if u := c.Unreached; u != nil {
+			out = append(out, about(c.ID, status.Degraded, u.Describe(c.ID, c.Host, c.Addr),
+				fmt.Sprintf("open TCP port %d in the firewall of %s and on the way there; "+
+					"if %s is the wrong address, start %s with --advertise", u.Port, cmp.Or(c.Host, host), host, c.ID)))
+		}
+		if _, port, err := net.SplitHostPort(c.ClosedGossip); err == nil {
+			out = append(out, about(c.ID, status.Healthy,
+				fmt.Sprintf("the leader cannot connect to the gossip port %s of %s, and may notice its death later",
+					port, c.ID),
+				fmt.Sprintf("open port %s, TCP and UDP, in the firewall of %s", port, cmp.Or(c.Host, host))))
+		}
+	}
+	if closed > 0 && closed == serving {
+		out = append(out, about("", status.Unavailable,
+			"no chunkserver can be reached from other machines, so programs wait when they read or write",
+			"open the ports of the chunkservers"))
+	}
+	return out
+}
+
+// checkDuplicates reports the servers whose directory runs on two machines.
+func (d *diagnosis) checkDuplicates() (out []status.Reason) {
+	add := func(id lcfs.ServerID, host, addr string, other *status.Duplicate) {
+		if other != nil {
+			out = append(out, about(id, status.Degraded, other.Describe(id, host, addr),
+				"stop the copy; to add its machine to the cluster, join with a new token and an empty directory"))
+		}
+	}
+	for _, m := range d.Masters {
+		add(m.ID, m.Host, m.Addr, m.Duplicate)
+	}
+	for _, c := range d.Chunkservers {
+		add(c.ID, c.Host, c.Addr, c.Duplicate)
+	}
+	return out
+}
+
+func (c *clusterMetrics) describeReach() {
+	c.unreached = c.gauge("lcfs_cluster_server_unreached_by",
+		"Servers and mounts that cannot connect to the data port of a running chunkserver.", "server", "port", "kind")
+	c.duplicate = c.gauge("lcfs_cluster_server_duplicate",
+		"1 while a copy of a server's directory runs beside the server.", "server", "role")
+}
+
+func (c *clusterMetrics) collectReach(ch chan<- prometheus.Metric, s *status.Cluster) {
+	duplicate := func(id lcfs.ServerID, role string, other *status.Duplicate) {
+		runs := 0.0
+		if other != nil {
+			runs = 1
+		}
+		c.duplicate(ch, runs, string(id), role)
+	}
+	for _, m := range s.Masters {
+		duplicate(m.ID, "master", m.Duplicate)
+	}
+	for _, cs := range s.Chunkservers {
+		if cs.State == status.Left {
+			continue
+		}
+		duplicate(cs.ID, "chunkserver", cs.Duplicate)
+		u := cmp.Or(cs.Unreached, &status.Unreached{})
+		_, port, _ := net.SplitHostPort(cs.Addr)
+		c.unreached(ch, float64(u.Servers), string(cs.ID), port, "servers")
+		c.unreached(ch, float64(u.Mounts), string(cs.ID), port, "mounts")
+	}
+}

@@ -1,0 +1,94 @@
+package master
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/placement"
+	"lcfs/pkg/wire"
+)
+
+// places reports whether any of some new chunks gets a replica on a server. Each must get two.
+func (f *fakeMount) places(server string) bool {
+	f.t.Helper()
+	for range 30 {
+		d := f.openChunk()
+		if d.Kind != 0 || len(d.GetResult().Rows.Chunks[0].Replicas) != 2 {
+			f.t.Fatalf("a chunk without two replicas: %v", d)
+		}
+		row := d.GetResult().Rows.Chunks[0]
+		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id}}})
+		if slices.ContainsFunc(row.Replicas, func(r *wire.Replica) bool { return r.Server == server }) {
+			return true
+		}
+	}
+	return false
+}
+
+// TestUnreachedServer: the reports of a mount and of one server only show in the status. The
+// reports of two servers send new chunks elsewhere, as long as that costs no replica.
+func TestUnreachedServer(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	var up atomic.Bool
+	up.Store(true)
+	var servers []*fakeServer
+	for i := range 3 {
+		s := prepareServer(t, m, fmt.Sprint("cs-", i))
+		s.dataPort(m.CID(), &up)
+		s.attach(m, 1)
+		servers = append(servers, s)
+	}
+	report := func(server int, unreached ...string) {
+		servers[server].usage.Store(&wire.Usage{Capacity: 10 << 30, Free: 9 << 30, Unreached: unreached})
+	}
+	f := newMount(t, m)
+	f.connect(&wire.Hello{})
+	lies := append([]string{"cs-0", "cs-0", "nobody", strings.Repeat("x", 1<<16)}, make([]string, 1000)...)
+	await := func(byServers, byMounts int) (s *status.Cluster) {
+		t.Helper()
+		waitFor(t, "the reports in the status", func() bool {
+			f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Unreached: lies}}})
+			s = m.leading.Load().reporter.Status()
+			u := s.Chunkservers[0].Unreached
+			return u != nil && u.Servers == byServers && u.Mounts == byMounts
+		})
+		return s
+	}
+
+	report(1, "cs-0")
+	s := await(1, 1)
+	if r := s.Reasons[0]; s.Health != status.Degraded || r.Server != "cs-0" || s.Chunkservers[0].State != status.Alive ||
+		!strings.Contains(r.What, "but cs-1 and the mount here:/mnt/test cannot connect") {
+		t.Errorf("%s, cs-0 is %s: %+v", s.Health, s.Chunkservers[0].State, s.Reasons)
+	}
+	if !f.places("cs-0") {
+		t.Error("a mount and one server keep chunks away from cs-0")
+	}
+
+	lies = nil
+	report(2, "cs-0")
+	await(2, 0)
+	if f.places("cs-0") {
+		t.Error("cs-0 gets chunks, although two servers cannot connect to it")
+	}
+	servers[2].usage.Store(&wire.Usage{Capacity: 10 << 30, Unreached: []string{"cs-0"}}) // full
+	waitFor(t, "chunks to use cs-0 for lack of others", func() bool { return f.places("cs-0") })
+
+	// A mount that keeps failing on cs-0 gets rid of it, as of any other server.
+	for trials := 0; ; trials++ {
+		row := f.openChunk("cs-0").GetResult().Rows.Chunks[0]
+		if len(row.Replicas) == 1 {
+			break
+		}
+		if trials > placement.MaxFailures {
+			t.Fatal("the mount gets cs-0 for ever")
+		}
+		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id,
+			Suspects: []string{"cs-0"}}}})
+	}
+}
