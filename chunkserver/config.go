@@ -22,6 +22,7 @@ import (
 // Config configures a chunkserver.
 type Config struct {
 	ID     lcfs.ServerID // only for joining; "" = the masters choose one
+	Seat   [16]byte      // only for joining: see pki.Token
 	Disks  []string      // directories; the first one also holds the identity
 	Listen string        // HOST:PORT of the data plane; port 0 takes a free one
 	// Advertise is the HOST:PORT that peers use, if it differs from Listen. Without a port, the
@@ -115,6 +116,7 @@ func Join(ctx context.Context, c Config, token string) error {
 	if err != nil {
 		return err
 	}
+	t.Seat = c.Seat
 	if Exists(c.Disks[0]) && Ended(c.Disks[0]) {
 		return rejoin(ctx, c, t)
 	}
@@ -202,7 +204,9 @@ func saveMasters(dir string, masters []string) error {
 	return nil
 }
 
-func loadMasters(dir string) ([]string, error) {
+// KnownMasters returns the addresses of the masters, as the chunkserver whose first disk is dir has
+// last heard them.
+func KnownMasters(dir string) ([]string, error) {
 	b, err := os.ReadFile(filepath.Join(dir, mastersFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, lcfs.E("read masters", lcfs.KindOf(err), err)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/ownaddr"
 	"lcfs/internal/reach"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/client"
@@ -81,7 +82,7 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 		return err
 	}
 	if len(c.Masters) == 0 {
-		if c.Masters, err = loadMasters(c.Disks[0]); err != nil {
+		if c.Masters, err = KnownMasters(c.Disks[0]); err != nil {
 			return err
 		}
 	}
@@ -180,7 +181,7 @@ func (s *Server) Addr() string {
 	host, port, _ := net.SplitHostPort(s.listener.Addr().String())
 	if s.cfg.Advertise == "" {
 		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-			host = ownAddress(s.cfg.Masters)
+			host = ownaddr.Toward(s.cfg.Masters)
 		}
 		return net.JoinHostPort(host, port)
 	}
@@ -188,18 +189,6 @@ func (s *Server) Addr() string {
 		return s.cfg.Advertise
 	}
 	return net.JoinHostPort(s.cfg.Advertise, port)
-}
-
-// ownAddress returns the address from which this machine talks to the masters.
-func ownAddress(masters []string) string {
-	for _, m := range masters {
-		if c, err := net.Dial("udp", m); err == nil { // sends nothing
-			defer c.Close()
-			host, _, _ := net.SplitHostPort(c.LocalAddr().String())
-			return host
-		}
-	}
-	return "127.0.0.1"
 }
 
 // now returns master time.

@@ -15,6 +15,8 @@ import (
 type Config struct {
 	ID  lcfs.ServerID // name in the cluster; may be "" if Dir holds a master already
 	Dir string        // data directory
+	// Seat is for Join: see pki.Token.
+	Seat [16]byte
 
 	Listen    string // HOST:PORT of control and raft; port 0 takes a free one
 	Advertise string // HOST:PORT under which other machines reach Listen; "" = the listener's own

@@ -3,9 +3,9 @@ package master
 import (
 	"context"
 	"net"
-	"slices"
 	"time"
 
+	"lcfs/internal/ownaddr"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/secrets"
 	"lcfs/pkg/lcfs"
@@ -58,6 +58,7 @@ func Join(ctx context.Context, c Config, token string) error {
 	if err != nil {
 		return err
 	}
+	t.Seat = c.Seat
 	addr, err := c.address(c.Listen)
 	if err != nil {
 		return err
@@ -87,13 +88,7 @@ func (c Config) address(got string) (string, error) {
 	return reachable(got)
 }
 
-func global(a net.Addr) bool {
-	n, ok := a.(*net.IPNet)
-	return ok && n.IP.IsGlobalUnicast()
-}
-
-// reachable replaces an unspecified host by this machine's address on the default route. Without a
-// default route it takes the first global address.
+// reachable replaces an unspecified host by this machine's address.
 func reachable(addr string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -102,16 +97,5 @@ func reachable(addr string) (string, error) {
 	if ip := net.ParseIP(host); host != "" && (ip == nil || !ip.IsUnspecified()) {
 		return addr, nil
 	}
-	host = "127.0.0.1"
-	list, _ := net.InterfaceAddrs()
-	if i := slices.IndexFunc(list, global); i >= 0 {
-		host = list[i].(*net.IPNet).IP.String()
-	}
-	// Nothing is sent: connecting a UDP socket only looks for the route. 192.0.2.0/24 is for
-	// documentation (RFC 5737).
-	if conn, err := net.Dial("udp", "192.0.2.1:9"); err == nil {
-		host, _, _ = net.SplitHostPort(conn.LocalAddr().String())
-		conn.Close()
-	}
-	return net.JoinHostPort(host, port), nil
+	return net.JoinHostPort(ownaddr.Default(), port), nil
 }

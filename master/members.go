@@ -1,8 +1,10 @@
 package master
 
 import (
+	"slices"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -40,21 +42,22 @@ func (l *leader) wakeMembers() {
 	}
 }
 
-// reconcileMembers makes raft's members match the state, one master at a time, until the term ends.
-// It adds the masters that have registered, and removes the masters that have left if a drain could
-// not.
+// reconcileMembers makes raft's members match the state, until the term ends. It adds the masters
+// that have registered, and removes the masters that have left if a drain could not.
 func (l *leader) reconcileMembers() {
 	self := l.m.self
 	for {
+		var joining []state.Server
 		for _, s := range self.Servers() {
 			switch {
 			case s.Role != lcfs.RoleMaster:
 			case s.State == state.ServerLeft && self.IsMember(s.ID):
 				l.removeMember(s.ID)
 			case s.State == state.ServerAlive && s.RaftID != "" && !self.Votes(s.RaftID):
-				l.addVoter(s)
+				joining = append(joining, s)
 			}
 		}
+		l.admitMasters(joining)
 		select {
 		case <-l.term.Done():
 			return
@@ -64,17 +67,47 @@ func (l *leader) reconcileMembers() {
 	}
 }
 
-func (l *leader) addVoter(s state.Server) {
-	wanted := func() bool {
-		now, _ := l.m.self.Server(s.ID)
-		return now.State == state.ServerAlive && now.RaftID == s.RaftID
+// admitMasters gives votes to the masters that have registered. A master that awaits a third gets
+// its vote together with another one, and only follows until then.
+func (l *leader) admitMasters(joining []state.Server) {
+	self := l.m.self
+	awaits := func(s state.Server) bool { return self.AwaitsThird(s.ID) }
+	if len(joining) > 1 && slices.ContainsFunc(joining[:2], awaits) && l.addVoters(joining[:2]...) {
+		joining = joining[2:]
 	}
-	if err := l.term.Node.Add(l.term.Context(), s.RaftID, wanted); err != nil {
-		l.log.Warn("master not added yet", "server", s.ID, "err", err)
-		return
+	for _, s := range joining {
+		if !awaits(s) {
+			l.addVoters(s)
+		} else if err := l.term.Node.Follow(s.RaftID, l.unchanged(s)); err != nil {
+			l.log.Warn("master not added yet", "server", s.ID, "err", err)
+		}
 	}
-	l.log.Info("master votes", "server", s.ID)
+}
+
+// unchanged returns a check that none of the masters has left or got another directory.
+func (l *leader) unchanged(masters ...state.Server) func() bool {
+	return func() bool {
+		return !slices.ContainsFunc(masters, func(s state.Server) bool {
+			now, _ := l.m.self.Server(s.ID)
+			return now.State != state.ServerAlive || now.RaftID != s.RaftID
+		})
+	}
+}
+
+// addVoters gives the masters their votes once all of them keep up, and reports whether they vote.
+func (l *leader) addVoters(masters ...state.Server) bool {
+	var peers []string
+	var ids []lcfs.ServerID
+	for _, s := range masters {
+		peers, ids = append(peers, s.RaftID), append(ids, s.ID)
+	}
+	if err := l.term.Node.AddTogether(l.term.Context(), peers, l.unchanged(masters...)); err != nil {
+		l.log.Warn("master not added yet", "server", status.JoinIDs(ids), "err", err)
+		return false
+	}
+	l.log.Info("master votes", "server", status.JoinIDs(ids))
 	l.tellMasters()
+	return true
 }
 
 func (l *leader) removeMember(id lcfs.ServerID) {

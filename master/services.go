@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"lcfs/internal/lane"
+	"lcfs/master/internal/access"
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
@@ -178,6 +179,12 @@ func (e enrolment) Enrol(ctx context.Context, r *wire.EnrolRequest) (*wire.Enrol
 	}
 	l.log.Info("enrolled", "role", lcfs.Role(r.Role), "server", reply.Id)
 	return reply, nil
+}
+
+// Precheck tells a machine with a token what it must check before it joins.
+func (e enrolment) Precheck(ctx context.Context, r *wire.PrecheckRequest) (*wire.PrecheckReply, error) {
+	reply, err := access.Precheck(ctx, e.m.self, r)
+	return reply, wire.ToStatus(err)
 }
 
 // Renew returns the caller's next certificate, if one is due.

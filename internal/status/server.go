@@ -17,6 +17,8 @@ type Master struct {
 	Alive     bool          `json:"alive"`
 	Votes     bool          `json:"votes"` // false: the master only follows, or has never run
 	Duplicate *Duplicate    `json:"duplicate,omitempty"`
+	// AwaitsThird marks a second master that gets its vote together with a third.
+	AwaitsThird bool `json:"awaits_third,omitempty"`
 	Disk
 	Parted
 	Certificate

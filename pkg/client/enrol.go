@@ -146,19 +146,27 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 	*wire.EnrolReply, error) {
 	const op = "join"
 	role := lcfs.Role(req.Role)
-	if t.Role != role {
+	if !pki.Admits(t.Role, role) {
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", t.Role, role)
 	}
 	if time.Now().After(t.Expiry) {
 		return nil, nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token expired at %s",
 			t.Expiry.Format(time.DateTime))
 	}
-	req.Secret = t.Secret[:]
-	reply, err := n.enrol(ctx, t, req)
+	if t.Seat == [16]byte{} { // the repetitions below must not count as further uses
+		t.Seat = pki.NewTokenSecret()
+	}
+	req.Secret, req.Seat = t.Secret[:], t.Seat[:]
+	reply, err := askMasters(ctx, n, t, wire.EnrolmentClient.Enrol, req)
+	if lcfs.KindOf(err) == lcfs.Unavailable { // the leader may have joined after the token was made
+		if r, err := n.Precheck(ctx, t, nil); err == nil && len(r.Masters) > 0 {
+			t.Masters = r.Masters
+		}
+	}
 	for end := time.Now().Add(electionTime); lcfs.KindOf(err) == lcfs.Unavailable && ctx.Err() == nil &&
 		time.Now().Before(end); {
 		time.Sleep(electionTime / 20)
-		reply, err = n.enrol(ctx, t, req)
+		reply, err = askMasters(ctx, n, t, wire.EnrolmentClient.Enrol, req)
 	}
 	if err != nil {
 		return nil, nil, lcfs.E(op, lcfs.KindOf(err), err)
@@ -173,11 +181,22 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 	return identity, reply, nil
 }
 
-// enrol asks each of the token's masters once, until one accepts or refuses the request.
-func (n Network) enrol(ctx context.Context, t pki.Token, req *wire.EnrolRequest) (*wire.EnrolReply, error) {
+// Precheck asks a master whether the token is good, and for the facts that a machine checks before
+// it joins. The master tries to connect to the addresses in probe. The token stays unused. Kinds:
+// as for Enrol; Unsupported if the master is of an older release.
+func (n Network) Precheck(ctx context.Context, t pki.Token, probe []string) (*wire.PrecheckReply, error) {
+	return askMasters(ctx, n, t, wire.EnrolmentClient.Precheck,
+		&wire.PrecheckRequest{Secret: t.Secret[:], Seat: t.Seat[:], Probe: probe})
+}
+
+// enrolmentCall is a method of wire.EnrolmentClient.
+type enrolmentCall[Q, R any] func(wire.EnrolmentClient, context.Context, Q, ...grpc.CallOption) (*R, error)
+
+// askMasters asks each of the token's masters once, until one accepts or refuses the request.
+func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enrolmentCall[Q, R], req Q) (*R, error) {
 	var failures []error
 	for _, master := range t.Masters {
-		reply, err := n.enrolAt(ctx, master, t.CAFingerprint, req)
+		reply, err := askMaster(ctx, n, master, t.CAFingerprint, call, req)
 		if err == nil {
 			return reply, nil
 		}
@@ -192,8 +211,8 @@ func (n Network) enrol(ctx context.Context, t pki.Token, req *wire.EnrolRequest)
 	return nil, lcfs.E("join", lcfs.KindOf(failures[len(failures)-1]), errors.Join(failures...))
 }
 
-func (n Network) enrolAt(ctx context.Context, master string, ca [32]byte, req *wire.EnrolRequest) (*wire.EnrolReply,
-	error) {
+func askMaster[Q, R any](ctx context.Context, n Network, master string, ca [32]byte, call enrolmentCall[Q, R],
+	req Q) (*R, error) {
 	conn, err := grpc.NewClient("passthrough:///"+master,
 		options(newTLS(func() *tls.Config { return pki.EnrolTLS(ca) }), n)...)
 	if err != nil {
@@ -202,7 +221,7 @@ func (n Network) enrolAt(ctx context.Context, master string, ca [32]byte, req *w
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, enrolTimeout)
 	defer cancel()
-	reply, err := wire.NewEnrolmentClient(conn).Enrol(ctx, req)
+	reply, err := call(wire.NewEnrolmentClient(conn), ctx, req)
 	if err != nil {
 		return nil, wire.FromStatus(err)
 	}

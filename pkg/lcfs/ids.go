@@ -121,6 +121,9 @@ const (
 	RoleMaster Role = iota + 1
 	RoleChunkserver
 	RoleClient
+	// RoleMachine is the role of tokens only. Such a token admits a machine in the other three
+	// roles.
+	RoleMachine
 )
 
 var roleNames = map[Role]string{RoleMaster: "master", RoleChunkserver: "chunkserver", RoleClient: "client"}
@@ -128,6 +131,9 @@ var roleNames = map[Role]string{RoleMaster: "master", RoleChunkserver: "chunkser
 func (r Role) String() string {
 	if n, ok := roleNames[r]; ok {
 		return n
+	}
+	if r == RoleMachine {
+		return "machine"
 	}
 	return fmt.Sprintf("role(%d)", uint8(r))
 }

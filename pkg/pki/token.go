@@ -25,8 +25,8 @@ const (
 // tokenText has one case and no digits that look like letters, so a token can be read aloud.
 var tokenText = base32.StdEncoding.WithPadding(base32.NoPadding)
 
-// Token lets one machine join a cluster, once. Its text is a secret until it is used: do not log a
-// Token.
+// Token lets machines join a cluster; the masters know how many. Its text is a secret until it is
+// used up: do not log a Token.
 type Token struct {
 	Role          lcfs.Role
 	Masters       []string // host:port of the masters' control port
@@ -35,6 +35,31 @@ type Token struct {
 	VID           lcfs.VolumeID // the volume that a client pins; zero if there is none yet
 	Secret        [16]byte
 	Expiry        time.Time // whole seconds
+
+	// Seat is no part of the text. The joining machine may set it to a random secret. All
+	// enrolments with one seat count as one use of a shared token, and a repeated enrolment gets
+	// the same name.
+	Seat [16]byte
+}
+
+// MachinePrefix begins the name of every client that has joined with a token of lcfs.RoleMachine.
+const MachinePrefix = "client-m"
+
+// Admits reports whether a token of role admits a machine as want.
+func Admits(role, want lcfs.Role) bool {
+	return validRole(want) && (role == want || role == lcfs.RoleMachine)
+}
+
+// CheckTokenLimits refuses a life or a number of uses that no token can have. Kind Invalid.
+func CheckTokenLimits(ttl time.Duration, uses int) error {
+	const op, maxLife, maxUses = "create token", 30 * 24 * time.Hour, 1000
+	if ttl < time.Second || ttl > maxLife {
+		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %v; give --ttl 1s to %v", ttl, maxLife)
+	}
+	if uses < 1 || uses > maxUses {
+		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot have %d uses; give --uses 1 to %d", uses, maxUses)
+	}
+	return nil
 }
 
 // NewTokenSecret returns a random secret.
@@ -127,7 +152,7 @@ func parseTokenFields(op string, b []byte) (Token, error) {
 	for !r.Failed() && !r.Done() {
 		t.Masters = append(t.Masters, string(r.Bytes()))
 	}
-	if !r.Done() || !validRole(t.Role) || len(t.Masters) > maxTokenAddrs {
+	if !r.Done() || !validRole(t.Role) && t.Role != lcfs.RoleMachine || len(t.Masters) > maxTokenAddrs {
 		return Token{}, lcfs.Errorf(op, lcfs.Invalid, "the token's fields are invalid")
 	}
 	return t, nil

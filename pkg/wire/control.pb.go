@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55, 0}
 }
 
 type EnrolRequest struct {
@@ -87,6 +87,7 @@ type EnrolRequest struct {
 	RaftId        string                 `protobuf:"bytes,6,opt,name=raft_id,json=raftId,proto3" json:"raft_id,omitempty"` // masters: id and nonce of the data directory
 	Ended         []byte                 `protobuf:"bytes,7,opt,name=ended,proto3" json:"ended,omitempty"`                 // DER: an expired certificate with the same name and key, to get that name again
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                  // a master that registers: the name of its machine
+	Seat          []byte                 `protobuf:"bytes,9,opt,name=seat,proto3" json:"seat,omitempty"`                   // 16 secret bytes: requests with the same seat count as one use of a shared token
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +178,218 @@ func (x *EnrolRequest) GetHost() string {
 	return ""
 }
 
+func (x *EnrolRequest) GetSeat() []byte {
+	if x != nil {
+		return x.Seat
+	}
+	return nil
+}
+
+// PrecheckRequest asks what a machine needs to know before it joins.
+type PrecheckRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secret        []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"` // as in EnrolRequest
+	Seat          []byte                 `protobuf:"bytes,2,opt,name=seat,proto3" json:"seat,omitempty"`
+	Probe         []string               `protobuf:"bytes,3,rep,name=probe,proto3" json:"probe,omitempty"` // HOST:PORT of the machine, at most 4: the master connects to each
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrecheckRequest) Reset() {
+	*x = PrecheckRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrecheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrecheckRequest) ProtoMessage() {}
+
+func (x *PrecheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrecheckRequest.ProtoReflect.Descriptor instead.
+func (*PrecheckRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PrecheckRequest) GetSecret() []byte {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *PrecheckRequest) GetSeat() []byte {
+	if x != nil {
+		return x.Seat
+	}
+	return nil
+}
+
+func (x *PrecheckRequest) GetProbe() []string {
+	if x != nil {
+		return x.Probe
+	}
+	return nil
+}
+
+type PrecheckReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Now           int64                  `protobuf:"varint,1,opt,name=now,proto3" json:"now,omitempty"`                                    // the master's clock when the request arrived, in Unix nanoseconds
+	Master        string                 `protobuf:"bytes,2,opt,name=master,proto3" json:"master,omitempty"`                               // the name of the master that answers
+	Masters       []string               `protobuf:"bytes,3,rep,name=masters,proto3" json:"masters,omitempty"`                             // HOST:PORT of all
+	TakesMaster   bool                   `protobuf:"varint,4,opt,name=takes_master,json=takesMaster,proto3" json:"takes_master,omitempty"` // the token admits a master at present
+	Servers       []*ServerPorts         `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`                             // the masters and some chunkservers that run
+	Unreachable   []string               `protobuf:"bytes,6,rep,name=unreachable,proto3" json:"unreachable,omitempty"`                     // the addresses in probe to which the master could not connect
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrecheckReply) Reset() {
+	*x = PrecheckReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrecheckReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrecheckReply) ProtoMessage() {}
+
+func (x *PrecheckReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrecheckReply.ProtoReflect.Descriptor instead.
+func (*PrecheckReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *PrecheckReply) GetNow() int64 {
+	if x != nil {
+		return x.Now
+	}
+	return 0
+}
+
+func (x *PrecheckReply) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *PrecheckReply) GetMasters() []string {
+	if x != nil {
+		return x.Masters
+	}
+	return nil
+}
+
+func (x *PrecheckReply) GetTakesMaster() bool {
+	if x != nil {
+		return x.TakesMaster
+	}
+	return false
+}
+
+func (x *PrecheckReply) GetServers() []*ServerPorts {
+	if x != nil {
+		return x.Servers
+	}
+	return nil
+}
+
+func (x *PrecheckReply) GetUnreachable() []string {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+type ServerPorts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Addr          string                 `protobuf:"bytes,2,opt,name=addr,proto3" json:"addr,omitempty"`
+	Gossip        string                 `protobuf:"bytes,3,opt,name=gossip,proto3" json:"gossip,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ServerPorts) Reset() {
+	*x = ServerPorts{}
+	mi := &file_pkg_wire_control_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ServerPorts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ServerPorts) ProtoMessage() {}
+
+func (x *ServerPorts) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ServerPorts.ProtoReflect.Descriptor instead.
+func (*ServerPorts) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ServerPorts) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ServerPorts) GetAddr() string {
+	if x != nil {
+		return x.Addr
+	}
+	return ""
+}
+
+func (x *ServerPorts) GetGossip() string {
+	if x != nil {
+		return x.Gossip
+	}
+	return ""
+}
+
 type EnrolReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -191,7 +404,7 @@ type EnrolReply struct {
 
 func (x *EnrolReply) Reset() {
 	*x = EnrolReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[1]
+	mi := &file_pkg_wire_control_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -203,7 +416,7 @@ func (x *EnrolReply) String() string {
 func (*EnrolReply) ProtoMessage() {}
 
 func (x *EnrolReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[1]
+	mi := &file_pkg_wire_control_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -216,7 +429,7 @@ func (x *EnrolReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnrolReply.ProtoReflect.Descriptor instead.
 func (*EnrolReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{1}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *EnrolReply) GetId() string {
@@ -270,7 +483,7 @@ type RenewRequest struct {
 
 func (x *RenewRequest) Reset() {
 	*x = RenewRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[2]
+	mi := &file_pkg_wire_control_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -282,7 +495,7 @@ func (x *RenewRequest) String() string {
 func (*RenewRequest) ProtoMessage() {}
 
 func (x *RenewRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[2]
+	mi := &file_pkg_wire_control_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -295,7 +508,7 @@ func (x *RenewRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewRequest.ProtoReflect.Descriptor instead.
 func (*RenewRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{2}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RenewRequest) GetCsr() []byte {
@@ -315,7 +528,7 @@ type RenewReply struct {
 
 func (x *RenewReply) Reset() {
 	*x = RenewReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[3]
+	mi := &file_pkg_wire_control_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +540,7 @@ func (x *RenewReply) String() string {
 func (*RenewReply) ProtoMessage() {}
 
 func (x *RenewReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[3]
+	mi := &file_pkg_wire_control_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +553,7 @@ func (x *RenewReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReply.ProtoReflect.Descriptor instead.
 func (*RenewReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{3}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RenewReply) GetCertificate() []byte {
@@ -389,7 +602,7 @@ type Up struct {
 
 func (x *Up) Reset() {
 	*x = Up{}
-	mi := &file_pkg_wire_control_proto_msgTypes[4]
+	mi := &file_pkg_wire_control_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -401,7 +614,7 @@ func (x *Up) String() string {
 func (*Up) ProtoMessage() {}
 
 func (x *Up) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[4]
+	mi := &file_pkg_wire_control_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -414,7 +627,7 @@ func (x *Up) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Up.ProtoReflect.Descriptor instead.
 func (*Up) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{4}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Up) GetId() uint64 {
@@ -730,7 +943,7 @@ type Down struct {
 
 func (x *Down) Reset() {
 	*x = Down{}
-	mi := &file_pkg_wire_control_proto_msgTypes[5]
+	mi := &file_pkg_wire_control_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -742,7 +955,7 @@ func (x *Down) String() string {
 func (*Down) ProtoMessage() {}
 
 func (x *Down) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[5]
+	mi := &file_pkg_wire_control_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -755,7 +968,7 @@ func (x *Down) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Down.ProtoReflect.Descriptor instead.
 func (*Down) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{5}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Down) GetId() uint64 {
@@ -1087,7 +1300,7 @@ type Hello struct {
 
 func (x *Hello) Reset() {
 	*x = Hello{}
-	mi := &file_pkg_wire_control_proto_msgTypes[6]
+	mi := &file_pkg_wire_control_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1312,7 @@ func (x *Hello) String() string {
 func (*Hello) ProtoMessage() {}
 
 func (x *Hello) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[6]
+	mi := &file_pkg_wire_control_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1325,7 @@ func (x *Hello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hello.ProtoReflect.Descriptor instead.
 func (*Hello) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{6}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Hello) GetSid() []byte {
@@ -1270,7 +1483,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_pkg_wire_control_proto_msgTypes[7]
+	mi := &file_pkg_wire_control_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1495,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[7]
+	mi := &file_pkg_wire_control_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1508,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{7}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LogPosition) GetIncarnation() uint32 {
@@ -1347,7 +1560,7 @@ type Welcome struct {
 
 func (x *Welcome) Reset() {
 	*x = Welcome{}
-	mi := &file_pkg_wire_control_proto_msgTypes[8]
+	mi := &file_pkg_wire_control_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1359,7 +1572,7 @@ func (x *Welcome) String() string {
 func (*Welcome) ProtoMessage() {}
 
 func (x *Welcome) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[8]
+	mi := &file_pkg_wire_control_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1372,7 +1585,7 @@ func (x *Welcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Welcome.ProtoReflect.Descriptor instead.
 func (*Welcome) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{8}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Welcome) GetTerm() uint64 {
@@ -1470,7 +1683,7 @@ type KeepAlive struct {
 
 func (x *KeepAlive) Reset() {
 	*x = KeepAlive{}
-	mi := &file_pkg_wire_control_proto_msgTypes[9]
+	mi := &file_pkg_wire_control_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1695,7 @@ func (x *KeepAlive) String() string {
 func (*KeepAlive) ProtoMessage() {}
 
 func (x *KeepAlive) generated() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[9]
+	mi := &file_pkg_wire_control_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1708,7 @@ func (x *KeepAlive) generated() protoreflect.Message {
 
 // Deprecated: Use KeepAlive.ProtoReflect.Descriptor instead.
 func (*KeepAlive) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{9}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KeepAlive) GetNow() int64 {
@@ -1565,7 +1778,7 @@ type Alive struct {
 
 func (x *Alive) Reset() {
 	*x = Alive{}
-	mi := &file_pkg_wire_control_proto_msgTypes[10]
+	mi := &file_pkg_wire_control_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1790,7 @@ func (x *Alive) String() string {
 func (*Alive) ProtoMessage() {}
 
 func (x *Alive) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[10]
+	mi := &file_pkg_wire_control_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1803,7 @@ func (x *Alive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alive.ProtoReflect.Descriptor instead.
 func (*Alive) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{10}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Alive) GetTerm() uint64 {
@@ -1637,7 +1850,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_pkg_wire_control_proto_msgTypes[11]
+	mi := &file_pkg_wire_control_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1862,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[11]
+	mi := &file_pkg_wire_control_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1875,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{11}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Get) GetInodes() []uint64 {
@@ -1752,7 +1965,7 @@ type Name struct {
 
 func (x *Name) Reset() {
 	*x = Name{}
-	mi := &file_pkg_wire_control_proto_msgTypes[12]
+	mi := &file_pkg_wire_control_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1764,7 +1977,7 @@ func (x *Name) String() string {
 func (*Name) ProtoMessage() {}
 
 func (x *Name) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[12]
+	mi := &file_pkg_wire_control_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1777,7 +1990,7 @@ func (x *Name) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Name.ProtoReflect.Descriptor instead.
 func (*Name) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{12}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Name) GetParent() uint64 {
@@ -1808,7 +2021,7 @@ type List struct {
 
 func (x *List) Reset() {
 	*x = List{}
-	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	mi := &file_pkg_wire_control_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1820,7 +2033,7 @@ func (x *List) String() string {
 func (*List) ProtoMessage() {}
 
 func (x *List) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	mi := &file_pkg_wire_control_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1833,7 +2046,7 @@ func (x *List) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use List.ProtoReflect.Descriptor instead.
 func (*List) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{13}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *List) GetIno() uint64 {
@@ -1875,7 +2088,7 @@ type WindowRef struct {
 
 func (x *WindowRef) Reset() {
 	*x = WindowRef{}
-	mi := &file_pkg_wire_control_proto_msgTypes[14]
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2100,7 @@ func (x *WindowRef) String() string {
 func (*WindowRef) ProtoMessage() {}
 
 func (x *WindowRef) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[14]
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2113,7 @@ func (x *WindowRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRef.ProtoReflect.Descriptor instead.
 func (*WindowRef) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{14}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WindowRef) GetIno() uint64 {
@@ -1940,7 +2153,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_pkg_wire_control_proto_msgTypes[15]
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1952,7 +2165,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[15]
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1965,7 +2178,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{15}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Rows) GetInodes() [][]byte {
@@ -2027,7 +2240,7 @@ type FileRow struct {
 
 func (x *FileRow) Reset() {
 	*x = FileRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[16]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2039,7 +2252,7 @@ func (x *FileRow) String() string {
 func (*FileRow) ProtoMessage() {}
 
 func (x *FileRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[16]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2052,7 +2265,7 @@ func (x *FileRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRow.ProtoReflect.Descriptor instead.
 func (*FileRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{16}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FileRow) GetIno() uint64 {
@@ -2090,7 +2303,7 @@ type ChunkRow struct {
 
 func (x *ChunkRow) Reset() {
 	*x = ChunkRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2315,7 @@ func (x *ChunkRow) String() string {
 func (*ChunkRow) ProtoMessage() {}
 
 func (x *ChunkRow) generated() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2328,7 @@ func (x *ChunkRow) generated() protoreflect.Message {
 
 // Deprecated: Use ChunkRow.ProtoReflect.Descriptor instead.
 func (*ChunkRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChunkRow) GetId() uint64 {
@@ -2187,7 +2400,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2412,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2425,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Replica) GetServer() string {
@@ -2272,7 +2485,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2284,7 +2497,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2297,7 +2510,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Command) GetSeq() uint64 {
@@ -2444,7 +2657,7 @@ type OpenChunk struct {
 
 func (x *OpenChunk) Reset() {
 	*x = OpenChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2669,7 @@ func (x *OpenChunk) String() string {
 func (*OpenChunk) ProtoMessage() {}
 
 func (x *OpenChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2682,7 @@ func (x *OpenChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenChunk.ProtoReflect.Descriptor instead.
 func (*OpenChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *OpenChunk) GetD() uint32 {
@@ -2533,7 +2746,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2758,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2771,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Compact) GetChunks() []uint64 {
@@ -2585,7 +2798,7 @@ type CloseChunk struct {
 
 func (x *CloseChunk) Reset() {
 	*x = CloseChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2810,7 @@ func (x *CloseChunk) String() string {
 func (*CloseChunk) ProtoMessage() {}
 
 func (x *CloseChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2823,7 @@ func (x *CloseChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChunk.ProtoReflect.Descriptor instead.
 func (*CloseChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CloseChunk) GetChunk() uint64 {
@@ -2636,7 +2849,7 @@ type NewRange struct {
 
 func (x *NewRange) Reset() {
 	*x = NewRange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2648,7 +2861,7 @@ func (x *NewRange) String() string {
 func (*NewRange) ProtoMessage() {}
 
 func (x *NewRange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2661,7 +2874,7 @@ func (x *NewRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewRange.ProtoReflect.Descriptor instead.
 func (*NewRange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *NewRange) GetInodes() uint32 {
@@ -2680,7 +2893,7 @@ type PutKeyring struct {
 
 func (x *PutKeyring) Reset() {
 	*x = PutKeyring{}
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2905,7 @@ func (x *PutKeyring) String() string {
 func (*PutKeyring) ProtoMessage() {}
 
 func (x *PutKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2918,7 @@ func (x *PutKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyring.ProtoReflect.Descriptor instead.
 func (*PutKeyring) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PutKeyring) GetKeyring() []byte {
@@ -2723,7 +2936,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2948,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2961,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
 }
 
 // Result answers a Command. With Down.kind Conflict, `rows` has the current records of the Commit's
@@ -2766,7 +2979,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2778,7 +2991,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2791,7 +3004,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Result) GetRows() *Rows {
@@ -2831,7 +3044,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +3056,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +3069,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Release) GetInodes() []uint64 {
@@ -2874,7 +3087,7 @@ type StatFS struct {
 
 func (x *StatFS) Reset() {
 	*x = StatFS{}
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2886,7 +3099,7 @@ func (x *StatFS) String() string {
 func (*StatFS) ProtoMessage() {}
 
 func (x *StatFS) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2899,7 +3112,7 @@ func (x *StatFS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFS.ProtoReflect.Descriptor instead.
 func (*StatFS) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
 }
 
 type StatFSReply struct {
@@ -2915,7 +3128,7 @@ type StatFSReply struct {
 
 func (x *StatFSReply) Reset() {
 	*x = StatFSReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +3140,7 @@ func (x *StatFSReply) String() string {
 func (*StatFSReply) ProtoMessage() {}
 
 func (x *StatFSReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3153,7 @@ func (x *StatFSReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFSReply.ProtoReflect.Descriptor instead.
 func (*StatFSReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StatFSReply) GetCapacity() uint64 {
@@ -2991,7 +3204,7 @@ type Older struct {
 
 func (x *Older) Reset() {
 	*x = Older{}
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3003,7 +3216,7 @@ func (x *Older) String() string {
 func (*Older) ProtoMessage() {}
 
 func (x *Older) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3016,7 +3229,7 @@ func (x *Older) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Older.ProtoReflect.Descriptor instead.
 func (*Older) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Older) GetEpoch() uint32 {
@@ -3053,7 +3266,7 @@ type OlderReply struct {
 
 func (x *OlderReply) Reset() {
 	*x = OlderReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3278,7 @@ func (x *OlderReply) String() string {
 func (*OlderReply) ProtoMessage() {}
 
 func (x *OlderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3291,7 @@ func (x *OlderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OlderReply.ProtoReflect.Descriptor instead.
 func (*OlderReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OlderReply) GetInodes() []uint64 {
@@ -3111,7 +3324,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3123,7 +3336,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3136,7 +3349,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
 }
 
 type MembersReply struct {
@@ -3149,7 +3362,7 @@ type MembersReply struct {
 
 func (x *MembersReply) Reset() {
 	*x = MembersReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +3374,7 @@ func (x *MembersReply) String() string {
 func (*MembersReply) ProtoMessage() {}
 
 func (x *MembersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +3387,7 @@ func (x *MembersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
 func (*MembersReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MembersReply) GetPlaces() []*Place {
@@ -3205,7 +3418,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3430,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3443,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Place) GetMember() []byte {
@@ -3278,7 +3491,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3290,7 +3503,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3303,7 +3516,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Flush) GetNumber() uint64 {
@@ -3323,7 +3536,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3548,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3561,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Flushed) GetNumber() uint64 {
@@ -3373,7 +3586,7 @@ type ListSnapshots struct {
 
 func (x *ListSnapshots) Reset() {
 	*x = ListSnapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3385,7 +3598,7 @@ func (x *ListSnapshots) String() string {
 func (*ListSnapshots) ProtoMessage() {}
 
 func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3611,7 @@ func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshots.ProtoReflect.Descriptor instead.
 func (*ListSnapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
 }
 
 // Changes asks which inodes have changed between two snapshots, or until now if to = 0. A change
@@ -3415,7 +3628,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3427,7 +3640,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3440,7 +3653,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Changes) GetFrom() uint64 {
@@ -3474,7 +3687,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3699,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3712,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ChangesReply) GetInodes() []uint64 {
@@ -3526,7 +3739,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3538,7 +3751,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3551,7 +3764,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -3581,7 +3794,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3806,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3819,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -3655,7 +3868,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3667,7 +3880,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3680,7 +3893,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -3713,7 +3926,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +3938,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +3951,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Redo) GetData() []byte {
@@ -3765,7 +3978,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3990,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +4003,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -3833,7 +4046,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3845,7 +4058,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3858,7 +4071,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -3887,7 +4100,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +4112,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +4125,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -3957,7 +4170,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3969,7 +4182,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3982,7 +4195,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Server) GetId() string {
@@ -4040,7 +4253,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4052,7 +4265,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4065,7 +4278,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -4099,7 +4312,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4111,7 +4324,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4124,7 +4337,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -4153,7 +4366,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4378,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4391,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -4219,7 +4432,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4231,7 +4444,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4244,7 +4457,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -4308,7 +4521,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4320,7 +4533,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4333,7 +4546,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -4366,7 +4579,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4591,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4604,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -4414,7 +4627,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4426,7 +4639,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4439,7 +4652,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -4484,7 +4697,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4709,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4722,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Report) GetId() uint64 {
@@ -4671,7 +4884,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4683,7 +4896,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4696,7 +4909,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -4807,7 +5020,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4819,7 +5032,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4832,7 +5045,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -4863,7 +5076,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +5088,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +5101,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -4933,7 +5146,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4945,7 +5158,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4958,7 +5171,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -5020,7 +5233,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5245,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5258,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -5122,7 +5335,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5134,7 +5347,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5147,7 +5360,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -5183,7 +5396,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5195,7 +5408,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5208,7 +5421,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -5249,7 +5462,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5261,7 +5474,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5274,7 +5487,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -5303,7 +5516,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5315,7 +5528,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5328,7 +5541,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -5378,7 +5591,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5390,7 +5603,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5403,7 +5616,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Order) GetId() uint64 {
@@ -5607,7 +5820,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5619,7 +5832,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5632,7 +5845,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -5680,7 +5893,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5905,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +5918,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -5728,7 +5941,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5740,7 +5953,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5753,7 +5966,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -5787,7 +6000,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +6012,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +6025,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -5844,7 +6057,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5856,7 +6069,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5869,7 +6082,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -5932,7 +6145,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5944,7 +6157,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5957,7 +6170,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -5993,7 +6206,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6005,7 +6218,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6018,7 +6231,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -6045,7 +6258,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6057,7 +6270,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6070,7 +6283,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -6089,7 +6302,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6101,7 +6314,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6114,7 +6327,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -6167,7 +6380,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6179,7 +6392,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6192,7 +6405,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 type ListSnapshotsReply struct {
@@ -6205,7 +6418,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6217,7 +6430,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6230,7 +6443,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -6256,7 +6469,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6268,7 +6481,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6281,7 +6494,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -6302,7 +6515,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6314,7 +6527,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6327,7 +6540,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -6353,7 +6566,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6365,7 +6578,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6378,7 +6591,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -6396,7 +6609,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6408,7 +6621,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6421,7 +6634,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -6433,7 +6646,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6445,7 +6658,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6458,7 +6671,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -6476,7 +6689,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6488,7 +6701,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6501,7 +6714,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 type UnderstandsRequest struct {
@@ -6513,7 +6726,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6525,7 +6738,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6538,7 +6751,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -6565,7 +6778,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6577,7 +6790,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6590,7 +6803,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -6672,7 +6885,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6684,7 +6897,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6697,7 +6910,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -6754,7 +6967,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +6979,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +6992,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -6812,7 +7025,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6824,7 +7037,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6837,7 +7050,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -6856,7 +7069,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6868,7 +7081,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6881,7 +7094,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -6891,17 +7104,19 @@ func (x *StatusReply) GetJson() []byte {
 	return nil
 }
 
+// ttl is in nanoseconds. uses: the number of machines; 0 = 1. An older master ignores it, and answers without it.
 type CreateTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Role          uint32                 `protobuf:"varint,1,opt,name=role,proto3" json:"role,omitempty"`
 	Ttl           int64                  `protobuf:"varint,2,opt,name=ttl,proto3" json:"ttl,omitempty"`
+	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6913,7 +7128,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6926,7 +7141,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -6943,16 +7158,24 @@ func (x *CreateTokenRequest) GetTtl() int64 {
 	return 0
 }
 
+func (x *CreateTokenRequest) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
 type CreateTokenReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Uses          uint32                 `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7187,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7200,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -6985,6 +7208,93 @@ func (x *CreateTokenReply) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *CreateTokenReply) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
+type RevokeTokensRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeTokensRequest) Reset() {
+	*x = RevokeTokensRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeTokensRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeTokensRequest) ProtoMessage() {}
+
+func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
+func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+}
+
+type RevokeTokensReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revoked       uint32                 `protobuf:"varint,1,opt,name=revoked,proto3" json:"revoked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeTokensReply) Reset() {
+	*x = RevokeTokensReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeTokensReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeTokensReply) ProtoMessage() {}
+
+func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
+func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+}
+
+func (x *RevokeTokensReply) GetRevoked() uint32 {
+	if x != nil {
+		return x.Revoked
+	}
+	return 0
 }
 
 type SetRequest struct {
@@ -6996,7 +7306,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7008,7 +7318,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7021,7 +7331,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -7040,7 +7350,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7052,7 +7362,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7065,7 +7375,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -7083,7 +7393,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7095,7 +7405,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7108,7 +7418,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 type BackupPart struct {
@@ -7120,7 +7430,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7132,7 +7442,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7145,7 +7455,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7164,7 +7474,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +7486,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7499,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -7209,7 +7519,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7221,7 +7531,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7234,7 +7544,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -7261,7 +7571,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7273,7 +7583,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7286,7 +7596,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -7316,7 +7626,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7328,7 +7638,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7341,7 +7651,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -7384,7 +7694,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7396,7 +7706,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7409,7 +7719,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7437,7 +7747,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7449,7 +7759,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7462,7 +7772,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -7487,7 +7797,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7499,7 +7809,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7512,7 +7822,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -7530,7 +7840,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7542,7 +7852,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7555,7 +7865,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -7614,7 +7924,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7626,7 +7936,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7639,7 +7949,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -7681,7 +7991,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7693,7 +8003,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7706,7 +8016,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -7743,7 +8053,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7755,7 +8065,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7768,7 +8078,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -7802,7 +8112,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7814,7 +8124,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7827,7 +8137,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -7858,7 +8168,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7870,7 +8180,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7883,7 +8193,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -7936,7 +8246,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7948,7 +8258,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7961,7 +8271,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -7979,7 +8289,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7991,7 +8301,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8004,7 +8314,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -8039,7 +8349,7 @@ var File_pkg_wire_control_proto protoreflect.FileDescriptor
 
 const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
-	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\xb3\x01\n" +
+	"\x16pkg/wire/control.proto\x12\alcfs.v1\"\xc7\x01\n" +
 	"\fEnrolRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\rR\x04role\x12\x0e\n" +
@@ -8048,7 +8358,23 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04addr\x18\x05 \x01(\tR\x04addr\x12\x17\n" +
 	"\araft_id\x18\x06 \x01(\tR\x06raftId\x12\x14\n" +
 	"\x05ended\x18\a \x01(\fR\x05ended\x12\x12\n" +
-	"\x04host\x18\x0f \x01(\tR\x04host\"\x94\x01\n" +
+	"\x04host\x18\x0f \x01(\tR\x04host\x12\x12\n" +
+	"\x04seat\x18\t \x01(\fR\x04seat\"S\n" +
+	"\x0fPrecheckRequest\x12\x16\n" +
+	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
+	"\x04seat\x18\x02 \x01(\fR\x04seat\x12\x14\n" +
+	"\x05probe\x18\x03 \x03(\tR\x05probe\"\xc8\x01\n" +
+	"\rPrecheckReply\x12\x10\n" +
+	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x16\n" +
+	"\x06master\x18\x02 \x01(\tR\x06master\x12\x18\n" +
+	"\amasters\x18\x03 \x03(\tR\amasters\x12!\n" +
+	"\ftakes_master\x18\x04 \x01(\bR\vtakesMaster\x12.\n" +
+	"\aservers\x18\x05 \x03(\v2\x14.lcfs.v1.ServerPortsR\aservers\x12 \n" +
+	"\vunreachable\x18\x06 \x03(\tR\vunreachable\"I\n" +
+	"\vServerPorts\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
+	"\x06gossip\x18\x03 \x01(\tR\x06gossip\"\x94\x01\n" +
 	"\n" +
 	"EnrolReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
@@ -8558,12 +8884,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rStatusRequest\x12\x14\n" +
 	"\x05alone\x18\x01 \x01(\bR\x05alone\"!\n" +
 	"\vStatusReply\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\":\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"N\n" +
 	"\x12CreateTokenRequest\x12\x12\n" +
 	"\x04role\x18\x01 \x01(\rR\x04role\x12\x10\n" +
-	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\"(\n" +
+	"\x03ttl\x18\x02 \x01(\x03R\x03ttl\x12\x12\n" +
+	"\x04uses\x18\x03 \x01(\rR\x04uses\"<\n" +
 	"\x10CreateTokenReply\x12\x14\n" +
-	"\x05token\x18\x01 \x01(\tR\x05token\"\x80\x01\n" +
+	"\x05token\x18\x01 \x01(\tR\x05token\x12\x12\n" +
+	"\x04uses\x18\x02 \x01(\rR\x04uses\"\x15\n" +
+	"\x13RevokeTokensRequest\"-\n" +
+	"\x11RevokeTokensReply\x12\x18\n" +
+	"\arevoked\x18\x01 \x01(\rR\arevoked\"\x80\x01\n" +
 	"\n" +
 	"SetRequest\x127\n" +
 	"\x06values\x18\x01 \x03(\v2\x1f.lcfs.v1.SetRequest.ValuesEntryR\x06values\x1a9\n" +
@@ -8637,17 +8968,19 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04here\x18\x01 \x01(\tR\x04here\x12\x12\n" +
 	"\x04link\x18\x02 \x01(\tR\x04link\x12\x14\n" +
 	"\x05until\x18\x03 \x01(\x03R\x05until\x12 \n" +
-	"\vcertificate\x18\x04 \x01(\fR\vcertificate2u\n" +
+	"\vcertificate\x18\x04 \x01(\fR\vcertificate2\xb3\x01\n" +
 	"\tEnrolment\x123\n" +
-	"\x05Enrol\x12\x15.lcfs.v1.EnrolRequest\x1a\x13.lcfs.v1.EnrolReply\x123\n" +
+	"\x05Enrol\x12\x15.lcfs.v1.EnrolRequest\x1a\x13.lcfs.v1.EnrolReply\x12<\n" +
+	"\bPrecheck\x12\x18.lcfs.v1.PrecheckRequest\x1a\x16.lcfs.v1.PrecheckReply\x123\n" +
 	"\x05Renew\x12\x15.lcfs.v1.RenewRequest\x1a\x13.lcfs.v1.RenewReply23\n" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\xbf\b\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x89\t\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
-	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12-\n" +
+	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
+	"\fRevokeTokens\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12-\n" +
 	"\x03Set\x12\x13.lcfs.v1.SetRequest\x1a\x11.lcfs.v1.SetReply\x127\n" +
 	"\x06Backup\x12\x16.lcfs.v1.BackupRequest\x1a\x13.lcfs.v1.BackupPart0\x01\x128\n" +
 	"\x05Drain\x12\x15.lcfs.v1.DrainRequest\x1a\x16.lcfs.v1.DrainProgress0\x01\x126\n" +
@@ -8676,263 +9009,273 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 114)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
-	(*EnrolReply)(nil),               // 2: lcfs.v1.EnrolReply
-	(*RenewRequest)(nil),             // 3: lcfs.v1.RenewRequest
-	(*RenewReply)(nil),               // 4: lcfs.v1.RenewReply
-	(*Up)(nil),                       // 5: lcfs.v1.Up
-	(*Down)(nil),                     // 6: lcfs.v1.Down
-	(*Hello)(nil),                    // 7: lcfs.v1.Hello
-	(*LogPosition)(nil),              // 8: lcfs.v1.LogPosition
-	(*Welcome)(nil),                  // 9: lcfs.v1.Welcome
-	(*KeepAlive)(nil),                // 10: lcfs.v1.KeepAlive
-	(*Alive)(nil),                    // 11: lcfs.v1.Alive
-	(*Get)(nil),                      // 12: lcfs.v1.Get
-	(*Name)(nil),                     // 13: lcfs.v1.Name
-	(*List)(nil),                     // 14: lcfs.v1.List
-	(*WindowRef)(nil),                // 15: lcfs.v1.WindowRef
-	(*Rows)(nil),                     // 16: lcfs.v1.Rows
-	(*FileRow)(nil),                  // 17: lcfs.v1.FileRow
-	(*ChunkRow)(nil),                 // 18: lcfs.v1.ChunkRow
-	(*Replica)(nil),                  // 19: lcfs.v1.Replica
-	(*Command)(nil),                  // 20: lcfs.v1.Command
-	(*OpenChunk)(nil),                // 21: lcfs.v1.OpenChunk
-	(*Compact)(nil),                  // 22: lcfs.v1.Compact
-	(*CloseChunk)(nil),               // 23: lcfs.v1.CloseChunk
-	(*NewRange)(nil),                 // 24: lcfs.v1.NewRange
-	(*PutKeyring)(nil),               // 25: lcfs.v1.PutKeyring
-	(*EndSession)(nil),               // 26: lcfs.v1.EndSession
-	(*Result)(nil),                   // 27: lcfs.v1.Result
-	(*Release)(nil),                  // 28: lcfs.v1.Release
-	(*StatFS)(nil),                   // 29: lcfs.v1.StatFS
-	(*StatFSReply)(nil),              // 30: lcfs.v1.StatFSReply
-	(*Older)(nil),                    // 31: lcfs.v1.Older
-	(*OlderReply)(nil),               // 32: lcfs.v1.OlderReply
-	(*Members)(nil),                  // 33: lcfs.v1.Members
-	(*MembersReply)(nil),             // 34: lcfs.v1.MembersReply
-	(*Place)(nil),                    // 35: lcfs.v1.Place
-	(*Flush)(nil),                    // 36: lcfs.v1.Flush
-	(*Flushed)(nil),                  // 37: lcfs.v1.Flushed
-	(*ListSnapshots)(nil),            // 38: lcfs.v1.ListSnapshots
-	(*Changes)(nil),                  // 39: lcfs.v1.Changes
-	(*ChangesReply)(nil),             // 40: lcfs.v1.ChangesReply
-	(*Snapshots)(nil),                // 41: lcfs.v1.Snapshots
-	(*Snapshot)(nil),                 // 42: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 43: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 44: lcfs.v1.Redo
-	(*Servers)(nil),                  // 45: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 46: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 47: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 48: lcfs.v1.Server
-	(*Grant)(nil),                    // 49: lcfs.v1.Grant
-	(*Recall)(nil),                   // 50: lcfs.v1.Recall
-	(*Returned)(nil),                 // 51: lcfs.v1.Returned
-	(*Lock)(nil),                     // 52: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 53: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 54: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 55: lcfs.v1.LockLease
-	(*Report)(nil),                   // 56: lcfs.v1.Report
-	(*Attach)(nil),                   // 57: lcfs.v1.Attach
-	(*Inventory)(nil),                // 58: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 59: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 60: lcfs.v1.Held
-	(*Usage)(nil),                    // 61: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 62: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 63: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 64: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 65: lcfs.v1.Damaged
-	(*Order)(nil),                    // 66: lcfs.v1.Order
-	(*Attached)(nil),                 // 67: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 68: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 69: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 70: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 71: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 72: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 73: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 74: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 75: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 76: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 77: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 78: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 79: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 80: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 81: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 82: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 83: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 84: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 85: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 86: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 87: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 88: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 89: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 90: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 91: lcfs.v1.CreateTokenReply
-	(*SetRequest)(nil),               // 92: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 93: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 94: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 95: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 96: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 97: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 98: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 99: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 100: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 101: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 102: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 103: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 104: lcfs.v1.Tally
-	(*Operations)(nil),               // 105: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 106: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 107: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 108: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 109: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 110: lcfs.v1.DashboardReply
-	nil,                              // 111: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 112: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 113: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 114: lcfs.v1.SetReply.ValuesEntry
+	(*PrecheckRequest)(nil),          // 2: lcfs.v1.PrecheckRequest
+	(*PrecheckReply)(nil),            // 3: lcfs.v1.PrecheckReply
+	(*ServerPorts)(nil),              // 4: lcfs.v1.ServerPorts
+	(*EnrolReply)(nil),               // 5: lcfs.v1.EnrolReply
+	(*RenewRequest)(nil),             // 6: lcfs.v1.RenewRequest
+	(*RenewReply)(nil),               // 7: lcfs.v1.RenewReply
+	(*Up)(nil),                       // 8: lcfs.v1.Up
+	(*Down)(nil),                     // 9: lcfs.v1.Down
+	(*Hello)(nil),                    // 10: lcfs.v1.Hello
+	(*LogPosition)(nil),              // 11: lcfs.v1.LogPosition
+	(*Welcome)(nil),                  // 12: lcfs.v1.Welcome
+	(*KeepAlive)(nil),                // 13: lcfs.v1.KeepAlive
+	(*Alive)(nil),                    // 14: lcfs.v1.Alive
+	(*Get)(nil),                      // 15: lcfs.v1.Get
+	(*Name)(nil),                     // 16: lcfs.v1.Name
+	(*List)(nil),                     // 17: lcfs.v1.List
+	(*WindowRef)(nil),                // 18: lcfs.v1.WindowRef
+	(*Rows)(nil),                     // 19: lcfs.v1.Rows
+	(*FileRow)(nil),                  // 20: lcfs.v1.FileRow
+	(*ChunkRow)(nil),                 // 21: lcfs.v1.ChunkRow
+	(*Replica)(nil),                  // 22: lcfs.v1.Replica
+	(*Command)(nil),                  // 23: lcfs.v1.Command
+	(*OpenChunk)(nil),                // 24: lcfs.v1.OpenChunk
+	(*Compact)(nil),                  // 25: lcfs.v1.Compact
+	(*CloseChunk)(nil),               // 26: lcfs.v1.CloseChunk
+	(*NewRange)(nil),                 // 27: lcfs.v1.NewRange
+	(*PutKeyring)(nil),               // 28: lcfs.v1.PutKeyring
+	(*EndSession)(nil),               // 29: lcfs.v1.EndSession
+	(*Result)(nil),                   // 30: lcfs.v1.Result
+	(*Release)(nil),                  // 31: lcfs.v1.Release
+	(*StatFS)(nil),                   // 32: lcfs.v1.StatFS
+	(*StatFSReply)(nil),              // 33: lcfs.v1.StatFSReply
+	(*Older)(nil),                    // 34: lcfs.v1.Older
+	(*OlderReply)(nil),               // 35: lcfs.v1.OlderReply
+	(*Members)(nil),                  // 36: lcfs.v1.Members
+	(*MembersReply)(nil),             // 37: lcfs.v1.MembersReply
+	(*Place)(nil),                    // 38: lcfs.v1.Place
+	(*Flush)(nil),                    // 39: lcfs.v1.Flush
+	(*Flushed)(nil),                  // 40: lcfs.v1.Flushed
+	(*ListSnapshots)(nil),            // 41: lcfs.v1.ListSnapshots
+	(*Changes)(nil),                  // 42: lcfs.v1.Changes
+	(*ChangesReply)(nil),             // 43: lcfs.v1.ChangesReply
+	(*Snapshots)(nil),                // 44: lcfs.v1.Snapshots
+	(*Snapshot)(nil),                 // 45: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 46: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 47: lcfs.v1.Redo
+	(*Servers)(nil),                  // 48: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 49: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 50: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 51: lcfs.v1.Server
+	(*Grant)(nil),                    // 52: lcfs.v1.Grant
+	(*Recall)(nil),                   // 53: lcfs.v1.Recall
+	(*Returned)(nil),                 // 54: lcfs.v1.Returned
+	(*Lock)(nil),                     // 55: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 56: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 57: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 58: lcfs.v1.LockLease
+	(*Report)(nil),                   // 59: lcfs.v1.Report
+	(*Attach)(nil),                   // 60: lcfs.v1.Attach
+	(*Inventory)(nil),                // 61: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 62: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 63: lcfs.v1.Held
+	(*Usage)(nil),                    // 64: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 65: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 66: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 67: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 68: lcfs.v1.Damaged
+	(*Order)(nil),                    // 69: lcfs.v1.Order
+	(*Attached)(nil),                 // 70: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 71: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 72: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 73: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 74: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 75: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 76: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 77: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 78: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 79: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 80: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 81: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 82: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 83: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 84: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 85: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 86: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 87: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 88: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 89: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 90: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 91: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 92: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 93: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 94: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 95: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 96: lcfs.v1.RevokeTokensReply
+	(*SetRequest)(nil),               // 97: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 98: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 99: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 100: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 101: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 102: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 103: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 104: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 105: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 106: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 107: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 108: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 109: lcfs.v1.Tally
+	(*Operations)(nil),               // 110: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 111: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 112: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 113: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 114: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 115: lcfs.v1.DashboardReply
+	nil,                              // 116: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 117: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 118: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 119: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
-	7,   // 0: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
-	10,  // 1: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
-	12,  // 2: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
-	20,  // 3: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
-	28,  // 4: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	51,  // 5: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
-	29,  // 6: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	43,  // 7: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
-	31,  // 8: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	53,  // 9: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	54,  // 10: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	55,  // 11: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	55,  // 12: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
-	33,  // 13: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	38,  // 14: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	37,  // 15: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	39,  // 16: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
-	8,   // 17: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	9,   // 18: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	11,  // 19: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	16,  // 20: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	27,  // 21: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	30,  // 22: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	45,  // 23: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	49,  // 24: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	50,  // 25: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	44,  // 26: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	22,  // 27: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	32,  // 28: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	34,  // 29: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	41,  // 30: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	36,  // 31: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	40,  // 32: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	52,  // 33: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	55,  // 34: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	52,  // 35: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	46,  // 36: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	8,   // 37: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	104, // 38: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	13,  // 39: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	14,  // 40: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	15,  // 41: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	15,  // 42: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	17,  // 43: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	18,  // 44: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	19,  // 45: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	21,  // 46: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	23,  // 47: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	24,  // 48: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	25,  // 49: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	26,  // 50: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	15,  // 51: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	16,  // 52: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	35,  // 53: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	42,  // 54: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	48,  // 55: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	46,  // 56: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	48,  // 57: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 58: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	52,  // 59: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	52,  // 60: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	57,  // 61: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	58,  // 62: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	61,  // 63: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	63,  // 64: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	64,  // 65: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	65,  // 66: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	59,  // 67: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	61,  // 68: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	46,  // 69: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	8,   // 70: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	60,  // 71: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	62,  // 72: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	8,   // 73: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	67,  // 74: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	69,  // 75: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	71,  // 76: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	72,  // 77: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	45,  // 78: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	75,  // 79: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	73,  // 80: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	74,  // 81: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	68,  // 82: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	70,  // 83: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	19,  // 84: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	41,  // 85: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	111, // 86: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	42,  // 87: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	112, // 88: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	113, // 89: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	114, // 90: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	105, // 91: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	108, // 92: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 93: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	3,   // 94: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	5,   // 95: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	56,  // 96: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	88,  // 97: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	90,  // 98: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	92,  // 99: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	94,  // 100: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	96,  // 101: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	98,  // 102: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	102, // 103: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	100, // 104: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	76,  // 105: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	78,  // 106: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	80,  // 107: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	82,  // 108: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	109, // 109: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	84,  // 110: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	86,  // 111: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	106, // 112: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	2,   // 113: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	4,   // 114: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	6,   // 115: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	66,  // 116: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	89,  // 117: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	91,  // 118: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	93,  // 119: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	95,  // 120: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	97,  // 121: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	99,  // 122: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	103, // 123: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	101, // 124: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	77,  // 125: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	79,  // 126: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	81,  // 127: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	83,  // 128: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	110, // 129: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	85,  // 130: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	87,  // 131: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	107, // 132: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	113, // [113:133] is the sub-list for method output_type
-	93,  // [93:113] is the sub-list for method input_type
-	93,  // [93:93] is the sub-list for extension type_name
-	93,  // [93:93] is the sub-list for extension extendee
-	0,   // [0:93] is the sub-list for field type_name
+	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
+	10,  // 1: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
+	13,  // 2: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
+	15,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
+	23,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
+	31,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
+	54,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	32,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
+	46,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	34,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
+	56,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	57,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	58,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	58,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	36,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	41,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	40,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	42,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	11,  // 18: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 19: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	14,  // 20: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	19,  // 21: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	30,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	33,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	48,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	52,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	53,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	47,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	25,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	35,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	37,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	44,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	39,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	43,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	55,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	58,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	55,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	49,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 38: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	109, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	16,  // 40: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	17,  // 41: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	18,  // 42: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	18,  // 43: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	20,  // 44: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	21,  // 45: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	22,  // 46: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	24,  // 47: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	26,  // 48: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	27,  // 49: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	28,  // 50: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	29,  // 51: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	18,  // 52: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	19,  // 53: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	38,  // 54: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	45,  // 55: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	51,  // 56: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	49,  // 57: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	51,  // 58: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 59: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	55,  // 60: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	55,  // 61: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	60,  // 62: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	61,  // 63: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	64,  // 64: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	66,  // 65: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	67,  // 66: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	68,  // 67: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	62,  // 68: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	64,  // 69: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	49,  // 70: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 71: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	63,  // 72: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	65,  // 73: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 74: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	70,  // 75: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	72,  // 76: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	74,  // 77: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	75,  // 78: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	48,  // 79: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	78,  // 80: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	76,  // 81: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	77,  // 82: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	71,  // 83: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	73,  // 84: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	22,  // 85: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	44,  // 86: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	116, // 87: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	45,  // 88: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	117, // 89: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	118, // 90: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	119, // 91: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	110, // 92: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	113, // 93: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 94: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 95: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 96: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 97: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	59,  // 98: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	91,  // 99: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	93,  // 100: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	95,  // 101: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	97,  // 102: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	99,  // 103: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	101, // 104: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	103, // 105: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	107, // 106: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	105, // 107: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	79,  // 108: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	81,  // 109: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	83,  // 110: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	85,  // 111: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	114, // 112: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	87,  // 113: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	89,  // 114: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	111, // 115: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 116: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 117: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 118: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 119: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	69,  // 120: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	92,  // 121: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	94,  // 122: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	96,  // 123: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	98,  // 124: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	100, // 125: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	102, // 126: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	104, // 127: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	108, // 128: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	106, // 129: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	80,  // 130: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	82,  // 131: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	84,  // 132: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	86,  // 133: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	115, // 134: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	88,  // 135: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	90,  // 136: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	112, // 137: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	116, // [116:138] is the sub-list for method output_type
+	94,  // [94:116] is the sub-list for method input_type
+	94,  // [94:94] is the sub-list for extension type_name
+	94,  // [94:94] is the sub-list for extension extendee
+	0,   // [0:94] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -8940,7 +9283,7 @@ func file_pkg_wire_control_proto_init() {
 	if File_pkg_wire_control_proto != nil {
 		return
 	}
-	file_pkg_wire_control_proto_msgTypes[4].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[7].OneofWrappers = []any{
 		(*Up_Hello)(nil),
 		(*Up_KeepAlive)(nil),
 		(*Up_Get)(nil),
@@ -8959,7 +9302,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_Flushed)(nil),
 		(*Up_Changes)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[5].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
 		(*Down_Alive)(nil),
 		(*Down_Rows)(nil),
@@ -8978,7 +9321,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[19].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[22].OneofWrappers = []any{
 		(*Command_Commit)(nil),
 		(*Command_OpenChunk)(nil),
 		(*Command_CloseChunk)(nil),
@@ -8986,7 +9329,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_PutKeyring)(nil),
 		(*Command_EndSession)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[55].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[58].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -8995,7 +9338,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[65].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[68].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -9012,7 +9355,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   114,
+			NumMessages:   119,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -23,8 +23,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Enrolment_Enrol_FullMethodName = "/lcfs.v1.Enrolment/Enrol"
-	Enrolment_Renew_FullMethodName = "/lcfs.v1.Enrolment/Renew"
+	Enrolment_Enrol_FullMethodName    = "/lcfs.v1.Enrolment/Enrol"
+	Enrolment_Precheck_FullMethodName = "/lcfs.v1.Enrolment/Precheck"
+	Enrolment_Renew_FullMethodName    = "/lcfs.v1.Enrolment/Renew"
 )
 
 // EnrolmentClient is the client API for Enrolment service.
@@ -34,6 +35,7 @@ const (
 // Enrolment is the one service that answers without a client certificate: the token proves the right to join.
 type EnrolmentClient interface {
 	Enrol(ctx context.Context, in *EnrolRequest, opts ...grpc.CallOption) (*EnrolReply, error)
+	Precheck(ctx context.Context, in *PrecheckRequest, opts ...grpc.CallOption) (*PrecheckReply, error)
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewReply, error)
 }
 
@@ -49,6 +51,16 @@ func (c *enrolmentClient) Enrol(ctx context.Context, in *EnrolRequest, opts ...g
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EnrolReply)
 	err := c.cc.Invoke(ctx, Enrolment_Enrol_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *enrolmentClient) Precheck(ctx context.Context, in *PrecheckRequest, opts ...grpc.CallOption) (*PrecheckReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PrecheckReply)
+	err := c.cc.Invoke(ctx, Enrolment_Precheck_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -72,6 +84,7 @@ func (c *enrolmentClient) Renew(ctx context.Context, in *RenewRequest, opts ...g
 // Enrolment is the one service that answers without a client certificate: the token proves the right to join.
 type EnrolmentServer interface {
 	Enrol(context.Context, *EnrolRequest) (*EnrolReply, error)
+	Precheck(context.Context, *PrecheckRequest) (*PrecheckReply, error)
 	Renew(context.Context, *RenewRequest) (*RenewReply, error)
 	mustEmbedUnimplementedEnrolmentServer()
 }
@@ -85,6 +98,9 @@ type UnimplementedEnrolmentServer struct{}
 
 func (UnimplementedEnrolmentServer) Enrol(context.Context, *EnrolRequest) (*EnrolReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enrol not implemented")
+}
+func (UnimplementedEnrolmentServer) Precheck(context.Context, *PrecheckRequest) (*PrecheckReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Precheck not implemented")
 }
 func (UnimplementedEnrolmentServer) Renew(context.Context, *RenewRequest) (*RenewReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Renew not implemented")
@@ -128,6 +144,24 @@ func _Enrolment_Enrol_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Enrolment_Precheck_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PrecheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EnrolmentServer).Precheck(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Enrolment_Precheck_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EnrolmentServer).Precheck(ctx, req.(*PrecheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Enrolment_Renew_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RenewRequest)
 	if err := dec(in); err != nil {
@@ -156,6 +190,10 @@ var Enrolment_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Enrol",
 			Handler:    _Enrolment_Enrol_Handler,
+		},
+		{
+			MethodName: "Precheck",
+			Handler:    _Enrolment_Precheck_Handler,
 		},
 		{
 			MethodName: "Renew",
@@ -369,6 +407,7 @@ var Control_ServiceDesc = grpc.ServiceDesc{
 const (
 	Admin_Status_FullMethodName            = "/lcfs.v1.Admin/Status"
 	Admin_CreateToken_FullMethodName       = "/lcfs.v1.Admin/CreateToken"
+	Admin_RevokeTokens_FullMethodName      = "/lcfs.v1.Admin/RevokeTokens"
 	Admin_Set_FullMethodName               = "/lcfs.v1.Admin/Set"
 	Admin_Backup_FullMethodName            = "/lcfs.v1.Admin/Backup"
 	Admin_Drain_FullMethodName             = "/lcfs.v1.Admin/Drain"
@@ -393,6 +432,7 @@ const (
 type AdminClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
 	CreateToken(ctx context.Context, in *CreateTokenRequest, opts ...grpc.CallOption) (*CreateTokenReply, error)
+	RevokeTokens(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
 	Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetReply, error)
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error)
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainProgress], error)
@@ -433,6 +473,16 @@ func (c *adminClient) CreateToken(ctx context.Context, in *CreateTokenRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CreateTokenReply)
 	err := c.cc.Invoke(ctx, Admin_CreateToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) RevokeTokens(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeTokensReply)
+	err := c.cc.Invoke(ctx, Admin_RevokeTokens_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -623,6 +673,7 @@ func (c *adminClient) Events(ctx context.Context, in *EventsRequest, opts ...grp
 type AdminServer interface {
 	Status(context.Context, *StatusRequest) (*StatusReply, error)
 	CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenReply, error)
+	RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
 	Set(context.Context, *SetRequest) (*SetReply, error)
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error
 	Drain(*DrainRequest, grpc.ServerStreamingServer[DrainProgress]) error
@@ -654,6 +705,9 @@ func (UnimplementedAdminServer) Status(context.Context, *StatusRequest) (*Status
 }
 func (UnimplementedAdminServer) CreateToken(context.Context, *CreateTokenRequest) (*CreateTokenReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateToken not implemented")
+}
+func (UnimplementedAdminServer) RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeTokens not implemented")
 }
 func (UnimplementedAdminServer) Set(context.Context, *SetRequest) (*SetReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Set not implemented")
@@ -750,6 +804,24 @@ func _Admin_CreateToken_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServer).CreateToken(ctx, req.(*CreateTokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_RevokeTokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeTokensRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).RevokeTokens(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_RevokeTokens_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).RevokeTokens(ctx, req.(*RevokeTokensRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -992,6 +1064,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CreateToken",
 			Handler:    _Admin_CreateToken_Handler,
+		},
+		{
+			MethodName: "RevokeTokens",
+			Handler:    _Admin_RevokeTokens_Handler,
 		},
 		{
 			MethodName: "Set",

@@ -5,14 +5,35 @@
 //     and ends that member's connections within a second.
 //   - Authority (authority.go) holds the cluster's opened secrets and renews this master's own
 //     certificate. Every master has one, since a master needs the secrets without leading.
-//   - Issuer exists for one term of the leader. It makes tokens and enrols machines (enrol.go),
-//     renews their certificates (renew.go), and replaces the authority (replace.go).
+//   - Issuer exists for one term of the leader. It makes tokens (tokens.go), enrols machines
+//     (enrol.go), renews their certificates (renew.go), and replaces the authority (replace.go).
+//   - Precheck (precheck.go) answers a machine that is about to join. Any master can answer.
 //
 // A peer without a certificate reaches a separate gRPC server, which offers only enrolment. Package
 // admin decides which member may make which administrative call.
 //
+// # Shared tokens
+//
+// A token for one machine in one role is a row that its enrolment deletes. A shared token is for
+// several machines, or for several roles of a machine. Its row stays until it expires, and an option
+// holds its number of uses. Each machine chooses a secret seat and sends it with every request. The
+// leader stores the names that it has given under the seat's hash, and counts the seats.
+//
+//   - An answer is lost, or the machine dies before it saves the answer. The machine repeats the
+//     request with its seat, and gets a new certificate for the same name, even with another token.
+//   - The leader dies between two proposals. No certificate has left it. At worst a server's row
+//     remains, which the status reports as never having served.
+//   - A request is replayed by somebody who knows token and seat. That yields no new name, and no
+//     certificate for a server that has served.
+//   - The masters are restored. That deletes the rows of all tokens, so their options mean nothing.
+//   - An older master leads. It refuses a token of lcfs.RoleMachine, and uses up any other at once.
+//
+// A token of lcfs.RoleMachine admits a master only while the cluster has fewer than three. Its
+// clients get names with pki.MachinePrefix, for which package mounts demands a key of the volume.
+//
 // # Goroutines and locks
 //
-// The package starts no goroutines; package master runs Gate.Watch and Authority.KeepRenewed. The
-// locks are taken in this order: Issuer.replacing, Issuer.issuing, Authority.mu, Gate.mu.
+// Only Precheck starts goroutines, and waits for them; package master runs Gate.Watch and
+// Authority.KeepRenewed. The locks are taken in this order: Issuer.enrolling, Issuer.replacing,
+// Issuer.issuing, Authority.mu, Gate.mu.
 package access

@@ -11,13 +11,10 @@ import (
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
-	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
-
-const maxTokenLife = 30 * 24 * time.Hour
 
 // ClientPrefix begins every name that enrolment gives to a client.
 const ClientPrefix = "client-"
@@ -35,51 +32,29 @@ type Issuer struct {
 	// chunkservers.
 	TellMasters func()
 
+	enrolling sync.Mutex   // held while tokens and seats change
 	replacing sync.Mutex   // held by ReplaceAuthority
 	issuing   sync.RWMutex // locked while newAuthority lists the certificates that stay valid
 }
 
-// CreateToken makes a token with which one machine can join in a role, once, within ttl. The token
-// is a secret. Kind Invalid.
-func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration) (string, error) {
-	const op = "create token"
-	if role < lcfs.RoleMaster || role > lcfs.RoleClient {
-		return "", lcfs.Errorf(op, lcfs.Invalid, "role %d", role)
-	}
-	if ttl < time.Second || ttl > maxTokenLife {
-		return "", lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %v; give --ttl 1s to %v", ttl, maxTokenLife)
-	}
-	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
-		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
-	var ring state.Keyring
-	var formatted bool
-	i.Term.View(func(v *state.View) { ring, formatted = v.Keyring() })
-	if formatted {
-		k, err := keys.ParseKeyring(ring.Data)
-		if err != nil {
-			return "", err
-		}
-		t.VID = k.VID()
-	}
-	if _, err := i.Term.Propose(&state.CreateToken{Token: state.Token{Hash: t.Hash(), Role: role,
-		Expiry: t.Expiry.UnixNano()}}); err != nil {
-		return "", err
-	}
-	return t.String(), nil
-}
-
-// Enrol uses up a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist.
+// Enrol uses a token and returns a certificate for it. Kinds: Unauthenticated, Invalid, Exist;
+// Limit if a token of lcfs.RoleMachine admits no further master.
 func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	const op = "enrol"
 	role := lcfs.Role(r.Role)
-	if len(r.Secret) != 16 || r.Role > uint32(lcfs.RoleClient) {
-		return nil, lcfs.Errorf(op, lcfs.Invalid, "a secret of %d bytes for role %d", len(r.Secret), r.Role)
+	if r.Role > uint32(lcfs.RoleClient) {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "role %d", r.Role)
 	}
-	token := pki.TokenHash([16]byte(r.Secret))
-	if err := i.checkToken(token, role); err != nil { // before anything is signed
+	i.enrolling.Lock()
+	defer i.enrolling.Unlock()
+	t, err := findAdmission(i.Self, r.Secret, r.Seat) // before anything is signed
+	if err == nil {
+		err = t.check(role)
+	}
+	if err != nil {
 		return nil, err
 	}
-	id, err := i.nameFor(role, r)
+	id, err := i.nameFor(t, r)
 	if err != nil {
 		return nil, err
 	}
@@ -88,15 +63,7 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	row := state.Server{Role: role}
-	if role != lcfs.RoleClient {
-		row.ID, row.Addr = lcfs.ServerID(id), state.Text(r.Addr)
-	}
-	var use state.Command = &state.Enrol{Token: token, Server: row}
-	if len(r.Ended) > 0 { // the server has a row already: only use up the token, with an expiry in 1970
-		use = &state.CreateToken{Token: state.Token{Hash: token, Role: role}}
-	}
-	if _, err := i.Term.Propose(use); err != nil {
+	if err := i.record(t, r, id); err != nil {
 		return nil, err
 	}
 	cid := i.Term.CID
@@ -108,11 +75,40 @@ func (i *Issuer) Enrol(r *wire.EnrolRequest) (*wire.EnrolReply, error) {
 	return reply, nil
 }
 
-// nameFor chooses the name of a machine that enrols. A machine whose certificate has expired keeps
-// its name.
-func (i *Issuer) nameFor(role lcfs.Role, r *wire.EnrolRequest) (string, error) {
+// record puts an enrolment and the use of its token into the log.
+func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
+	role := lcfs.Role(r.Role)
+	row := state.Server{Role: role}
+	if role != lcfs.RoleClient {
+		row.ID, row.Addr = lcfs.ServerID(id), state.Text(r.Addr)
+	}
+	if !t.shared() {
+		if len(r.Ended) > 0 { // the server has a row already
+			return i.expire(t.Token)
+		}
+		_, err := i.Term.Propose(&state.Enrol{Token: t.Hash, Server: row})
+		return err
+	}
+	// The seat comes last: it must never name a server that another machine could still become.
+	if role != lcfs.RoleClient && len(r.Ended) == 0 && t.seat.Names[role] == "" {
+		if err := i.AddServer(row); err != nil {
+			return err
+		}
+		if role == lcfs.RoleMaster && t.Role == lcfs.RoleMachine {
+			if _, err := i.Term.Propose(&state.SetOption{Name: local.PairOption(row.ID), Value: "1"}); err != nil {
+				return err
+			}
+		}
+	}
+	_, err := i.Term.Propose(t.takeSeat(role, id))
+	return err
+}
+
+// nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate
+// has expired, or if it repeats the request.
+func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
 	const op = "enrol"
-	id := r.Id
+	role, id := lcfs.Role(r.Role), r.Id
 	switch {
 	case len(r.Ended) > 0:
 		was, id, err := i.Term.Secrets().CA.VerifyEnded(r.Ended, r.Csr)
@@ -123,9 +119,14 @@ func (i *Issuer) nameFor(role lcfs.Role, r *wire.EnrolRequest) (string, error) {
 			err = i.Gate.CheckMember(role, id)
 		}
 		return id, err
+	case t.seat.Names[role] != "":
+		return t.seat.Names[role], i.checkRepeat(role, t.seat.Names[role])
 	case role == lcfs.RoleClient:
 		var n [8]byte
 		rand.Read(n[:])
+		if t.Role == lcfs.RoleMachine {
+			return pki.MachinePrefix + hex.EncodeToString(n[:]), nil
+		}
 		return ClientPrefix + hex.EncodeToString(n[:]), nil
 	case id == "":
 		i.Term.View(func(v *state.View) { id = FreeName(v, role) })
@@ -136,23 +137,16 @@ func (i *Issuer) nameFor(role lcfs.Role, r *wire.EnrolRequest) (string, error) {
 	return id, i.checkFree(lcfs.ServerID(id))
 }
 
-// checkToken refuses the tokens that the state would refuse, and gives the reason.
-func (i *Issuer) checkToken(hash [32]byte, role lcfs.Role) error {
-	const op = "enrol"
-	var tokens []state.Token
-	i.Term.View(func(v *state.View) { tokens = v.Tokens() })
-	for _, t := range tokens {
-		switch {
-		case t.Hash != hash:
-		case t.Role != role:
-			return lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", t.Role, role)
-		case time.Now().UnixNano() >= t.Expiry:
-			return lcfs.Errorf(op, lcfs.Unauthenticated, "the token has expired")
-		default:
-			return nil
-		}
+// checkRepeat allows a machine to get another certificate for a name from its own seat, since the
+// first answer may have been lost. A server that has served has got that answer.
+func (i *Issuer) checkRepeat(role lcfs.Role, id string) error {
+	if role == lcfs.RoleClient {
+		return i.Gate.CheckMember(role, id)
 	}
-	return lcfs.Errorf(op, lcfs.Unauthenticated, "the token is unknown, used or expired")
+	if row, _ := i.Self.Server(lcfs.ServerID(id)); row.ID == "" || row.State != state.ServerEnrolled {
+		return lcfs.Errorf("enrol", lcfs.Exist, "this machine has joined as %s already", id)
+	}
+	return nil
 }
 
 // checkFree refuses the name of a present or former server, since a certificate for it may still

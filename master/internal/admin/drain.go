@@ -28,6 +28,9 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		if err := send(&wire.DrainProgress{}); err != nil {
 			return err
 		}
+		if err := l.findSuccessor(ctx); err != nil {
+			return err
+		}
 		l.Term.Node.StepDown()
 		return lcfs.Errorf(op, lcfs.Unavailable, "%s leads the masters, and another one has to take it out", id)
 	case row.Role == lcfs.RoleChunkserver && row.State != state.ServerEnrolled:
@@ -47,6 +50,19 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		return err
 	}
 	return send(&wire.DrainProgress{Done: true})
+}
+
+// findSuccessor gives a vote to a master that awaits a third, since only a voter can take the lead.
+func (l *Leader) findSuccessor(ctx context.Context) error {
+	for _, m := range l.Term.Node.Members() {
+		if !m.Voter && l.Self.AwaitsThird(m.ID) {
+			return l.Term.Node.Add(ctx, m.Peer, func() bool {
+				row, _ := l.Self.Server(m.ID)
+				return row.State == state.ServerAlive
+			})
+		}
+	}
+	return nil
 }
 
 // takeOut records that a server has left, tells all members, and removes a master from the

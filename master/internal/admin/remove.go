@@ -9,6 +9,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -99,7 +100,10 @@ func (l *Leader) RefuseMachine(machine string) bool {
 // that has left, since older masters know no other kind of row and ignore this kind.
 func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	// A client has no row until it is removed, so only the form of the name can reveal a typo.
-	number, is := strings.CutPrefix(string(id), access.ClientPrefix)
+	number, is := strings.CutPrefix(string(id), pki.MachinePrefix)
+	if !is {
+		number, is = strings.CutPrefix(string(id), access.ClientPrefix)
+	}
 	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
 		return nil, lcfs.Errorf("remove", lcfs.NotFound,
 			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.Text(string(id)))

@@ -107,8 +107,17 @@ func (s *Service) Dashboard(context.Context, *wire.DashboardRequest) (*wire.Dash
 // CreateToken makes a token with which a machine joins the cluster.
 func (s *Service) CreateToken(ctx context.Context, r *wire.CreateTokenRequest) (*wire.CreateTokenReply, error) {
 	return askLeader(ctx, s, wire.AdminClient.CreateToken, r, func(l *Leader) (*wire.CreateTokenReply, error) {
-		token, err := l.Issuer.CreateToken(lcfs.Role(r.Role), time.Duration(r.Ttl))
-		return &wire.CreateTokenReply{Token: token}, err
+		uses := max(r.Uses, 1)
+		token, err := l.Issuer.CreateToken(lcfs.Role(r.Role), time.Duration(r.Ttl), int(uses))
+		return &wire.CreateTokenReply{Token: token, Uses: uses}, err
+	})
+}
+
+// RevokeTokens makes all tokens invalid.
+func (s *Service) RevokeTokens(ctx context.Context, r *wire.RevokeTokensRequest) (*wire.RevokeTokensReply, error) {
+	return askLeader(ctx, s, wire.AdminClient.RevokeTokens, r, func(l *Leader) (*wire.RevokeTokensReply, error) {
+		n, err := l.Issuer.RevokeTokens()
+		return &wire.RevokeTokensReply{Revoked: uint32(n)}, err
 	})
 }
 

@@ -64,7 +64,7 @@ func (l *Leader) ChangeSettings(values map[string]string) error {
 			return lcfs.Errorf(op, lcfs.Invalid, "%s cannot be %q: want %s", key, value, want)
 		}
 	}
-	if len(changes) > 0 && !l.Term.ClusterAtLeast(state.Release2) {
+	if len(changes) > 0 && !l.Term.ClusterReaches(state.Release2) {
 		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
 	}
 	if s != old { // propose this change first, as the state may refuse it

@@ -3,6 +3,7 @@ package consensus
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"time"
 
@@ -40,36 +41,59 @@ func (n *Node) Members() []Member {
 // times Config.CatchUpTime; it keeps following, and Add must be called again. Unknown if the lead
 // ends meanwhile. Stale once wanted returns false; Add then changes nothing more.
 func (n *Node) Add(ctx context.Context, peer string, wanted func() bool) error {
+	return n.AddTogether(ctx, []string{peer}, wanted)
+}
+
+// AddTogether is Add for several nodes. No node becomes a voter until all of them keep up at the
+// same time. Raft changes one member at a time, so the votes follow one another by one commit.
+func (n *Node) AddTogether(ctx context.Context, peers []string, wanted func() bool) error {
+	peers = slices.DeleteFunc(slices.Clone(peers), func(peer string) bool {
+		return slices.ContainsFunc(n.Members(), func(m Member) bool { return m.Peer == peer && m.Voter })
+	})
+	if len(peers) == 0 {
+		return nil
+	}
+	for _, peer := range peers {
+		if err := n.Follow(peer, wanted); err != nil {
+			return err
+		}
+	}
+	if err := n.awaitCatchUp(ctx, peers, wanted); err != nil {
+		return err
+	}
+	for _, peer := range peers {
+		err := n.step(wanted, func() raft.IndexFuture {
+			return n.raft.AddVoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Follow is the first half of Add: the node becomes a member without a vote, unless it is a member
+// already.
+func (n *Node) Follow(peer string, wanted func() bool) error {
 	name, nonce, _ := strings.Cut(peer, ".")
 	if b, err := hex.DecodeString(nonce); err != nil || len(b) != 8 || !lcfs.ServerID(name).Valid() {
 		return lcfs.Errorf("add master", lcfs.Invalid, "%q is no master's name", peer)
 	}
-	follows := false
 	for _, m := range n.Members() {
-		switch {
-		case m.Peer == peer && m.Voter:
+		if m.Peer == peer {
 			return nil
-		case m.Peer == peer:
-			follows = true
-		case string(m.ID) == name:
-			if err := n.step(wanted, func() raft.IndexFuture {
-				return n.raft.RemoveServer(raft.ServerID(m.Peer), 0,
-					0)
-			}); err != nil {
-				return err
-			}
 		}
-	}
-	id, address := raft.ServerID(peer), raft.ServerAddress(peer)
-	if !follows {
-		if err := n.step(wanted, func() raft.IndexFuture { return n.raft.AddNonvoter(id, address, 0, 0) }); err != nil {
+		if string(m.ID) != name {
+			continue
+		}
+		err := n.step(wanted, func() raft.IndexFuture { return n.raft.RemoveServer(raft.ServerID(m.Peer), 0, 0) })
+		if err != nil {
 			return err
 		}
 	}
-	if err := n.awaitCatchUp(ctx, peer, wanted); err != nil {
-		return err
-	}
-	return n.step(wanted, func() raft.IndexFuture { return n.raft.AddVoter(id, address, 0, 0) })
+	return n.step(wanted, func() raft.IndexFuture {
+		return n.raft.AddNonvoter(raft.ServerID(peer), raft.ServerAddress(peer), 0, 0)
+	})
 }
 
 var errUnwanted = lcfs.Errorf("add master", lcfs.Stale, "the master has been removed meanwhile")
@@ -84,23 +108,23 @@ func (n *Node) step(wanted func() bool, f func() raft.IndexFuture) error {
 	return n.change("add master", f)
 }
 
-// awaitCatchUp waits until peer has kept up for Config.CatchUpTime: at each check, the peer has at
-// least the entries that the leader had at the previous check. It gives up after a while, as other
-// masters may be waiting to join behind one that has died.
-func (n *Node) awaitCatchUp(ctx context.Context, peer string, wanted func() bool) error {
+// awaitCatchUp waits until the peers have kept up for Config.CatchUpTime: at each check, each peer
+// has at least the entries that the leader had at the previous check. It gives up after a while, as
+// other masters may be waiting to join behind one that has died.
+func (n *Node) awaitCatchUp(ctx context.Context, peers []string, wanted func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*n.cfg.CatchUpTime)
 	defer cancel()
 	tick := time.NewTicker(min(n.cfg.CatchUpTime/10, time.Second))
 	defer tick.Stop()
 	_, before := n.bounds()
-	since := time.Now()
+	since, slow := time.Now(), peers[0]
 	for time.Since(since) < n.cfg.CatchUpTime {
 		select {
 		case <-tick.C:
 		case <-n.ctx.Done():
 			return lcfs.Errorf("add master", lcfs.Unavailable, "this master is being stopped")
 		case <-ctx.Done():
-			return lcfs.Errorf("add master", lcfs.KindOf(ctx.Err()), "%s has not kept up: %w", peer, ctx.Err())
+			return lcfs.Errorf("add master", lcfs.KindOf(ctx.Err()), "%s has not kept up: %w", slow, ctx.Err())
 		}
 		if n.leads() == 0 {
 			return n.notLeading("add master", nil)
@@ -109,8 +133,10 @@ func (n *Node) awaitCatchUp(ctx context.Context, peer string, wanted func() bool
 			return errUnwanted
 		}
 		_, last := n.bounds()
-		if at, _, err := n.streams.ask(ctx, peer); err != nil || at < before {
-			since = time.Now()
+		for _, peer := range peers {
+			if at, _, err := n.streams.ask(ctx, peer); err != nil || at < before {
+				since, slow = time.Now(), peer
+			}
 		}
 		before = last
 	}

@@ -105,7 +105,8 @@ function chunkserver(s, led) {
 }
 
 function master(m) {
-  const state = !m.alive ? "dead" : m.leader ? "leads" : m.votes ? "follows" : "does not vote yet";
+  const state = !m.alive ? "dead" : m.leader ? "leads" : m.votes ? "follows"
+    : m.awaits_third ? "waits for a third master" : "does not vote yet";
   return el("li", el("div.top", el("span", m.id), el(m.alive ? "span.soft" : "span.bad", state)),
     el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`), duplicate(m));
 }

@@ -109,7 +109,7 @@ func (f *facts) master(m *status.Master) {
 	switch {
 	case !m.Alive && !m.Leader:
 		f.server(m.ID, status.Dead, "", briefly)
-	case m.Votes:
+	case m.Votes || m.AwaitsThird:
 		f.server(m.ID, status.Alive, "", 0)
 	default: // the master is still catching up
 		return

@@ -62,6 +62,26 @@ func (m *Master) Votes(peer string) bool {
 	return slices.ContainsFunc(m.Node.Members(), func(m consensus.Member) bool { return m.Peer == peer && m.Voter })
 }
 
+// Voters counts the masters that have a vote.
+func (m *Master) Voters() (n int) {
+	for _, member := range m.Node.Members() {
+		if member.Voter {
+			n++
+		}
+	}
+	return n
+}
+
+// PairOption names the option that marks a master which a token of lcfs.RoleMachine has admitted.
+func PairOption(id lcfs.ServerID) string { return "pair/" + string(id) }
+
+// AwaitsThird reports whether a master must not become the second voter by itself. Two voters stop
+// when either fails, so the master gets its vote together with a third.
+func (m *Master) AwaitsThird(id lcfs.ServerID) (marked bool) {
+	m.State.View(func(v *state.View) { marked = state.Option(v, PairOption(id)) != "" })
+	return marked && m.Voters() == 1
+}
+
 // MasterAddr returns the address of a master, or "" if the state has none.
 func (m *Master) MasterAddr(id lcfs.ServerID) string {
 	if row, ok := m.Server(id); ok && row.Role == lcfs.RoleMaster {

@@ -36,6 +36,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 	for i := range all {
 		s := &all[i]
 		s.Duplicate = m.Duplicate(s.ID)
+		s.AwaitsThird = !s.Votes && m.AwaitsThird(s.ID)
 		if s.ID != m.ID {
 			probes.Go(func() { m.probe(ctx, s) })
 			continue

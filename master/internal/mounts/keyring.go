@@ -1,11 +1,13 @@
 package mounts
 
 import (
+	"strings"
 	"time"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -56,7 +58,7 @@ func (all *Mounts) endRemoved() {
 	all.mu.Lock()
 	var out []*mountStream
 	for _, t := range all.byID {
-		if checkMember(k, t.memberKey) != nil {
+		if checkMember(k, t.client, t.memberKey) != nil {
 			out = append(out, t)
 		}
 	}
@@ -73,12 +75,16 @@ func (all *Mounts) endRemoved() {
 
 // checkMember returns an error unless the mount may have a session. key is the member key that the
 // mount has proven to hold, or nil.
-func checkMember(k *keys.Keyring, key *[32]byte) error {
+func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 	const op = "open session"
 	if k == nil {
 		return nil // no volume yet: its creator becomes the first member
 	}
 	if key == nil {
+		// Every server of 'lcfs cluster join' has such a name, and the first release cannot get one.
+		if strings.HasPrefix(client, pki.MachinePrefix) {
+			return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine has not shown a key of the volume")
+		}
 		if k.Closed() {
 			return lcfs.Errorf(op, lcfs.VersionMismatch,
 				"the key of this volume has been changed, after which mounts have to show that they hold a key: install this release of lcfs")
@@ -132,7 +138,7 @@ func (t *mountStream) checkKeyring(w *wire.Welcome) (*keys.Keyring, error) {
 	if k != nil {
 		w.Keyring = k.Bytes()
 	}
-	return k, checkMember(k, t.memberKey)
+	return k, checkMember(k, t.client, t.memberKey)
 }
 
 // tellKeyring sends the current keyring if the mount lacks it. It does nothing before the welcome,

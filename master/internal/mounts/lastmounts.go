@@ -38,14 +38,14 @@ func (all *Mounts) listSharedMachines() map[string]bool {
 	all.term.View(func(v *state.View) { lastMounts = v.Visits() })
 	machines := map[string]bool{}
 	for _, v := range lastMounts {
-		if checkMember(k, &v.MemberKey) == nil {
+		if checkMember(k, v.Client, &v.MemberKey) == nil {
 			machines[v.Client] = true
 		}
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, t := range all.byID {
-		if t.memberKey != nil && checkMember(k, t.memberKey) == nil {
+		if t.memberKey != nil && checkMember(k, t.client, t.memberKey) == nil {
 			machines[t.client] = true
 		}
 	}
@@ -60,7 +60,7 @@ func (all *Mounts) endAway(shared map[string]bool) {
 	var known []state.Session
 	all.term.View(func(v *state.View) { lastMounts, known = v.Visits(), v.Sessions() })
 	for _, v := range lastMounts {
-		if checkMember(k, &v.MemberKey) == nil {
+		if checkMember(k, v.Client, &v.MemberKey) == nil {
 			continue
 		}
 		for _, s := range known {

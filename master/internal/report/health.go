@@ -154,6 +154,10 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 				r.Health, r.What = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
 			}
 			out = append(out, r)
+		case m.AwaitsThird:
+			out = append(out, about(m.ID, status.Healthy,
+				fmt.Sprintf("%s votes once a third master is there; until then nothing works without the first", m.ID),
+				"run 'lcfs cluster join' on a third machine"))
 		case !m.Votes:
 			out = append(out, about(m.ID, status.Degraded, fmt.Sprintf("%s does not vote yet", m.ID),
 				"wait until it has kept up for some seconds"))

@@ -151,7 +151,7 @@ func (m *Manager) take(name string, scheduled bool, now time.Time) (s state.Snap
 // checkVersion returns an error unless all masters support the snapshot commands. An older master
 // would stop at them.
 func (m *Manager) checkVersion() error {
-	if m.Term.ClusterAtLeast(state.Release2) {
+	if m.Term.ClusterReaches(state.Release2) {
 		return nil
 	}
 	return lcfs.Errorf("take snapshot", lcfs.Unsupported,

@@ -144,6 +144,15 @@ func (t *tx) setOption(k *SetOption) *Result {
 	return &Result{}
 }
 
+// Options returns the values of all options whose names begin with prefix, by name.
+func Options(v *View, prefix string) map[string]string {
+	values := map[string]string{}
+	for _, o := range all(v.r, key(tOption, []byte(prefix)), parse[SetOption]) {
+		values[o.Name] = o.Value
+	}
+	return values
+}
+
 // Option returns the value that SetOption has stored under a name, or "".
 func Option(v *View, name string) string {
 	o, _ := row(v.r, key(tOption, []byte(name)), parse[SetOption])

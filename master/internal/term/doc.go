@@ -9,8 +9,8 @@
 // # Goroutines and locks
 //
 // Every goroutine that Go starts must heed Done, and ends before Stop returns. Term.mu guards only
-// the flag that the term is over, hosts.mu only two maps, and no caller waits for Term.raising. Any
-// method may be called under any lock, except View, Propose, ClusterAtLeast, RaiseVersion,
-// StoreHosts and the function that Submit returns: these wait for the state, the log or other
-// masters.
+// the flag that the term is over, hosts.mu only two maps, and only ClusterReaches waits for
+// Term.raising. Any method may be called under any lock, except View, Propose, ClusterAtLeast,
+// ClusterReaches, RaiseVersion, StoreHosts and the function that Submit returns: these wait for the
+// state, the log or other masters.
 package term

@@ -16,6 +16,17 @@ func (t *Term) ClusterAtLeast(want state.ClusterVersion) bool {
 	return t.clusterVersion() >= want
 }
 
+// ClusterReaches is ClusterAtLeast for an operator's command, which must not fail by chance. If
+// another call is asking the masters, ClusterReaches waits for that call.
+func (t *Term) ClusterReaches(want state.ClusterVersion) bool {
+	if t.ClusterAtLeast(want) {
+		return true
+	}
+	t.raising.Lock()
+	defer t.raising.Unlock()
+	return t.clusterVersion() >= want
+}
+
 // RaiseVersion raises the cluster version to the highest that all masters support. It does nothing
 // if a master does not answer, or while another call is asking the masters.
 func (t *Term) RaiseVersion() {

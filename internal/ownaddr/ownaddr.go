@@ -1,0 +1,41 @@
+package ownaddr
+
+import "net"
+
+const loopback = "127.0.0.1"
+
+// Default returns this machine's address on the default route. Without a default route it returns
+// the first global address, and without that the loopback address.
+func Default() string {
+	if host, ok := source("192.0.2.1:9"); ok { // an address for documentation (RFC 5737)
+		return host
+	}
+	all, _ := net.InterfaceAddrs()
+	for _, addr := range all {
+		if n, ok := addr.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP.String()
+		}
+	}
+	return loopback
+}
+
+// Toward returns the address from which this machine talks to the first peer (HOST:PORT) that has a
+// route. Without such a peer it returns the loopback address.
+func Toward(peers []string) string {
+	for _, peer := range peers {
+		if host, ok := source(peer); ok {
+			return host
+		}
+	}
+	return loopback
+}
+
+func source(peer string) (host string, ok bool) {
+	conn, err := net.Dial("udp", peer)
+	if err != nil {
+		return "", false
+	}
+	defer conn.Close()
+	host, _, err = net.SplitHostPort(conn.LocalAddr().String())
+	return host, err == nil
+}

@@ -1,0 +1,236 @@
+package access
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"strconv"
+	"strings"
+	"time"
+
+	"lcfs/master/internal/local"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+const (
+	// enoughMasters is the number of masters at which a token of lcfs.RoleMachine admits no more.
+	enoughMasters = 3
+
+	// These begin the names of options; the hash of a secret follows.
+	usesPrefix = "uses/" // the number of uses of a shared token
+	seatPrefix = "seat/" // a seat, as JSON
+)
+
+// CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a
+// secret. Kinds: Invalid; VersionMismatch if a master does not know shared tokens.
+func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (string, error) {
+	const op = "create token"
+	shared := uses > 1 || role == lcfs.RoleMachine
+	if role < lcfs.RoleMaster || role > lcfs.RoleMachine {
+		return "", lcfs.Errorf(op, lcfs.Invalid, "role %d", role)
+	}
+	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
+		return "", err
+	}
+	if shared && !i.Term.ClusterReaches(state.Release2) {
+		return "", lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+	}
+	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
+		CID: i.Term.CID, Secret: pki.NewTokenSecret(), Expiry: time.Now().Add(ttl)}
+	var ring state.Keyring
+	var formatted bool
+	i.Term.View(func(v *state.View) { ring, formatted = v.Keyring() })
+	if formatted {
+		k, err := keys.ParseKeyring(ring.Data)
+		if err != nil {
+			return "", err
+		}
+		t.VID = k.VID()
+	}
+	i.enrolling.Lock()
+	defer i.enrolling.Unlock()
+	if shared {
+		err := i.forgetUses()
+		if err == nil {
+			_, err = i.Term.Propose(&state.SetOption{Name: usesPrefix + hexHash(t.Hash()), Value: strconv.Itoa(uses)})
+		}
+		if err != nil {
+			return "", err
+		}
+	}
+	if _, err := i.Term.Propose(&state.CreateToken{Token: state.Token{Hash: t.Hash(), Role: role,
+		Expiry: t.Expiry.UnixNano()}}); err != nil {
+		return "", err
+	}
+	return t.String(), nil
+}
+
+// RevokeTokens makes all tokens invalid, and returns how many had not expired.
+func (i *Issuer) RevokeTokens() (int, error) {
+	i.enrolling.Lock()
+	defer i.enrolling.Unlock()
+	var tokens map[string]state.Token
+	i.Term.View(func(v *state.View) { tokens = liveTokens(v) })
+	for _, t := range tokens {
+		if err := i.expire(t); err != nil {
+			return 0, err
+		}
+	}
+	return len(tokens), nil
+}
+
+// expire moves a token's expiry to 1970. The next new token deletes the row.
+func (i *Issuer) expire(t state.Token) error {
+	t.Expiry = 0
+	_, err := i.Term.Propose(&state.CreateToken{Token: t})
+	return err
+}
+
+// forgetUses deletes the options of tokens that have expired. It keeps a seat with a server that
+// has yet to serve, because that machine may come back with a new token.
+func (i *Issuer) forgetUses() error {
+	var stale []string
+	i.Term.View(func(v *state.View) {
+		live := liveTokens(v)
+		for name := range state.Options(v, usesPrefix) {
+			if _, ok := live[strings.TrimPrefix(name, usesPrefix)]; !ok {
+				stale = append(stale, name)
+			}
+		}
+		for name, s := range readSeats(v) {
+			if _, ok := live[s.Token]; !ok && !s.unfinished(v) {
+				stale = append(stale, name)
+			}
+		}
+	})
+	for _, name := range stale {
+		if _, err := i.Term.Propose(&state.SetOption{Name: name}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func hexHash(hash [32]byte) string { return hex.EncodeToString(hash[:]) }
+
+// liveTokens returns the tokens that have not expired, by hexHash.
+func liveTokens(v *state.View) map[string]state.Token {
+	live := map[string]state.Token{}
+	for _, t := range v.Tokens() {
+		if time.Now().UnixNano() < t.Expiry {
+			live[hexHash(t.Hash)] = t
+		}
+	}
+	return live
+}
+
+// seat is one machine's use of a shared token.
+type seat struct {
+	Token string               `json:"token"` // hexHash
+	Names map[lcfs.Role]string `json:"names"`
+}
+
+// readSeats returns all seats by the names of their options.
+func readSeats(v *state.View) map[string]seat {
+	seats := map[string]seat{}
+	for name, value := range state.Options(v, seatPrefix) {
+		var s seat
+		_ = json.Unmarshal([]byte(value), &s) // takeSeat wrote it
+		seats[name] = s
+	}
+	return seats
+}
+
+// unfinished reports whether a server of this seat has enrolled and never served.
+func (s seat) unfinished(v *state.View) bool {
+	for _, name := range s.Names {
+		if row, ok := v.Server(lcfs.ServerID(name)); ok && row.State == state.ServerEnrolled {
+			return true
+		}
+	}
+	return false
+}
+
+// admission is a valid token, as one machine has shown it.
+type admission struct {
+	state.Token
+	uses     int    // 0 unless the token is shared
+	seatName string // of the option
+	seat     seat   // zero if the machine is new
+	masters  int    // in the cluster
+}
+
+// findAdmission looks a token up. Kinds: Invalid; Unauthenticated if the token admits this machine
+// in no role.
+func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, error) {
+	const op = "enrol"
+	if len(seatSecret) == 0 || string(seatSecret) == string(make([]byte, 16)) { // an older release sends none
+		fresh := pki.NewTokenSecret()
+		seatSecret = fresh[:]
+	}
+	if len(secret) != 16 || len(seatSecret) != 16 {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "a secret of %d bytes with a seat of %d", len(secret), len(seatSecret))
+	}
+	hash := pki.TokenHash([16]byte(secret))
+	a := &admission{seatName: seatPrefix + hexHash(pki.TokenHash([16]byte(seatSecret)))}
+	others := 0 // machines that have used the token
+	self.State.View(func(v *state.View) {
+		for _, t := range v.Tokens() {
+			if t.Hash == hash {
+				a.Token = t
+			}
+		}
+		if a.uses, _ = strconv.Atoi(state.Option(v, usesPrefix+hexHash(hash))); !a.shared() {
+			return
+		}
+		for name, s := range readSeats(v) {
+			if name == a.seatName {
+				a.seat = s
+			} else if s.Token == hexHash(hash) {
+				others++
+			}
+		}
+		for _, s := range v.Servers() {
+			if s.Role == lcfs.RoleMaster && s.State != state.ServerLeft {
+				a.masters++
+			}
+		}
+	})
+	switch {
+	case a.Hash != hash:
+		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is unknown, used or expired")
+	case time.Now().UnixNano() >= a.Expiry:
+		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token has expired")
+	case a.shared() && others >= a.uses:
+		return nil, lcfs.Errorf(op, lcfs.Unauthenticated, "the token is used up (--uses %d)", a.uses)
+	}
+	return a, nil
+}
+
+func (a *admission) shared() bool { return a.uses > 0 }
+
+// check refuses a role that the token does not admit. Kinds: Unauthenticated, Limit.
+func (a *admission) check(role lcfs.Role) error {
+	const op = "enrol"
+	if !pki.Admits(a.Role, role) {
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", a.Role, role)
+	}
+	if role == lcfs.RoleMaster && a.Role == lcfs.RoleMachine && a.seat.Names[role] == "" && a.masters >= enoughMasters {
+		return lcfs.Errorf(op, lcfs.Limit,
+			"the cluster has %d masters already; for another one, make a token with 'lcfs token create --role master'",
+			a.masters)
+	}
+	return nil
+}
+
+// takeSeat returns the command that counts this machine's use and records its name in a role.
+func (a *admission) takeSeat(role lcfs.Role, name string) state.Command {
+	if a.seat.Token = hexHash(a.Hash); a.seat.Names == nil {
+		a.seat.Names = map[lcfs.Role]string{}
+	}
+	a.seat.Names[role] = name
+	value, _ := json.Marshal(a.seat) // texts and numbers
+	return &state.SetOption{Name: a.seatName, Value: string(value)}
+}

@@ -1,0 +1,229 @@
+package master
+
+import (
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+	"lcfs/test/cluster"
+)
+
+func sharedToken(t *testing.T, m *Master, role lcfs.Role, uses int) pki.Token {
+	t.Helper()
+	text, err := m.leading.Load().issuer.CreateToken(role, time.Hour, uses)
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := pki.ParseToken(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return token
+}
+
+// enrolSeat enrols the machine with this number, and returns its name.
+func enrolSeat(t *testing.T, token pki.Token, machine byte, role lcfs.Role) (string, error) {
+	token.Seat = [16]byte{machine}
+	identity, _, err := client.Network{}.Enrol(t.Context(), token, role, "", "", "")
+	if err != nil {
+		return "", err
+	}
+	return identity.ID, nil
+}
+
+func TestSharedToken(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	want := func(token pki.Token, machine byte, role lcfs.Role, name string) string {
+		t.Helper()
+		got, err := enrolSeat(t, token, machine, role)
+		if err != nil || !strings.HasPrefix(got, name) {
+			t.Fatalf("machine %d as %s: %q, %v; want %s", machine, role, got, err, name)
+		}
+		return got
+	}
+	refused := func(why string, token pki.Token, machine byte, role lcfs.Role, kind lcfs.Kind) {
+		t.Helper()
+		if got, err := enrolSeat(t, token, machine, role); !errors.Is(err, kind) {
+			t.Errorf("%s: %q, %v", why, got, err)
+		}
+	}
+	token := sharedToken(t, m, lcfs.RoleMachine, 3)
+	for range 2 { // the second time is a repetition after a lost answer
+		want(token, 1, lcfs.RoleMaster, "master-2")
+		want(token, 1, lcfs.RoleChunkserver, "chunkserver-1")
+		want(token, 2, lcfs.RoleMaster, "master-3")
+	}
+	mounts := want(token, 1, lcfs.RoleClient, pki.MachinePrefix)
+	want(token, 1, lcfs.RoleClient, mounts)
+	refused("a fourth master", token, 3, lcfs.RoleMaster, lcfs.Limit)
+	want(token, 3, lcfs.RoleChunkserver, "chunkserver-2")
+	refused("a fourth machine", token, 4, lcfs.RoleClient, lcfs.Unauthenticated)
+
+	l := m.leading.Load()
+	if _, err := l.admin.Remove(t.Context(), lcfs.ServerID(mounts), false); err != nil {
+		t.Fatal(err)
+	}
+	refused("a client that was removed", token, 1, lcfs.RoleClient, lcfs.Unauthenticated)
+	row, _ := m.self.Server("chunkserver-1")
+	row.State = state.ServerDead
+	if _, err := l.term.Propose(&state.PutServer{Server: row}); err != nil {
+		t.Fatal(err)
+	}
+	refused("a second certificate for a server that has served", token, 1, lcfs.RoleChunkserver, lcfs.Exist)
+
+	if n, err := l.issuer.RevokeTokens(); n != 1 || err != nil {
+		t.Errorf("revoked %d tokens: %v", n, err)
+	}
+	refused("a revoked token", token, 3, lcfs.RoleClient, lcfs.Unauthenticated)
+	want(sharedToken(t, m, lcfs.RoleMachine, 1), 3, lcfs.RoleChunkserver, "chunkserver-2")
+
+	clients := sharedToken(t, m, lcfs.RoleClient, 2)
+	clients.Role = lcfs.RoleMachine
+	refused("a token that claims more roles", clients, 5, lcfs.RoleChunkserver, lcfs.Unauthenticated)
+}
+
+func TestTokenUsesAtOnce(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	token := sharedToken(t, m, lcfs.RoleChunkserver, 3)
+	names := make([]string, 8)
+	var all sync.WaitGroup
+	for i := range names {
+		all.Go(func() { names[i], _ = enrolSeat(t, token, byte(i+1), lcfs.RoleChunkserver) })
+	}
+	all.Wait()
+	slices.Sort(names)
+	if got := strings.TrimSpace(strings.Join(names, " ")); got != "chunkserver-1 chunkserver-2 chunkserver-3" {
+		t.Errorf("eight machines with three uses got %q", got)
+	}
+}
+
+// The options of a token go with the token.
+func TestSeatsAreForgotten(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	for machine := range byte(3) {
+		if _, err := m.leading.Load().issuer.RevokeTokens(); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := enrolSeat(t, sharedToken(t, m, lcfs.RoleMachine, 1), machine+1, lcfs.RoleClient); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.self.State.View(func(v *state.View) {
+		if seats, uses := state.Options(v, "seat/"), state.Options(v, "uses/"); len(seats) != 1 || len(uses) != 1 {
+			t.Errorf("one token leaves %v and %v", seats, uses)
+		}
+	})
+}
+
+// A server of 'lcfs cluster join' has a client's certificate, but must not pass for a mount of the
+// first release, which could remove files.
+func TestMachineWithoutKey(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	f := newMount(t, m)
+	var err error
+	f.identity, _, err = client.Network{}.Enrol(t.Context(), sharedToken(t, m, lcfs.RoleMachine, 1), lcfs.RoleClient,
+		"", "", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d := f.connect(&wire.Hello{}); d.Kind != uint32(lcfs.Unauthenticated) {
+		t.Errorf("without a key: %v", d)
+	}
+	if d := f.as(owner); d.Kind != 0 {
+		t.Errorf("with a key: %v", d)
+	}
+}
+
+func TestPrecheck(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	open, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer open.Close()
+	probe := []string{open.Addr().String(), cluster.FreeAddress()}
+	token := sharedToken(t, m, lcfs.RoleMachine, 1)
+	r, err := client.Network{}.Precheck(t.Context(), token, probe)
+	if err != nil || !slices.Equal(r.Unreachable, probe[1:]) || !r.TakesMaster || len(r.Servers) != 1 {
+		t.Fatalf("%v, %v", r, err)
+	}
+	if _, err := enrolSeat(t, token, 1, lcfs.RoleClient); err != nil {
+		t.Errorf("the check has used the token: %v", err)
+	}
+	if _, err := (client.Network{}).Precheck(t.Context(), token, probe); !errors.Is(err, lcfs.Unauthenticated) {
+		t.Errorf("a token that is used up: %v", err)
+	}
+	_, err = client.Network{}.Precheck(t.Context(), sharedToken(t, m, lcfs.RoleClient, 1), probe)
+	if !errors.Is(err, lcfs.Invalid) {
+		t.Errorf("a client has the master connect to its addresses: %v", err)
+	}
+}
+
+// joinPaired starts a master that joins with a token of lcfs.RoleMachine, and waits until it follows.
+func joinPaired(t *testing.T, first *Master, token pki.Token) (m *Master, stop func()) {
+	t.Helper()
+	c := testConfig(t)
+	c.ID, c.heartbeat = "", first.cfg.heartbeat
+	if err := Join(t.Context(), c, token.String()); err != nil {
+		t.Fatal(err)
+	}
+	m, stop = start(t, c)
+	waitFor(t, "the master to follow", func() bool { return first.self.IsMember(m.self.ID) })
+	return m, stop
+}
+
+// startPair returns a first master and a second one that has had the time to get a vote.
+func startPair(t *testing.T) (first, second *Master, token pki.Token) {
+	t.Helper()
+	c := testConfig(t)
+	c.heartbeat = 2 * time.Second
+	first, _ = startNew(t, c)
+	token = sharedToken(t, first, lcfs.RoleMachine, 10)
+	second, _ = joinPaired(t, first, token)
+	for end := time.Now().Add(5 * c.CatchUp); time.Now().Before(end); time.Sleep(c.CatchUp / 10) {
+		if first.self.Voters() != 1 {
+			t.Fatal("the second master votes without a third")
+		}
+	}
+	return first, second, token
+}
+
+func TestSecondMasterAwaitsThird(t *testing.T) {
+	t.Parallel()
+	first, _, token := startPair(t)
+	s := first.leading.Load().reporter.Status()
+	if r := s.Reasons[len(s.Reasons)-1]; !strings.Contains(r.What, "master-2") || !strings.Contains(r.What, "third") {
+		t.Errorf("the status says %v", s.Reasons)
+	}
+	joinPaired(t, first, token)
+	waitFor(t, "three voters", func() bool { return first.self.Voters() == 3 })
+}
+
+// The only voter can be drained although its successor awaits a third. The token stays good,
+// although it names no master that leads.
+func TestDrainBeforeThird(t *testing.T) {
+	t.Parallel()
+	first, second, token := startPair(t)
+	err := first.leading.Load().admin.Drain(t.Context(), first.self.ID, func(*wire.DrainProgress) error { return nil })
+	if !errors.Is(err, lcfs.Unavailable) {
+		t.Fatalf("the leader does not step down: %v", err)
+	}
+	waitFor(t, "the second master to lead", func() bool { return second.leading.Load() != nil })
+	if _, err := enrolSeat(t, token, 1, lcfs.RoleChunkserver); err != nil {
+		t.Error(err)
+	}
+}
