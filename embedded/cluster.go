@@ -43,7 +43,19 @@ type Config struct {
 	Lives func(lcfs.SessionID) bool
 }
 
-func (c *Config) disk() string { return filepath.Join(c.Dir, "chunkserver-1") }
+func (c *Config) disk() string { return Disk(c.Dir) }
+
+// Disk returns the chunkserver's directory in the data directory dir.
+func Disk(dir string) string { return filepath.Join(dir, "chunkserver-1") }
+
+// Release hands the stopped cluster in dir over to servers that run by themselves. It changes none
+// of their data; only Exists becomes false.
+func Release(dir string) error {
+	if err := os.Remove(filepath.Join(dir, addressFile)); err != nil {
+		return err
+	}
+	return disk.SyncDir(dir)
+}
 
 // Cluster is a running cluster. Cluster is safe for concurrent use.
 type Cluster struct {

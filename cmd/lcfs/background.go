@@ -35,7 +35,7 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 	var token string
 	var err error
 	if o.join != "" {
-		if token, err = readToken(o.join); err != nil {
+		if token, err = readToken(cmd.Context(), o.join); err != nil {
 			return err
 		}
 		options = append(options, "--join", "-")

@@ -23,7 +23,7 @@ import (
 // notSettings are flags that make sense on the command line only.
 var notSettings = map[string]bool{"config": true, "help": true, "version": true, "init": true, "foreground": true, "ready-fd": true,
 	"json": true, "bare": true,
-	"role": true, "hand-to": true, "ttl": true, "label": true, "mount": true,
+	"role": true, "hand-to": true, "ttl": true, "uses": true, "label": true, "mount": true,
 	"options": true, "source": true, "sloppy": true, "fake": true}
 
 // configure sets each flag that is not on the command line from the environment or the

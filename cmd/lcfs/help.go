@@ -14,7 +14,7 @@ const widest = 100 // maximum columns of a help text
 var groups = []struct{ title, commands string }{
 	{"Files:", "mount umount sync snapshot restore-files clone info verify"},
 	{"Keys and access:", "key format"},
-	{"Servers:", "master chunkserver token"},
+	{"Servers:", "cluster master chunkserver token"},
 	{"The cluster:", ""},
 }
 

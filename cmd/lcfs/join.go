@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,15 +26,27 @@ func joinFlag(cmd *cobra.Command, to *string, role lcfs.Role) {
 
 // readToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and
 // anything else is the token itself.
-func readToken(arg string) (token string, err error) {
-	const remedy = "use '--join -' and paste it, or '--join @FILE'"
+func readToken(ctx context.Context, arg string) (string, error) {
+	return tokenText(ctx, arg, "use '--join -' and paste it, or '--join @FILE'")
+}
+
+// askToken is readToken with another remedy for missing input, and parses the token.
+func askToken(ctx context.Context, arg, remedy string) (pki.Token, error) {
+	text, err := tokenText(ctx, arg, remedy)
+	if err != nil {
+		return pki.Token{}, err
+	}
+	return pki.ParseToken(text)
+}
+
+func tokenText(ctx context.Context, arg, remedy string) (token string, err error) {
 	name, isFile := strings.CutPrefix(arg, "@")
 	switch {
 	case arg == "-":
 		if term.IsTerminal(int(os.Stdin.Fd())) {
 			fmt.Fprintln(os.Stderr, "paste the token, then press Enter:")
 		}
-		token, err = scanToken(os.Stdin)
+		token, err = scanStdin(ctx)
 	case isFile:
 		token, err = tokenFile(name)
 	default:
@@ -44,6 +57,23 @@ func readToken(arg string) (token string, err error) {
 	}
 	_, err = pki.ParseToken(token)
 	return token, fail("read the token", err, "copy the whole token, in one line")
+}
+
+// scanStdin is scanToken for standard input. Ctrl-C ends it, although the read goes on.
+func scanStdin(ctx context.Context) (string, error) {
+	var token string
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		token, err = scanToken(os.Stdin)
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return token, err
+	case <-ctx.Done():
+		return "", ctx.Err()
+	}
 }
 
 // scanToken stops reading at the end of the token, so that a person who pastes a token need not end

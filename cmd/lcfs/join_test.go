@@ -30,7 +30,7 @@ func TestReadToken(t *testing.T) {
 		if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := readToken("@" + name); (err == nil) != (want != "") || err == nil && got != want {
+		if got, err := readToken(t.Context(), "@"+name); (err == nil) != (want != "") || err == nil && got != want {
 			t.Errorf("%.60q: got %q, %v", content, got, err)
 		}
 	}

@@ -68,7 +68,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return configure(cmd) }
 	c.AddCommand(mountCommand(), umountCommand(), syncCommand(), formatCommand(), keyCommand(), infoCommand(),
 		verifyCommand(), dashboardCommand(),
-		masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(), setCommand(),
+		clusterCommand(), masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(), setCommand(),
 		eventsCommand(),
 		drainCommand(), serverCommand(), snapshotCommand(),
 		authorityCommand(), backupCommand(), restoreCommand(), cloneCommand(), restoreFilesCommand(),

@@ -205,7 +205,7 @@ func loadMember(dir string) (*membership, error) {
 // joinCluster enrols this machine with a token, and saves the new membership. It writes nothing if
 // the token is refused.
 func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, error) {
-	if t.Role != lcfs.RoleClient {
+	if !pki.Admits(t.Role, lcfs.RoleClient) {
 		return nil, fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
 			"make one with 'lcfs token create --role client'")
 	}
@@ -233,7 +233,7 @@ func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, err
 		}
 	}
 	if err == nil {
-		err = disk.Replace(filepath.Join(m.dir, "masters"), []byte(strings.Join(m.masters, "\n")+"\n"))
+		err = m.saveMasters(m.masters)
 	}
 	if err == nil {
 		err = identity.Save(m.dir)
@@ -246,6 +246,20 @@ func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, err
 func enrolled(dir string) (identity *pki.Identity, is bool) {
 	identity, err := pki.Load(dir)
 	return identity, err == nil && identity.Usable(time.Now()) == nil || err != nil && lcfs.KindOf(err) != lcfs.NotFound
+}
+
+// saveMasters records the masters' addresses, if they have changed.
+func (m *membership) saveMasters(masters []string) error {
+	path := filepath.Join(m.dir, "masters")
+	old, _ := os.ReadFile(path)
+	if slices.Equal(slices.Sorted(slices.Values(masters)), slices.Sorted(strings.FieldsSeq(string(old)))) {
+		return nil
+	}
+	return disk.Replace(path, []byte(strings.Join(masters, "\n")+"\n"))
+}
+
+func (m *membership) markJoined() error {
+	return fail("keep identity", disk.Replace(filepath.Join(m.dir, joinedFile), nil), "make the directory writable")
 }
 
 func (m *membership) saveKeys(k *keys.Identity) error { return k.Save(filepath.Join(m.dir, keyFile)) }

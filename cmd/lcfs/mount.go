@@ -46,6 +46,8 @@ type mountOptions struct {
 	readyFD    int
 	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
 	blank string
+	// ofMachine says that masters came from this machine's cluster, not from an option.
+	ofMachine bool
 	// starter is the pipe to the process that started this one in the background, or nil.
 	starter *os.File
 }
@@ -61,9 +63,10 @@ func mountCommand() *cobra.Command {
 		Long: `Mounts the filesystem at MOUNTPOINT and returns when it can be used; -f stays in the foreground. A
 missing directory in /mnt or /media is created.
 
-Without --master and --join, the mount starts a cluster of its own, which keeps its data in --data-dir. The next mount
-finds the same files. With --master, the command mounts an existing cluster, which this machine must have joined once
-with --join. On a machine that has joined a cluster, a mount creates a cluster of its own only if --data-dir is given.`,
+On a machine of a cluster ('lcfs cluster'), this mounts the cluster's volume. Elsewhere, or with --data-dir, the mount
+starts a cluster of its own, and the next mount finds the same files. With --master, the command mounts an existing
+cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
+cluster of its own only if --data-dir is given.`,
 		Example: `  lcfs mount /mnt/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
@@ -145,6 +148,9 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	liftLimits(cmd.ErrOrStderr())
+	if err := o.useMachineCluster(cmd); err != nil {
+		return err
+	}
 	if !o.embedded() {
 		return nil
 	}

@@ -25,14 +25,18 @@ type preflight struct {
 	role  lcfs.Role
 	dirs  []string          // the first directory holds the server's identity
 	ports map[string]string // HOST:PORT by flag name, for the ports that the server must have
+	// inFile says that the user can change a port only in the settings file, not with a flag.
+	inFile bool
 }
 
 func beginMaster(c master.Config) *preflight {
-	return &preflight{lcfs.RoleMaster, []string{c.Dir}, map[string]string{"listen": c.Listen, "http": c.HTTP}}
+	return &preflight{role: lcfs.RoleMaster, dirs: []string{c.Dir},
+		ports: map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
 func beginChunkserver(c chunkserver.Config) *preflight {
-	return &preflight{lcfs.RoleChunkserver, c.Disks, map[string]string{"listen": c.Listen, "http": c.HTTP}}
+	return &preflight{role: lcfs.RoleChunkserver, dirs: c.Disks,
+		ports: map[string]string{"listen": c.Listen, "http": c.HTTP}}
 }
 
 // explain says why the server did not start or has ended. If the server's data cannot be found, the
@@ -100,7 +104,9 @@ func (b *preflight) taken(what string, err *net.OpError) error {
 	option := ""
 	for name, addr := range b.ports {
 		if _, p, _ := net.SplitHostPort(addr); p == port {
-			option = " with --" + name
+			if option = " with --" + name; b.inFile {
+				option = fmt.Sprintf(" with %s.%s in %s", unitOf(b.role), name, settingsPath())
+			}
 		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {

@@ -18,7 +18,6 @@ import (
 	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/embedded"
 	"lcfs/fs"
-	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -129,6 +128,11 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 		s.Stop()
 		return nil, fail("mount at "+o.point, err, "mount again")
 	}
+	if _, err := os.Stat(filepath.Join(m.dir, joinedFile)); err == nil && cluster == nil {
+		if err := m.saveMasters(s.Masters()); err != nil { // for the next start, when the first master may be away
+			log.Warn("the masters' addresses are not saved", "err", err)
+		}
+	}
 	if o.join != "" {
 		say("This machine has joined the cluster. From now on mount it with:\n  lcfs mount %s %s",
 			o.remote(m.masters), o.point)
@@ -167,7 +171,7 @@ func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
 	if o.join == "" {
 		return findMember(ctx, o.stateDir, o.masters)
 	}
-	text, err := readToken(o.join)
+	text, err := readToken(ctx, o.join)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +183,7 @@ func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m, fail("keep identity", disk.Replace(filepath.Join(m.dir, joinedFile), nil), "make the directory writable")
+	return m, m.markJoined()
 }
 
 // errAttached means that another process runs the cluster, and has made this mount, too.

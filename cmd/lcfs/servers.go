@@ -98,7 +98,7 @@ func newMaster(ctx context.Context, c *master.Config, join string) error {
 		}
 	}
 	if join != "" {
-		token, err := readToken(join)
+		token, err := readToken(ctx, join)
 		if err != nil {
 			return err
 		}
@@ -191,7 +191,7 @@ new one. To replace any other disk, mount an empty disk at the same place.`,
 				return err
 			}
 			if join != "" {
-				token, err := readToken(join)
+				token, err := readToken(ctx, join)
 				if err != nil {
 					return err
 				}

@@ -193,6 +193,8 @@ func (s *statusReport) printParts(w io.Writer) error {
 			state = "leads"
 		case !m.Alive:
 			state = "dead"
+		case m.AwaitsThird:
+			state = "votes once a third master is there"
 		case !m.Votes:
 			state = "does not vote yet"
 		}

@@ -169,7 +169,7 @@ func answer(w http.ResponseWriter, result any, err error) {
 }
 
 func (s *Server) state() State {
-	masters := s.masters()
+	masters := s.Masters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters}

@@ -35,5 +35,5 @@ func (s *Server) failed(ctx context.Context, step Step, at string, err error) er
 	if err == nil {
 		return nil
 	}
-	return s.cfg.Explain(ctx, Failure{step, at, s.masters(), err})
+	return s.cfg.Explain(ctx, Failure{step, at, s.Masters(), err})
 }

@@ -99,7 +99,7 @@ func (s *Server) open(ctx context.Context, point string, readOnly bool) (*fs.Vol
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cfg := s.cfg.Volume
-	cfg.Masters, cfg.Name, cfg.ReadOnly = s.masters(), point, readOnly
+	cfg.Masters, cfg.Name, cfg.ReadOnly = s.Masters(), point, readOnly
 	cfg.Remains = filepath.Join(sessionsDir(), cfg.Identity.CID.String())
 	volume, err := fs.Open(ctx, cfg)
 	if err == nil && volume.OnlyReads() && !readOnly {

@@ -90,7 +90,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		s.stopCluster()
 		return nil, err
 	}
-	go client.Network{}.KeepRenewed(ctx, cfg.Volume.Identity, cfg.IdentityDir, s.masters, s.log)
+	go client.Network{}.KeepRenewed(ctx, cfg.Volume.Identity, cfg.IdentityDir, s.Masters, s.log)
 	return s, nil
 }
 
@@ -167,8 +167,8 @@ func (s *Server) decide(event func(*life)) {
 	}
 }
 
-// masters returns the last known addresses of the masters.
-func (s *Server) masters() []string {
+// Masters returns the last known addresses of the masters.
+func (s *Server) Masters() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, m := range s.mounts {

@@ -1,0 +1,220 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/internal/status"
+	"lcfs/master"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+// This file has the commands 'lcfs cluster create' and 'join'. Each reads a plan (clusterplan.go),
+// checks the machine (clustercheck.go), and only then changes it (clustersteps.go). Each step
+// finds out by itself whether it is done, so a command can be run again at any time.
+
+const defaultUses = 10 // machines for one token
+
+func clusterCommand() *cobra.Command {
+	cmd := group("cluster", "Make this machine a part of a cluster")
+	// These commands read the settings of the services, and have none of their own.
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
+	cmd.AddCommand(clusterCreate(), clusterJoin())
+	return cmd
+}
+
+func clusterCreate() *cobra.Command {
+	p := &machinePlan{}
+	var uses uint32
+	var ttl time.Duration
+	cmd := &cobra.Command{
+		Use: "create", Short: "Start a new cluster on this machine, and print a token for the others",
+		Long: `Starts a master and a chunkserver as services, makes the volume, and prints a token with which other
+machines run 'lcfs cluster join'. The volume's key stays on this machine. With --roles master,chunkserver this machine
+gets no key, and the first mount on any machine makes the volume.
+
+Run it as root. It checks the machine first. If it is interrupted, run it again; on a finished cluster it only prints a
+new token.`,
+		Example: "  lcfs cluster create\n  lcfs cluster create --disk /srv/disk1 --disk /srv/disk2 --address 10.0.0.1",
+		Args:    exactly(0, "no arguments"),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := pki.CheckTokenLimits(ttl, int(uses)); err != nil {
+				return misused(cmd, "%s", reason(err))
+			}
+			unlock, err := p.begin(cmd)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+			return resumable(p.create(cmd.Context(), ttl, uses))
+		},
+	}
+	p.flags(cmd)
+	cmd.Flags().Uint32Var(&uses, "uses", defaultUses, "how many machines can join with the token")
+	cmd.Flags().DurationVar(&ttl, "ttl", time.Hour, "how long the token is valid")
+	cmd.Flags().BoolVar(&p.keepVolume, "keep-volume", false,
+		"make the volume that 'lcfs mount' has created on this machine the cluster's volume")
+	return cmd
+}
+
+func clusterJoin() *cobra.Command {
+	p := &machinePlan{}
+	var file string
+	cmd := &cobra.Command{
+		Use: "join", Short: "Add this machine to a cluster; asks for the token",
+		Long: `Adds this machine to the cluster that made the token, and starts its services. Every machine gets a
+chunkserver, and the first three get a master, too. The machine gets no key of the volume: 'lcfs mount' here says how to
+get one. 'lcfs cluster create' prints a token, and so does 'lcfs token create' on a master.
+
+Run it as root. It first checks ports, disks, clocks, and that the machines reach one another. If it is interrupted, run
+it again. It reads the token from the terminal, a pipe or a file, because every user can read command lines.`,
+		Example: `  lcfs cluster join
+  lcfs cluster join --disk /srv/lcfs --zone rack-2
+  lcfs cluster join --roles chunkserver --token-file /root/token`,
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			if _, err := pki.ParseToken(args[0]); err == nil {
+				return &failure{what: "cluster join", why: "other users can read a token on the command line", status: exitUsage,
+					remedy: "leave it out, and paste it when asked; 'lcfs token revoke' on a master makes this one invalid"}
+			}
+			return misused(cmd, "expected no arguments: the token names the cluster")
+		},
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			unlock, err := p.begin(cmd)
+			if err != nil {
+				return err
+			}
+			defer unlock()
+			source := "-"
+			if cmd.Flags().Changed("token-file") && file != "-" {
+				source = "@" + file
+			}
+			token, err := askToken(cmd.Context(), source, "paste it when asked, or give --token-file FILE")
+			if err != nil {
+				return err
+			}
+			return resumable(p.join(cmd.Context(), token))
+		},
+	}
+	p.flags(cmd)
+	cmd.Flags().StringVar(&file, "token-file", "", "read the token from this file")
+	cmd.Flags().BoolVar(&p.force, "force", false, "join although the clocks differ, or a port cannot be reached")
+	return cmd
+}
+
+// resumable adds the remedy to the error of an interrupted command.
+func resumable(err error) error {
+	var f *failure
+	if errors.As(err, &f) && interrupted(f.cause) {
+		f.remedy = "run the command again: it goes on from here"
+	}
+	return err
+}
+
+// create makes this machine the first of a cluster, and prints a token for the next ones.
+func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32) error {
+	if !p.roles[lcfs.RoleMaster] {
+		return misused(p.cmd, "--roles lacks master: the first machine needs one")
+	}
+	if err := p.checkCreate(ctx); err != nil {
+		return err
+	}
+	if err := p.prepare(); err != nil {
+		return err
+	}
+	if !master.Exists(p.master.Dir) {
+		first := p.master
+		first.ID = "master-1"
+		if err := master.Init(ctx, first); err != nil {
+			return fail("make a cluster in "+first.Dir, err, "choose an empty directory with --master-dir")
+		}
+	}
+	if err := p.adoptVolume(); err != nil {
+		return err
+	}
+	if err := p.startServer(ctx, lcfs.RoleMaster); err != nil {
+		return err
+	}
+	own, err := p.makeToken(ctx, 10*time.Minute, 1)
+	if err != nil {
+		return err
+	}
+	if err := p.enrolAndStart(ctx, own, lcfs.RoleChunkserver, lcfs.RoleClient); err != nil {
+		return err
+	}
+	if err := p.makeVolume(ctx, own); err != nil {
+		return err
+	}
+	if _, err := p.awaitServers(ctx, own); err != nil {
+		return err
+	}
+	token, err := p.makeToken(ctx, ttl, uses) // only now does it name the volume
+	if err != nil {
+		return err
+	}
+	p.say("\nThe cluster runs. On each further machine, run 'sudo lcfs cluster join' and paste this token.\n"+
+		"It is a secret, and admits %s within %s:\n", some(int(uses), "machine"), about(ttl))
+	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
+		return fail("print the token", err, "make another with 'lcfs token create'")
+	}
+	p.sayMount(own)
+	return nil
+}
+
+// join adds this machine to the token's cluster.
+func (p *machinePlan) join(ctx context.Context, token pki.Token) error {
+	if err := p.chooseRoles(token); err != nil {
+		return err
+	}
+	if err := p.checkJoin(ctx, &token); err != nil {
+		return err
+	}
+	if err := p.prepare(); err != nil {
+		return err
+	}
+	if err := p.enrolAndStart(ctx, token, lcfs.RoleMaster, lcfs.RoleChunkserver, lcfs.RoleClient); err != nil {
+		return err
+	}
+	s, err := p.awaitServers(ctx, token)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(s.Masters, func(m status.Master) bool { return m.AwaitsThird }) {
+		p.say("\nThis machine has joined. Join a third one: only then does the cluster survive the loss of a machine.")
+	} else {
+		p.say("\nThis machine has joined. The cluster is %s.", plain(s.Health))
+		for _, r := range s.Reasons {
+			p.say("- %s: %s", plain(r.What), plain(r.Remedy))
+		}
+	}
+	p.sayMount(token)
+	return nil
+}
+
+// sayMount says how this machine mounts the volume, if it can.
+func (p *machinePlan) sayMount(t pki.Token) {
+	m, err := loadMember(p.memberDir(t.CID))
+	if err != nil {
+		return
+	}
+	mount := "sudo lcfs mount /mnt/team"
+	if clusterOfMachine(p.cmd, p.stateDir) != t.CID {
+		mount = "sudo lcfs mount " + (&mountOptions{stateDir: p.stateDir}).remote(m.masters) + " /mnt/team"
+	}
+	p.say("\nTo use the files here: %s", mount)
+	if m.keys.HasRoot() {
+		p.say("Without the key nobody can read them. Keep a copy elsewhere: sudo lcfs key recovery > lcfs-recovery.txt")
+	}
+}
+
+// say prints a line of progress. Standard output has only the token.
+func (p *machinePlan) say(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }

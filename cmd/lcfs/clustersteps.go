@@ -1,0 +1,238 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lcfs/chunkserver"
+	"lcfs/cmd/lcfs/internal/host"
+	"lcfs/cmd/lcfs/internal/systemd"
+	"lcfs/embedded"
+	"lcfs/fs"
+	"lcfs/internal/status"
+	"lcfs/master"
+	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+// seatPath names the file that holds this machine's seat (pki.Token) while it enrols.
+func seatPath() string { return filepath.Join(configDir(), "joining") }
+
+// readSeat returns the seat of an interrupted command, or zero.
+func readSeat() (seat [16]byte) {
+	b, _ := os.ReadFile(seatPath())
+	copy(seat[:], b)
+	return seat
+}
+
+// prepare makes the first changes: it saves the seat and the settings.
+func (p *machinePlan) prepare() error {
+	if p.seat = readSeat(); p.seat == [16]byte{} {
+		p.seat = pki.NewTokenSecret()
+		if err := disk.Replace(seatPath(), p.seat[:]); err != nil {
+			return fail("write "+seatPath(), withoutPath(err), "")
+		}
+	}
+	p.settings = slices.DeleteFunc(p.settings, func(s host.Setting) bool {
+		return !slices.ContainsFunc(serverRoles, func(r lcfs.Role) bool { return p.roles[r] && unitOf(r) == s.Section })
+	})
+	for _, role := range serverRoles {
+		if p.roles[role] {
+			if err := (&handover{to: host.User}).makeWay(true, p.dirs(role)...); err != nil {
+				return err
+			}
+		}
+	}
+	if len(p.settings) == 0 {
+		return nil
+	}
+	for _, s := range p.settings {
+		p.say("Writing to %s: %s", settingsPath(), s)
+	}
+	return fail("change the settings", host.WriteSettings(settingsPath(), p.settings), "")
+}
+
+// enrolAndStart enrols this machine in those of the roles that it lacks, and starts their services.
+func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...lcfs.Role) error {
+	t.Seat, p.master.Seat, p.chunks.Seat = p.seat, p.seat, p.seat
+	for _, role := range roles {
+		var err error
+		switch {
+		case !p.lacks(role, t.CID):
+		case role == lcfs.RoleMaster:
+			err = master.Join(ctx, p.master, t.String())
+			if lcfs.KindOf(err) == lcfs.Limit && len(p.given.roles) == 0 { // other machines were quicker
+				delete(p.roles, role)
+				err = nil
+			}
+		case role == lcfs.RoleChunkserver:
+			err = chunkserver.Join(ctx, p.chunks, t.String())
+		default:
+			var m *membership
+			if m, err = joinCluster(ctx, p.stateDir, t); err == nil {
+				err = m.markJoined()
+			}
+		}
+		if err == nil && role == lcfs.RoleChunkserver && p.roles[role] {
+			err = p.setUpDisks(t.Masters)
+		}
+		if err != nil {
+			return fail("join as a "+role.String(), err, "")
+		}
+		if role != lcfs.RoleClient && p.roles[role] {
+			if err := p.startServer(ctx, role); err != nil {
+				return err
+			}
+		}
+	}
+	return fail("remove "+seatPath(), withoutPath(os.Remove(seatPath())), "")
+}
+
+// setUpDisks gives the chunkserver the disks that it does not have yet.
+func (p *machinePlan) setUpDisks(masters []string) error {
+	if !slices.ContainsFunc(p.chunks.Disks, func(dir string) bool { return !chunkserver.Exists(dir) }) {
+		return nil
+	}
+	identity, err := pki.Load(p.chunks.Disks[0])
+	if err != nil {
+		return err
+	}
+	p.set(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service, also after an interrupted command
+	return chunkserver.Setup(p.chunks, identity, masters)
+}
+
+// startServer enables and starts a server's service. The unit gives the data to its user.
+func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
+	unit := unitOf(role)
+	identity, err := pki.Load(p.dirs(role)[0])
+	if err != nil {
+		return fail("start "+unit, err, "")
+	}
+	changed := slices.ContainsFunc(p.settings, func(s host.Setting) bool { return s.Section == unit })
+	if changed || !systemd.Running(ctx, unit) {
+		p.say("Starting %s as the service %s.", identity.ID, unit)
+	} else {
+		p.say("The service of %s has been started already.", identity.ID)
+	}
+	return fail("start "+unit, systemd.Start(ctx, unit, changed), "")
+}
+
+// makeToken gets a token for machines from this machine's master, which may just have started.
+func (p *machinePlan) makeToken(ctx context.Context, ttl time.Duration, uses uint32) (pki.Token, error) {
+	text, err := (&admin{cmd: p.cmd, dataDir: p.master.Dir}).createToken(ctx, lcfs.RoleMachine, ttl, uses)
+	if err != nil {
+		return pki.Token{}, err
+	}
+	return pki.ParseToken(text)
+}
+
+// makeVolume makes the volume, or finishes it, unless the cluster has one.
+func (p *machinePlan) makeVolume(ctx context.Context, t pki.Token) error {
+	if !p.roles[lcfs.RoleClient] {
+		return nil
+	}
+	m, err := loadMember(p.memberDir(t.CID))
+	if err != nil || m.keys.Volume != (lcfs.VolumeID{}) || t.VID != (lcfs.VolumeID{}) && !m.keys.HasRoot() {
+		return err
+	}
+	p.say("Making the volume. Its key is in %s.", m.dir)
+	ctx, cancel := patient(ctx)
+	defer cancel()
+	return fail("make the volume", fs.Format(ctx, fs.Config{Masters: t.Masters, Identity: m.identity, Keys: m.keys,
+		LastKeyring: filepath.Join(m.dir, keyringFile), Name: "format", Log: slog.New(slog.DiscardHandler)},
+		m.saveKeys), "")
+}
+
+// adoptVolume turns a mount's own cluster into this machine's servers. It rewrites no data.
+func (p *machinePlan) adoptVolume() error {
+	if !p.ownVolume() {
+		return nil
+	}
+	data, masters := filepath.Dir(p.master.Dir), []string{p.ports(lcfs.RoleMaster, nil)[0].public}
+	p.say("The volume in %s becomes the cluster's volume.", data)
+	identity, err := pki.Load(p.chunks.Disks[0])
+	if err == nil {
+		err = chunkserver.Setup(p.chunks, identity, masters)
+	}
+	if err == nil && p.has(lcfs.RoleClient, identity.CID) {
+		m := &membership{dir: p.memberDir(identity.CID)}
+		err = errors.Join(m.saveMasters(masters), m.markJoined())
+	}
+	if err == nil {
+		err = embedded.Release(data)
+	}
+	return fail("keep the volume in "+data, err, "")
+}
+
+// awaitServers waits until the cluster counts on this machine's servers, and returns its status.
+func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cluster, error) {
+	const limit, poll = 2 * time.Minute, 200 * time.Millisecond
+	var own []lcfs.ServerID
+	m := &membership{}
+	m.identity, _ = pki.Load(p.memberDir(t.CID)) // any identity may ask for the status
+	for _, role := range serverRoles {
+		if identity, err := pki.Load(p.dirs(role)[0]); err == nil && p.roles[role] {
+			m.identity, own = identity, append(own, lcfs.ServerID(identity.ID))
+		}
+	}
+	if m.identity == nil {
+		return nil, fail("read this machine's identity", lcfs.NotFound, "run this again")
+	}
+	said := ""
+	for began := time.Now(); ; time.Sleep(poll) {
+		var s status.Cluster
+		err := m.call(ctx, t.Masters, func(ctx context.Context, c wire.AdminClient) error {
+			b, err := statusOf(ctx, c, false)
+			if err != nil {
+				return err
+			}
+			return json.Unmarshal(b, &s)
+		})
+		awaited := "the masters answer"
+		if err == nil {
+			if awaited = unready(&s, own); awaited == "" {
+				return &s, nil
+			}
+		} else if lcfs.KindOf(err) != lcfs.Unavailable || ctx.Err() != nil {
+			return nil, fail("ask for the status", errors.Join(ctx.Err(), err), "")
+		}
+		if time.Since(began) > limit {
+			return nil, fail("wait until "+awaited, fmt.Errorf("%s have passed", about(limit)),
+				"see 'lcfs status' and \"journalctl -u 'lcfs-*'\"; the services keep trying")
+		}
+		if awaited != said && time.Since(began) > time.Second {
+			p.say("Waiting until %s.", awaited)
+			said = awaited
+		}
+	}
+}
+
+// unready says what one of the servers has yet to do, or returns "" if the cluster counts on all.
+func unready(s *status.Cluster, servers []lcfs.ServerID) string {
+	for _, c := range s.Chunkservers {
+		if slices.Contains(servers, c.ID) && c.State != status.Alive && c.State != status.Draining {
+			return string(c.ID) + " serves"
+		}
+	}
+	running := 0
+	for _, m := range s.Masters {
+		if m.Alive {
+			running++
+		}
+	}
+	for _, m := range s.Masters {
+		if slices.Contains(servers, m.ID) && !m.Votes && !(m.AwaitsThird && m.Alive && running < 3) {
+			return string(m.ID) + " votes, which takes about 10 s"
+		}
+	}
+	return ""
+}

@@ -1,0 +1,88 @@
+package host
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// User is the account under which the services run.
+const User = "lcfs"
+
+// hidden lists the directories that the units hide from the services, or make read-only.
+var hidden = []string{"/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr", "/boot", "/efi", "/etc", "/dev"}
+
+// Disk describes the filesystem on which a directory is, or will be.
+type Disk struct {
+	Device uint64
+	Free   uint64 // bytes
+	InRAM  bool   // a restart of the machine empties it
+}
+
+// CheckDisk refuses a directory in which a service could not keep its data. The directory and some
+// of its parents may be missing.
+func CheckDisk(dir string) (Disk, error) {
+	present := dir
+	real, err := filepath.EvalSymlinks(present)
+	for errors.Is(err, fs.ErrNotExist) && present != "/" {
+		present = filepath.Dir(present)
+		real, err = filepath.EvalSymlinks(present)
+	}
+	if err != nil {
+		return Disk{}, err
+	}
+	for _, place := range hidden {
+		if strings.HasPrefix(real+"/", place+"/") {
+			return Disk{}, fmt.Errorf("the services may not write below %s; choose a directory elsewhere, such as /srv/lcfs", place)
+		}
+	}
+	if present == dir {
+		err = checkSearchable(filepath.Dir(real)) // the service gets dir itself
+	} else {
+		err = checkSearchable(real)
+	}
+	if err != nil {
+		return Disk{}, err
+	}
+	if err := unix.Access(real, unix.W_OK); err != nil {
+		return Disk{}, fmt.Errorf("%s: %w; choose a directory on a disk that can be written", real, err)
+	}
+	var file unix.Stat_t
+	var disk unix.Statfs_t
+	if err := errors.Join(unix.Stat(real, &file), unix.Statfs(real, &disk)); err != nil {
+		return Disk{}, err
+	}
+	return Disk{Device: file.Dev, Free: disk.Bavail * uint64(disk.Bsize), InRAM: disk.Type == unix.TMPFS_MAGIC}, nil
+}
+
+// checkSearchable refuses a directory through which User cannot pass.
+func checkSearchable(dir string) error {
+	account, err := user.Lookup(User)
+	if err != nil {
+		return fmt.Errorf("%w; run 'useradd --system --user-group %s'", err, User)
+	}
+	for ; dir != "/"; dir = filepath.Dir(dir) {
+		info, err := os.Stat(dir)
+		if err != nil {
+			return err
+		}
+		owner, search := info.Sys().(*syscall.Stat_t), fs.FileMode(0o001)
+		if strconv.Itoa(int(owner.Uid)) == account.Uid {
+			search = 0o100
+		} else if strconv.Itoa(int(owner.Gid)) == account.Gid {
+			search = 0o010
+		}
+		if info.Mode()&search == 0 {
+			return fmt.Errorf("the user %s may not enter %s; run 'chmod a+x %[2]s', or choose another directory", User, dir)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,9 @@
+// Package host prepares this machine's system for the services of lcfs. It knows nothing of
+// clusters: `lcfs cluster` (cmd/lcfs/cluster.go) decides what to do, and in which order.
+//
+//   - settings.go adds settings of the services to the settings file, and keeps the rest of it.
+//   - disk.go checks that a service can keep its data in a directory.
+//
+// Every function can be repeated. An error's text ends with "; " and a remedy. The package has no
+// goroutines and no locks.
+package host

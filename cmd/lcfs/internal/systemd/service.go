@@ -1,0 +1,70 @@
+package systemd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+)
+
+// CheckServices refuses a machine on which the units cannot run.
+func CheckServices(ctx context.Context, units ...string) error {
+	if _, err := os.Stat("/run/systemd/system"); err != nil { // sd_booted(3)
+		return errors.New("systemd does not run on this machine; see 'Without systemd' in INSTALL.md")
+	}
+	for _, unit := range units {
+		state, err := systemctl(ctx, "show", "--property=LoadState", "--value", unit)
+		switch {
+		case err != nil:
+			return err
+		case state == "masked":
+			return fmt.Errorf("the service %s is masked; run 'systemctl unmask %[1]s'", unit)
+		case state != "loaded":
+			return fmt.Errorf("systemd has no service %s (%s); install the package of lcfs, which scripts/package makes",
+				unit, state)
+		}
+	}
+	return nil
+}
+
+// Running reports whether a unit is active, or on its way into or out of that state.
+func Running(ctx context.Context, unit string) bool {
+	state, _ := systemctl(ctx, "show", "--property=ActiveState", "--value", unit)
+	return state != "" && state != "inactive" && state != "failed"
+}
+
+// Start enables a unit, and returns when the unit is ready. With restart, a unit that runs starts
+// again, and so reads its settings.
+func Start(ctx context.Context, unit string, restart bool) error {
+	if _, err := systemctl(ctx, "enable", unit); err != nil {
+		return err
+	}
+	verb := "start"
+	if restart {
+		verb = "restart"
+	}
+	if _, err := systemctl(ctx, verb, unit); err == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if why, _ := systemctl(ctx, "show", "--property=StatusText", "--value", unit); why != "" {
+		return errors.New(why) // the server's own message
+	}
+	return fmt.Errorf("the service has failed; see 'journalctl -u %s'", unit)
+}
+
+func systemctl(ctx context.Context, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, "systemctl", args...)
+	var said bytes.Buffer
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	if ctx.Err() != nil {
+		return "", ctx.Err()
+	}
+	if err != nil {
+		return "", fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(said.String()))
+	}
+	return strings.TrimSpace(string(out)), nil
+}

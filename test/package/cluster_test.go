@@ -1,0 +1,164 @@
+package installed
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/test/machine"
+)
+
+// freshMachines starts clean Debian machines, and installs the package on them.
+func freshMachines(t *testing.T, names ...string) []*machine.Machine {
+	t.Helper()
+	if why := machine.Unavailable(); why != "" || testing.Short() {
+		t.Skip("whole machines are slow;", why)
+	}
+	t.Parallel()
+	deb := debianPackage(t)
+	machines := machine.Start(t, machine.Config{Names: names})
+	for _, m := range machines {
+		m.WriteFile(t, "/root/lcfs.deb", deb)
+		m.Run(t, "dpkg -i lcfs.deb")
+	}
+	return machines
+}
+
+// failsWith runs a command that must fail, and looks for texts in its messages.
+func failsWith(t *testing.T, m *machine.Machine, command string, texts ...string) string {
+	t.Helper()
+	said := m.Run(t, "if { "+command+"; } 2>&1; then exit 1; fi")
+	for _, text := range texts {
+		if !strings.Contains(said, text) {
+			t.Errorf("%s does not say %q", command, text)
+		}
+	}
+	return said
+}
+
+// wantServers checks the health, the names of the servers, and that all masters vote.
+func wantServers(t *testing.T, m *machine.Machine, want string) {
+	t.Helper()
+	var s status.Cluster
+	if err := json.Unmarshal([]byte(m.Run(t, "lcfs status --json || true")), &s); err != nil {
+		t.Fatal(err)
+	}
+	got := s.Health
+	for _, master := range s.Masters {
+		if got += " " + string(master.ID); !master.Votes {
+			got += "(no vote)"
+		}
+	}
+	for _, c := range s.Chunkservers {
+		got += " " + string(c.ID)
+	}
+	if got != want {
+		t.Errorf("the cluster is %q, want %q: %v", got, want, s.Reasons)
+	}
+}
+
+const three = "master-1 master-2 master-3 chunkserver-1 chunkserver-2 chunkserver-3"
+
+// TestThreeCommands follows the README, and then adds a fourth machine.
+func TestThreeCommands(t *testing.T) {
+	machines := freshMachines(t, "a", "b", "c", "d")
+	a, b, c, d := machines[0], machines[1], machines[2], machines[3]
+	began := time.Now()
+	token := a.Run(t, "lcfs cluster create --uses 3")
+	join := "echo " + token + " | lcfs cluster join"
+	b.Run(t, join)
+	wantServers(t, b, "AT RISK master-1 master-2(no vote) chunkserver-1 chunkserver-2")
+	c.Run(t, join)
+	a.Run(t, "lcfs mount /mnt/team; echo hello >/mnt/team/hello; sync /mnt/team/hello")
+	t.Logf("three machines and a mount took %v", time.Since(began).Round(100*time.Millisecond))
+	wantServers(t, c, "HEALTHY "+three)
+
+	// A server has no key until a gives it one.
+	add := regexp.MustCompile(`lcfs key add [^']+`)
+	a.Run(t, add.FindString(failsWith(t, b, "lcfs mount /mnt/team", "this machine has no key", "then mount again")))
+	b.Run(t, "lcfs mount /mnt/team; grep hello /mnt/team/hello; lcfs umount /mnt/team")
+
+	refusals(t, d, token)
+	d.WriteFile(t, "/root/token", []byte(token+"\r\n"))
+	d.Run(t, `chmod 600 token; lcfs cluster join --token-file token --disk /srv/new/lcfs --zone cellar
+test -s /srv/new/lcfs/VERSION; test ! -e /var/lib/lcfs/master; systemctl is-enabled lcfs-chunkserver
+lcfs status --json | grep '"zone": *"cellar"'`)
+	wantServers(t, d, "HEALTHY "+three+" chunkserver-4")
+
+	// The commands can be repeated, although the token is used up.
+	pids := "systemctl show -p MainPID lcfs-master lcfs-chunkserver"
+	for m, command := range map[*machine.Machine]string{a: "lcfs cluster create", b: join, d: join} {
+		if before, after := m.Run(t, pids), m.Run(t, command+" >/dev/null; "+pids); before != after {
+			t.Errorf("%s: %s has restarted services", m.Name, command)
+		}
+	}
+	failsWith(t, d, "lcfs cluster create", "belongs to chunkserver-4 of another cluster")
+
+	// The first machine may be away, also for itself.
+	a.Run(t, "lcfs umount /mnt/team; systemctl stop lcfs-master")
+	for _, m := range []*machine.Machine{a, b} {
+		m.Run(t, "lcfs mount --wait 2m /mnt/team; grep hello /mnt/team/hello; lcfs umount /mnt/team")
+	}
+}
+
+// refusals tries mistakes on a machine that has not joined. None of them changes the machine.
+func refusals(t *testing.T, m *machine.Machine, token string) {
+	const files = "find /etc/lcfs /var/lib/lcfs /srv -type f | sort | xargs md5sum"
+	m.Run(t, "mkdir /srv/full /srv/closed; touch /srv/full/photo; chmod 700 /srv/closed")
+	before, join := m.Run(t, files), "echo "+token+" | lcfs cluster join"
+	failsWith(t, m, "lcfs cluster join "+token, "other users can read a token on the command line")
+	failsWith(t, m, "echo "+token[:100]+" | lcfs cluster join", "cut off")
+	failsWith(t, m, join+" --roles master", "three masters already")
+	failsWith(t, m, join+" --disk /srv/full", `other files, such as "photo"`)
+	failsWith(t, m, join+" --disk /srv/closed/lcfs", "chmod a+x /srv/closed")
+	failsWith(t, m, join+" --disk /home/lcfs", "may not write below /home")
+	failsWith(t, m, join+" --disk /srv/one --disk /srv/two", "on the same disk as /srv/one")
+	failsWith(t, m, join+" --address 10.0.0.99", "cannot connect to this machine at 10.0.0.99:9410", "open port 9410")
+	failsWith(t, m, join+" --address b", "reaches another machine at b:9410")
+	m.Run(t, `systemd-run --unit=other --socket-property=ListenStream=9411 sleep 1`)
+	failsWith(t, m, join, "port 9411 is taken", "lcfs-chunkserver.gossip")
+	m.Run(t, "systemctl stop other.socket")
+	if after := m.Run(t, files); after != before {
+		t.Errorf("a refused command has changed files:\n%s\nbefore:\n%s", after, before)
+	}
+}
+
+// killedAgainAndAgain returns a script that kills a command later and later, until it gets through.
+func killedAgainAndAgain(command string) string {
+	return fmt.Sprintf(`for ((ms = 10; ; ms += ms / 4)); do
+  timeout -s KILL ${ms}e-3 %s && break
+  [ $? = 137 ]
+done`, command)
+}
+
+// TestInterruptedCommands kills each command at many moments. The first machine brings a volume of
+// its own into the cluster, and the last one has created a cluster by mistake.
+func TestInterruptedCommands(t *testing.T) {
+	machines := freshMachines(t, "a", "b", "c")
+	a, b, c := machines[0], machines[1], machines[2]
+	a.Run(t, "lcfs mount /mnt/data; echo mine >/mnt/data/file")
+	failsWith(t, a, "lcfs cluster create", "--keep-volume")
+	failsWith(t, a, "lcfs cluster create --keep-volume", "is mounted")
+	a.Run(t, "lcfs umount /mnt/data")
+	a.Run(t, killedAgainAndAgain("lcfs cluster create --keep-volume"))
+	token := a.Run(t, "lcfs token create --uses 2")
+	for _, m := range machines[1:] {
+		m.WriteFile(t, "/root/token", []byte(token))
+	}
+	b.Run(t, killedAgainAndAgain("lcfs cluster join <token"))
+
+	c.Run(t, killedAgainAndAgain("lcfs cluster create"))
+	c.Run(t, "lcfs mount /mnt/team; touch /mnt/team/file; lcfs umount /mnt/team")
+	wantServers(t, c, "AT RISK master-1 chunkserver-1")
+	failsWith(t, c, "lcfs cluster join <token", "master-1 of another cluster", "move /var/lib/lcfs/master")
+	c.Run(t, `systemctl disable --now lcfs-master lcfs-chunkserver; mv /var/lib/lcfs/* /srv; lcfs cluster join <token`)
+
+	a.Run(t, `lcfs mount /mnt/data; grep mine /mnt/data/file
+timeout 120 sh -c 'until lcfs status >/dev/null; do sleep 1; done'`)
+	wantServers(t, a, "HEALTHY "+three)
+	failsWith(t, c, "lcfs mount /mnt/team", "lcfs key add")
+}
