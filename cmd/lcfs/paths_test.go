@@ -67,6 +67,7 @@ func TestPaths(t *testing.T) {
 		{"", "mount --data-dir=./~/a~", "data-dir", "./~/a~"},
 		{"", "key rotate --mount=~", "mount", "@/home"},
 		{"", "restore --key=~/k", "key", "@/home/k"},
+		{"", "cluster join --token-file=~/t", "token-file", "@/home/t"},
 		{"", "mount --data-dir=~no-such-user", "",
 			`--data-dir cannot be "~no-such-user": there is no user no-such-user; write the full path`},
 		{`data-dir = "~/private"`, "status", "data-dir", "@/home/private"},
