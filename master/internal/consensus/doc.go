@@ -30,6 +30,7 @@
 //     those.
 //   - A leader gives up the lead if a write to its log hangs for 5 s (disk.go), or if the other
 //     masters cannot connect to it (reach.go).
+//   - A candidate asks for each vote on a new connection (transport.votes).
 //   - A voter is identified by its name and the nonce of its directory. A master with an emptied
 //     directory is a different voter and must be added again.
 //

@@ -189,7 +189,10 @@ func (n *Node) start() error {
 	log := newLogger(n.cfg.Log)
 	n.arrival = newArrival(n)
 	n.transport = &transport{streams: n.streams, rejected: map[raft.ServerID]bool{},
-		arrival: n.arrival, arrived: make(chan raft.RPC)}
+		answered: map[lcfs.ServerID]time.Time{}, arrival: n.arrival, arrived: make(chan raft.RPC)}
+	n.transport.votes = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: dialOnly{n.streams}, MaxPool: 0, Timeout: 10 * time.Second, Logger: log,
+	})
 	n.transport.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: n.streams, MaxPool: 3, MaxRPCsInFlight: 1, Timeout: 10 * time.Second, Logger: log,
 	})

@@ -118,8 +118,9 @@ type lan struct {
 	mu        sync.Mutex
 	addresses map[lcfs.ServerID]string
 	off       lcfs.ServerID
-	deaf      lcfs.ServerID // nobody can connect to it
-	mute      lcfs.ServerID // it can connect to nobody
+	deaf      lcfs.ServerID                     // nobody can connect to it
+	mute      lcfs.ServerID                     // it can connect to nobody
+	refuses   func(from, to lcfs.ServerID) bool // may be nil
 	conns     map[net.Conn][2]lcfs.ServerID
 }
 
@@ -147,7 +148,8 @@ func (l *lan) listen(t testing.TB, id lcfs.ServerID) port {
 func (p port) Dial(ctx context.Context, to lcfs.ServerID) (net.Conn, error) {
 	p.lan.mu.Lock()
 	defer p.lan.mu.Unlock()
-	if p.lan.off == p.id || p.lan.off == to || p.lan.deaf == to || p.lan.mute == p.id {
+	if p.lan.off == p.id || p.lan.off == to || p.lan.deaf == to || p.lan.mute == p.id ||
+		p.lan.refuses != nil && p.lan.refuses(p.id, to) {
 		return nil, errors.New("no route to host")
 	}
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", p.lan.addresses[to])

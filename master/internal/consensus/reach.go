@@ -11,9 +11,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"lcfs/pkg/lcfs"
 )
 
-const connectTimeout = 3 * time.Second
+const (
+	connectTimeout = 3 * time.Second
+	handOverTries  = 3
+	electedAfter   = 20 // heartbeats within which the election after a failed transfer is over
+)
 
 // watchReach transfers the lead if the peers cannot connect to this node twice in a row. Raft would
 // not notice, as the leader opens its connections; but mounts and chunkservers could not connect
@@ -21,13 +27,14 @@ const connectTimeout = 3 * time.Second
 func (n *Node) watchReach() {
 	tick := time.NewTicker(10 * n.cfg.Heartbeat)
 	defer tick.Stop()
-	var tried time.Time
+	var ceded time.Time // when another master last took the lead over
 	for {
 		select {
 		case <-n.ctx.Done():
 			return
 		case <-tick.C:
 		}
+		tick.Reset(10 * n.cfg.Heartbeat)
 		if n.leads() == 0 || n.alone() {
 			n.missed.Store(0)
 			continue
@@ -35,24 +42,80 @@ func (n *Node) watchReach() {
 		reached, heir := n.reached()
 		if reached {
 			n.missed.Store(0)
+			ceded = time.Time{}
 			continue
 		}
-		if n.missed.Add(1) == 2 {
+		switch n.missed.Add(1) {
+		case 1: // programs may be waiting already
+			tick.Reset(n.cfg.Heartbeat)
+		case 2:
 			n.cfg.Log.Error(
 				"the other masters cannot connect to this one: is its address right, and open in the firewall?", "addr",
 				n.cfg.Addr)
 		}
-		if n.Reachable() || heir == "" || !tried.IsZero() && time.Since(tried) < cedeEvery {
+		if n.Reachable() || heir == "" || !ceded.IsZero() && time.Since(ceded) < cedeEvery {
 			continue
 		}
-		tried = time.Now()
+		if n.handOver(heir) {
+			ceded = time.Now()
+		}
+	}
+}
+
+// handOver transfers the lead to heir, and reports whether this node is rid of it. The transfer may
+// fail, or heir may lose the election and this node win the next one; handOver then repeats the
+// transfer.
+func (n *Node) handOver(heir string) bool {
+	for range handOverTries {
+		term := n.leads()
 		n.cfg.Log.Warn("another master should lead", "server", heir)
 		if err := n.ask("step down", func() error {
 			return n.raft.LeadershipTransferToServer(raft.ServerID(heir), raft.ServerAddress(heir)).Error()
 		}); err != nil {
 			n.cfg.Log.Info("it did not take the lead over", "server", heir, "err", err)
+			term = 0
+		}
+		if !n.await(n.ctx, electedAfter*n.cfg.Heartbeat, func() bool { return n.leads() > term }) {
+			return true
+		}
+		// raft ignores a transfer to a master whose own election has not timed out yet
+		if n.await(n.ctx, 3*n.cfg.Heartbeat, func() bool { return n.leads() == 0 }) {
+			break
 		}
 	}
+	return false
+}
+
+// await reports whether done returns true within a limit, and before ctx ends.
+func (n *Node) await(ctx context.Context, limit time.Duration, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for !done() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(n.cfg.Heartbeat / 20):
+		}
+	}
+	return true
+}
+
+// Hears reports whether heartbeats pass between this node and another master, one of which leads.
+// They may pass although this node cannot connect to that master: the leader opens the connection,
+// and a new firewall spares old connections. Hears waits for the next heartbeat if one is due.
+func (n *Node) Hears(ctx context.Context, id lcfs.ServerID) bool {
+	began := time.Now()
+	return began.Sub(n.lastHeartbeat(id)) < 2*n.cfg.Heartbeat &&
+		n.await(ctx, n.cfg.Heartbeat, func() bool { return n.lastHeartbeat(id).After(began) })
+}
+
+func (n *Node) lastHeartbeat(id lcfs.ServerID) time.Time {
+	if leader, self, _ := n.Leader(); leader == id && !self {
+		return n.raft.LastContact()
+	}
+	n.transport.mu.Lock()
+	defer n.transport.mu.Unlock()
+	return n.transport.answered[id]
 }
 
 // Reachable returns false while this node leads and has found that its peers cannot connect to it.

@@ -256,6 +256,16 @@ func (s *streams) Close() error {
 	return err
 }
 
+// dialOnly is the raft.StreamLayer of a transport that accepts no connections.
+type dialOnly struct{ *streams }
+
+func (d dialOnly) Accept() (net.Conn, error) {
+	<-d.done
+	return nil, net.ErrClosed
+}
+
+func (dialOnly) Close() error { return nil }
+
 type peerAddress string
 
 func (p peerAddress) Network() string { return "lcfs" }

@@ -2,8 +2,11 @@ package consensus
 
 import (
 	"context"
+	"errors"
 	"io"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,14 +22,21 @@ const maxAppend = 2 << 20
 // drop its own later entries.
 type transport struct {
 	*raft.NetworkTransport
+	// votes asks for each vote on a new connection. A connection from an earlier election may have
+	// ended since, and raft asks each peer only once in a term.
+	votes    *raft.NetworkTransport
 	streams  *streams
 	arrival  *arrival
 	arrived  chan raft.RPC // the messages that reach raft
 	mu       sync.Mutex
-	rejected map[raft.ServerID]bool // the peer lacked the preceding entry last time; guarded by mu
-	term     uint64                 // of acked; guarded by mu
-	acked    map[string]entryID     // the newest entry that each peer has acknowledged; guarded by mu
+	rejected map[raft.ServerID]bool      // the peer lacked the preceding entry last time; guarded by mu
+	term     uint64                      // of acked; guarded by mu
+	acked    map[string]entryID          // the newest entry that each peer has acknowledged; guarded by mu
+	answered map[lcfs.ServerID]time.Time // when each peer last answered a heartbeat; guarded by mu
 }
+
+// Close implements raft.WithClose.
+func (t *transport) Close() error { return errors.Join(t.votes.Close(), t.NetworkTransport.Close()) }
 
 // Consumer implements raft.Transport: raft gets the messages that the arrival lets through.
 func (t *transport) Consumer() <-chan raft.RPC { return t.arrived }
@@ -87,7 +97,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 		*resp = raft.RequestPreVoteResponse{Term: term + 1}
 		return nil
 	}
-	return t.NetworkTransport.RequestPreVote(id, address, args, resp)
+	return t.votes.RequestPreVote(id, address, args, resp)
 }
 
 // RequestVote implements raft.Transport.
@@ -97,7 +107,7 @@ func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, ar
 		*resp = raft.RequestVoteResponse{Term: term}
 		return nil
 	}
-	return t.NetworkTransport.RequestVote(id, address, args, resp)
+	return t.votes.RequestVote(id, address, args, resp)
 }
 
 // mayStand reports whether this node may ask for votes. If not, known is the newest term in which
@@ -131,6 +141,9 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	if len(args.Entries) == 0 {
 		args.LeaderCommitIndex = min(args.LeaderCommitIndex, args.PrevLogEntry)
 		err := t.NetworkTransport.AppendEntries(id, address, args, resp)
+		if err == nil {
+			t.noteAnswer(id)
+		}
 		return t.heed(id, resp.Term > args.Term, err)
 	}
 	t.mu.Lock()
@@ -159,6 +172,13 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 		t.acked[string(id)] = newest(t.acked[string(id)], entryID{last.Term, last.Index})
 	}
 	return err
+}
+
+func (t *transport) noteAnswer(peer raft.ServerID) {
+	id, _, _ := strings.Cut(string(peer), ".")
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.answered[lcfs.ServerID(id)] = time.Now()
 }
 
 // heed returns the error of a call. If this node is now the only member, heed also turns an answer
