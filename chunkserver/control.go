@@ -67,7 +67,8 @@ func (s *Server) control(ctx context.Context) (err error) {
 	}, func(rounds int) time.Duration {
 		if rounds == roundsToWarn && !rival.keptOut {
 			s.log.Warn(
-				"no master accepts this chunkserver; if the masters have moved, start it once with --master HOST:PORT",
+				`no master accepts this chunkserver; if the masters have moved, put lcfs-chunkserver.master = "HOST" `+
+					"at the top of /etc/lcfs/lcfs.toml, or give it --master, and restart it",
 				"masters", s.masters.Addrs())
 		}
 		return min(leastPause<<min(rounds-1, 10), longestPause)

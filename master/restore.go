@@ -19,7 +19,7 @@ import (
 
 // Restore creates a master in an empty directory from a backup, for a cluster that has lost all its
 // masters. owner holds the volume's root key. The cluster keeps its id and its authority, so
-// chunkservers and clients find it again at its old address.
+// chunkservers and clients accept the new master.
 //
 // Kinds: Exist if the directory is not empty; Unauthenticated if the backup is not for owner;
 // NotPermitted without the root key; Corrupt, VersionMismatch.

@@ -71,16 +71,23 @@ may be old, because this master knows no leader.`,
 	return cmd
 }
 
+const afterRestore = `The cluster is restored. Start its master:
+  lcfs master --data-dir %s      # or, as a service: systemctl enable --now lcfs-master
+If no old master had this machine's address, run this on each machine with a chunkserver:
+  sed -i '1i lcfs-chunkserver.master = "THIS-MACHINE"' /etc/lcfs/lcfs.toml && systemctl restart lcfs-chunkserver
+Then mount again, with --master THIS-MACHINE.
+`
+
 func restoreCommand() *cobra.Command {
 	c := master.Default()
 	var stateDir, key, id string
 	cmd := &cobra.Command{
 		Use: "restore FILE", Short: "Restore a cluster that has lost all its masters",
 		Long: `Recreates the first master of a cluster in an empty data directory, from a file that 'lcfs backup'
-wrote. The command needs the key that made the volume. Start the master with 'lcfs master' at the old address;
-chunkservers and mounts then reconnect by themselves. Files are as they were at the time of the backup. Chunkservers
-move later data into quarantine on their disks, and do not delete it. Make sure that none of the old masters still
-runs.`,
+wrote. The command needs the key that made the volume. If the master then starts at the address of an old master,
+chunkservers and mounts reconnect by themselves. Otherwise start them again with its address as --master.
+Files are as they were at the time of the backup. Chunkservers move later data into quarantine on their disks, and do
+not delete it. Make sure that none of the old masters still runs.`,
 		Example: "  lcfs restore lcfs.backup --data-dir /var/lib/lcfs/master", Args: exactly(1, "one FILE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.Log, c.ID = newLog(cmd), lcfs.ServerID(id)
@@ -120,8 +127,7 @@ runs.`,
 				cmd.PrintErrln(
 					"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(),
-				"The cluster is restored. Start it at the address that its first master had:\n  lcfs master --data-dir %s\n", c.Dir)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, c.Dir)
 			return err
 		},
 	}

@@ -89,7 +89,7 @@ func (o *mountOptions) startOnceThere(ctx context.Context, log *slog.Logger, man
 		s, err := o.startServer(ctx, log, say)
 		// no retry with --join: a token works only once
 		if lcfs.KindOf(err) != lcfs.Unavailable || len(o.masters) == 0 || o.join != "" || time.Since(began) >= o.wait {
-			return s, err
+			return s, o.suggestMove(err)
 		}
 		if !told {
 			say("no master answers yet, trying for %v (--wait): %s", o.wait, reason(err))

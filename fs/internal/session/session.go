@@ -22,6 +22,7 @@ const (
 	trustFor       = 8 * time.Second // the masters wait for 10 s
 	deadAfter      = 5 * time.Second // a stream without any answer for this long is given up
 	retryEvery     = 100 * time.Millisecond
+	warnAfter      = 15 * time.Second // without a leader
 	// how long masters must refuse this mount before its calls fail: one master may be wrong while
 	// the others elect a leader
 	barAfter    = 3 * time.Second
