@@ -58,6 +58,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	}
 	running.Go(func() { m.web.Run(ctx) })
 	running.Go(func() { m.register(ctx) })
+	running.Go(func() { m.self.SearchLeader(ctx) })
 	running.Go(func() { m.gate.Watch(ctx) })
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
 	running.Go(func() { m.parting.watch(ctx, cancel) })

@@ -147,6 +147,7 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 		}
 		masters, missing = joined[0], err
 	}
+	masters = answering(ctx, masters)
 	m, err := findMember(ctx, a.identities(), masters)
 	if err != nil {
 		return err

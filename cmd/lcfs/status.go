@@ -139,10 +139,7 @@ func (s *statusReport) print(w io.Writer) error {
 	s.SortServers() // an older master sorts them by their letters
 	s.Chunkservers = slices.DeleteFunc(s.Chunkservers,
 		func(c status.Chunkserver) bool { return c.State == status.Left })
-	fmt.Fprintf(w, "%s: %s\n", s.Health, s.chunks())
-	for _, r := range s.Reasons {
-		fmt.Fprintf(w, "- %s: %s\n", plain(r.What), plain(r.Remedy))
-	}
+	s.printHeadline(w)
 	s.printCopies(w)
 	s.printSpace(w)
 	if s.Snapshots.Total > 0 {
@@ -185,20 +182,7 @@ func (s *statusReport) printParts(w io.Writer) error {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
 	}
 	for _, m := range s.Masters {
-		state := "alive"
-		switch {
-		case m.Leader && !m.Alive:
-			state = "leads, but the others cannot connect to it"
-		case m.Leader:
-			state = "leads"
-		case !m.Alive:
-			state = "dead"
-		case m.AwaitsThird:
-			state = "votes once a third master is there"
-		case !m.Votes:
-			state = "does not vote yet"
-		}
-		row("master", string(m.ID), state, m.Addr, m.Host)
+		row("master", string(m.ID), s.describeMaster(&m), m.Addr, m.Host)
 	}
 	for _, c := range s.Chunkservers {
 		used := "" // the chunkserver has not reported yet

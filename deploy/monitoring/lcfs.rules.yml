@@ -12,7 +12,7 @@ groups:
           summary: No master of lcfs leads
           description: >-
             Nothing can be opened or changed, unless it is only Prometheus that reaches no master. More than half of the masters have to
-            run: start the dead ones, and look into their logs.
+            run and reach one another: 'lcfs status' on a master names the dead ones and the closed ports.
 
       - alert: LcfsUnavailable
         expr: max(lcfs_cluster_health) == 3
@@ -32,12 +32,24 @@ groups:
             One more loss could stop the cluster or lose data. Bring back or add the servers that 'lcfs status' names. While chunks are
             being copied it is enough to wait.
 
+      - alert: LcfsMasterPortClosed
+        expr: max by (server, host, port) (lcfs_cluster_master_unreachable) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The other masters cannot connect to port {{ $labels.port }} of {{ $labels.server }} on {{ $labels.host }}"
+          description: The master runs. Open that TCP port in the firewall of its machine, and check its address in 'lcfs status'.
+
       - alert: LcfsServerDown
-        expr: max by (server, role) (lcfs_cluster_server_up) == 0
+        # the second half is for masters of a release without lcfs_cluster_server_info
+        expr: >-
+          (max by (server, role, host) (lcfs_cluster_server_up * on (instance, server) group_left (host) lcfs_cluster_server_info)
+          or on (server) max by (server, role) (lcfs_cluster_server_up)) == 0
+          unless on (server) lcfs_cluster_master_unreachable
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.server }} does not answer"
+          summary: "{{ $labels.server }}{{ with $labels.host }} on {{ . }}{{ end }} does not answer"
           description: >-
             Its copies are made anew elsewhere. Start it again, or take it out for good with 'lcfs drain {{ $labels.server }}'.
 

@@ -24,6 +24,30 @@ tests:
         eval_time: 119m
         exp_samples: [{ labels: "{}", value: 0 }]
 
+  - name: one master is dead, and the port of another is closed
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_server_up{instance="a",server="master-2",role="master"}', values: "0x20" }
+      - { series: 'lcfs_cluster_server_up{instance="a",server="master-3",role="master"}', values: "0x20" }
+      - { series: 'lcfs_cluster_server_info{instance="a",server="master-2",role="master",host="b",addr="b:9400"}', values: "1x20" }
+      - { series: 'lcfs_cluster_server_info{instance="a",server="master-3",role="master",host="c",addr="c:9400"}', values: "1x20" }
+      - { series: 'lcfs_cluster_master_unreachable{instance="a",server="master-3",host="c",port="9400"}', values: "1x20" }
+    alert_rule_test:
+      - alertname: LcfsServerDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, server: master-2, role: master, host: b }
+            exp_annotations:
+              summary: master-2 on b does not answer
+              description: Its copies are made anew elsewhere. Start it again, or take it out for good with 'lcfs drain master-2'.
+      - alertname: LcfsMasterPortClosed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, server: master-3, host: c, port: "9400" }
+            exp_annotations:
+              summary: The other masters cannot connect to port 9400 of master-3 on c
+              description: The master runs. Open that TCP port in the firewall of its machine, and check its address in 'lcfs status'.
+
   - name: a dead server whose chunks are not copied
     interval: 1m
     input_series:
@@ -79,4 +103,4 @@ tests:
               summary: No master of lcfs leads
               description: >-
                 Nothing can be opened or changed, unless it is only Prometheus that reaches no master. More than half of the masters have to
-                run: start the dead ones, and look into their logs.
+                run and reach one another: 'lcfs status' on a master names the dead ones and the closed ports.

@@ -3,6 +3,7 @@ package status
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"lcfs/pkg/lcfs"
 )
@@ -33,9 +34,19 @@ type Cluster struct {
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
 	Reasons      []Reason      `json:"reasons"` // the worst first
+	// Leaderless is set if the answer comes from a master that cannot ask a leader.
+	Leaderless *Leaderless `json:"without_leader,omitempty"`
 
 	LeftMasters []lcfs.ServerID `json:"-"` // a chunkserver that has left stays in Chunkservers
 	ShutOut     []lcfs.ServerID `json:"-"` // clients
+}
+
+// Leaderless marks the status of a master that cannot ask a leader. That master has probed the
+// other masters, but knows nothing current about chunkservers, replicas and mounts.
+type Leaderless struct {
+	Master lcfs.ServerID `json:"master"`
+	// Since is when the master last knew a leader; nil: not since its start.
+	Since *time.Time `json:"since,omitempty"`
 }
 
 // New returns a Cluster with empty lists, since programs loop over them and JSON's null is no list.
@@ -74,7 +85,13 @@ type Chunks struct {
 	Healthy         uint64   `json:"healthy"`
 	UnderReplicated uint64   `json:"under_replicated"`
 	Damaged         uint64   `json:"damaged"` // on all replicas
+	// Unknown says that the live replicas cannot be counted now. ByReplicas is empty then,
+	// and Healthy is 0; UnderReplicated has the last known number.
+	Unknown bool `json:"unknown"`
 }
+
+// Forget marks the numbers of replicas as unknown.
+func (c *Chunks) Forget() { c.ByReplicas, c.Healthy, c.Unknown = []uint64{}, 0, true }
 
 // Space is the room for new data.
 type Space struct {

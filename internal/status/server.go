@@ -3,6 +3,7 @@ package status
 import (
 	"crypto/x509"
 	"encoding/json"
+	"net"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -19,9 +20,17 @@ type Master struct {
 	Duplicate *Duplicate    `json:"duplicate,omitempty"`
 	// AwaitsThird marks a second master that gets its vote together with a third.
 	AwaitsThird bool `json:"awaits_third,omitempty"`
+	// Unreachable says that the master runs, but connections to Addr fail. Alive is false then.
+	Unreachable bool `json:"unreachable"`
 	Disk
 	Parted
 	Certificate
+}
+
+// Port returns the port of the master's address.
+func (m *Master) Port() string {
+	_, port, _ := net.SplitHostPort(m.Addr) // "" for a master that has never run
+	return port
 }
 
 // UnmarshalJSON reads a Master. Early releases do not report "votes"; their masters count as
@@ -51,6 +60,7 @@ type Parted struct {
 const (
 	Alive    = "alive"
 	Suspect  = "suspect" // alive in the log, but silent
+	Unknown  = "unknown" // no master leads, or a new leader has not heard from the server yet
 	Draining = "draining"
 	Dead     = "dead"
 	Left     = "left" // for good
@@ -74,6 +84,7 @@ type Chunkserver struct {
 	Certificate
 
 	NeverServed bool   `json:"-"` // the server has joined and never attached; its State is Dead
+	Astray      bool   `json:"-"` // its port answered the last probe, but it has never attached to this leader
 	Reported    bool   `json:"-"` // the server has reported its disks to this leader
 	Leaving     bool   `json:"-"` // a drain is under way, whatever the State
 	Silence     string `json:"-"` // the result of the leader's last probe, if that failed

@@ -10,7 +10,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const retryEvery = time.Second // between two attempts of followLeader
+const (
+	retryEvery     = time.Second // between two attempts of followLeader
+	connectTimeout = 2 * time.Second
+)
 
 // method is a method of wire.AdminClient, such as wire.AdminClient.Status.
 type method[Q, R any] func(wire.AdminClient, context.Context, Q, ...grpc.CallOption) (R, error)
@@ -25,15 +28,10 @@ func askLeader[Q, R any](ctx context.Context, s *Service, call method[Q, R], q Q
 		r, err = own(l)
 		return r, wire.ToStatus(err)
 	}
-	addr := s.leaderAddr()
-	if greeted := s.Greeted(); greeted != "" && len(s.Self.Node.Members()) == 0 {
-		addr = greeted // new masters become members one at a time, and hear of no leader until then
-	}
-	role, _, _ := wire.Peer(ctx)
-	if !s.Local && role != lcfs.RoleClient || addr == "" {
+	if role, _, _ := wire.Peer(ctx); !s.Local && role != lcfs.RoleClient {
 		return r, wire.ToStatus(err)
 	}
-	conn, err := s.Self.Dial(addr)
+	conn, err := s.dialLeader(ctx, err)
 	if err != nil {
 		return r, wire.ToStatus(err)
 	}
@@ -41,11 +39,29 @@ func askLeader[Q, R any](ctx context.Context, s *Service, call method[Q, R], q Q
 	return call(wire.NewAdminClient(conn), ctx, q)
 }
 
-// leaderAddr returns the address of the master that raft has elected, or "". That may be this
-// master, if its term has yet to begin.
-func (s *Service) leaderAddr() string {
+// dialLeader connects to the master that raft has elected. That may be this master, if its term has
+// yet to begin. If raft names no leader, dialLeader asks the other masters, and returns notLeading
+// if none of them leads. Kind Unavailable.
+func (s *Service) dialLeader(ctx context.Context, notLeading error) (*grpc.ClientConn, error) {
 	id, _, _ := s.Self.Node.Leader()
-	return s.Self.MasterAddr(id)
+	addr := s.Self.MasterAddr(id)
+	if greeted := s.Greeted(); greeted != "" && len(s.Self.Node.Members()) == 0 {
+		addr = greeted // new masters become members one at a time, and hear of no leader until then
+	}
+	if addr == "" {
+		if addr = s.Self.FindLeader(ctx); addr == "" {
+			return nil, notLeading
+		}
+	}
+	// a firewall would let the call wait until its caller gives up
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	raw, err := s.Self.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, lcfs.Errorf("find leader", lcfs.Unavailable, "%s cannot connect to the leader at %s", s.Self.ID, addr)
+	}
+	raw.Close()
+	return s.Self.Dial(addr)
 }
 
 // progress is one message of a long call. The last message has Done set.
@@ -62,11 +78,10 @@ func relay[Q, P any, M progress[P]](ctx context.Context, s *Service, call method
 	if err == nil {
 		return wire.ToStatus(own(l, send))
 	}
-	addr := s.leaderAddr()
-	if !s.Local || addr == "" {
+	if !s.Local {
 		return wire.ToStatus(err)
 	}
-	conn, err := s.Self.Dial(addr)
+	conn, err := s.dialLeader(ctx, err)
 	if err != nil {
 		return wire.ToStatus(err)
 	}

@@ -89,7 +89,10 @@ func (s *Service) Events(_ context.Context, r *wire.EventsRequest) (*wire.Events
 }
 
 // Understands tells another master this master's version and condition.
-func (s *Service) Understands(context.Context, *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
+func (s *Service) Understands(ctx context.Context, r *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
+	if _, caller, err := wire.Peer(ctx); err == nil && r.Searches {
+		return s.Self.AnswerSearch(lcfs.ServerID(caller)), nil
+	}
 	return s.Self.Answer(), nil
 }
 

@@ -66,6 +66,7 @@ type Info struct {
 	Attached  bool   // the server has attached in this term
 	Suspect   bool   // mounts are told to avoid the server
 	Silent    string // the reason that the last probe gave for the server's silence
+	Listens   bool   // the last probe could connect
 	Usage     *wire.Usage
 	Written   int64  // state.View.Written when Usage arrived
 	Trouble   string // the error that came with Usage: disks that do not answer

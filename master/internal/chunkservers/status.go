@@ -27,7 +27,10 @@ func Describe(rows []state.Server, known map[lcfs.ServerID]Info, draining lcfs.S
 			c.State = status.Suspect
 		case row.State == state.ServerAlive && c.Leaving:
 			c.State = status.Draining
+		case row.State == state.ServerAlive && !info.Attached:
+			c.State = status.Unknown
 		}
+		c.Astray = info.Listens && !info.Attached
 		if u := info.Usage; u != nil {
 			c.Reported, c.Chunks, c.Used, c.Capacity = true, u.Chunks, u.Used, u.Capacity
 			c.FailedDisks, c.Trouble = u.FailedDisks, info.Trouble

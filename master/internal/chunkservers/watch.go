@@ -113,7 +113,7 @@ func (all *Servers) probe(row state.Server, dead bool) {
 	all.mu.Lock()
 	s := all.byID[row.ID]
 	back := s.stream != nil && time.Since(s.heard) < suspectAfter
-	s.Silent, s.unreachable = why, err != nil
+	s.Silent, s.unreachable, s.Listens = why, err != nil, err == nil
 	all.mu.Unlock()
 	if dead && !back && !all.term.Over() {
 		all.log.Warn("chunkserver is dead", "server", row.ID, "err", err)

@@ -62,7 +62,8 @@ function work({ recopies: copies, balance }) {
   ].filter(x => x);
 }
 
-const isNew = s => s.chunkservers.length === 0 && s.chunks.total === 0 && s.masters.some(m => m.leader);
+const isNew = s => s.chunkservers.length === 0 && s.chunks.total === 0 && !s.without_leader &&
+  s.masters.some(m => m.leader);
 
 // health returns the headline, the sentences below it (remedies and running work), and further hints.
 function health(s) {
@@ -75,7 +76,17 @@ function health(s) {
   // a dead server is a better headline than its consequences, unless the cluster is unavailable
   const cause = s.health !== "UNAVAILABLE" && s.reasons.find(r => r.server && r.health !== "HEALTHY");
   const first = cause || s.reasons[0];
-  return [sentence(first.what, first.server), [sentence(first.remedy), ...work(s)], s.reasons.filter(r => r !== first)];
+  const host = [...s.masters, ...s.chunkservers].find(x => x.id === first.server)?.host;
+  const below = [sentence(first.remedy), host && `The machine of ${first.server} is ${host}.`, unknown(s), ...work(s)];
+  return [sentence(first.what, first.server), below.filter(x => x), s.reasons.filter(r => r !== first)];
+}
+
+// unknown says what a master cannot know that has no leader to ask.
+function unknown({ without_leader: alone, masters }) {
+  if (!alone) return "";
+  const why = masters.some(m => m.leader) ? "cannot ask the leader" :
+    `has had no leader since ${alone.since ? clock(new Date(alone.since)) : "it started"}`;
+  return `The state of chunkservers, copies and mounts is not known: ${alone.master} ${why}.`;
 }
 
 function bar(used, capacity) {
@@ -95,7 +106,7 @@ function chunkserver(s, led) {
   const state = s.state === "suspect" ? "no answer" : s.state;
   return el("li",
     el("div.top", el("span", s.id), well ? known && el("span.soft", `${Math.round(100 * s.used / s.capacity)} %`) :
-      el(state === "draining" ? "span.warn" : "span.bad", state)),
+      el(state === "draining" || state === "unknown" ? "span.warn" : "span.bad", state)),
     el("div.soft", place(s)),
     s.unreached && el("div.bad", `port ${s.unreached.port} is not reached by ${witnesses(s.unreached)}`),
     duplicate(s),
@@ -104,8 +115,9 @@ function chunkserver(s, led) {
     ...(s.sick_disks ?? []).map(d => el("div.warn", `${d.dir}: ${d.why}`)));
 }
 
-function master(m) {
-  const state = !m.alive ? "dead" : m.leader ? "leads" : m.votes ? "follows"
+function master(m, led) {
+  const away = m.unreachable ? "unreachable" : led ? "dead" : "no answer";
+  const state = !m.alive ? away : m.leader ? "leads" : m.votes ? "follows"
     : m.awaits_third ? "waits for a third master" : "does not vote yet";
   return el("li", el("div.top", el("span", m.id), el(m.alive ? "span.soft" : "span.bad", state)),
     el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`), duplicate(m));
@@ -121,9 +133,10 @@ function facts(s, mounts) {
   const live = s.chunkservers.filter(c => c.state !== "dead");
   const sum = field => bytes(live.reduce((n, c) => n + c[field], 0));
   const { total, healthy } = s.chunks;
+  const complete = total === healthy ? `all ${number(total)}` : `${number(healthy)} of ${number(total)}`;
   return [["Space used", `${sum("used")} of ${sum("capacity")}`],
     ...(s.space ? [["Free for files", bytes(s.space.free)]] : []),
-    ["Chunks with all copies", total === healthy ? `all ${number(total)}` : `${number(healthy)} of ${number(total)}`],
+    ["Chunks with all copies", s.chunks.unknown ? "not known yet" : complete],
     ["Mounts", number(mounts)]].map(([name, value]) => el("div", el("dt", name), el("dd", value)));
 }
 
@@ -139,7 +152,8 @@ function top(state, headline, doing) {
 }
 
 function draw(now) {
-  const s = now.status, led = s.masters.some(m => m.leader); // only a leader knows the disks' use and the mounts
+  // only a leader knows the disks' use and the mounts
+  const s = now.status, led = !s.without_leader && s.masters.some(m => m.leader);
   s.chunkservers = s.chunkservers.filter(c => c.state !== "left").sort(byName);
   const [headline, doing, others] = health(s);
   top(s.health === "HEALTHY" || isNew(s) ? "" : s.health, headline, doing);
@@ -148,7 +162,7 @@ function draw(now) {
     el("li", sentence(r.what, r.server), el("div.soft", ...prose(sentence(r.remedy))))));
   show("facts", [led, s.chunkservers, s.chunks, s.space, now.mounts],
     () => (led && s.chunkservers.length > 0 ? facts(s, now.mounts) : []));
-  show("masters", s.masters.sort(byName), all => all.map(master));
+  show("masters", [led, s.masters.sort(byName)], () => s.masters.map(m => master(m, led)));
   show("chunkservers", [led, s.chunkservers], () => s.chunkservers.map(c => chunkserver(c, led)));
   $("used-by").hidden = !led;
   const mounts = s.sessions.map(({ host, mount, state, oldest_unsettled_s: waits }) =>

@@ -107,6 +107,10 @@ func (f *facts) leader() {
 func (f *facts) master(m *status.Master) {
 	f.duplicate(m.ID, m.Host, m.Addr, m.Duplicate)
 	switch {
+	case m.Unreachable:
+		f.list = append(f.list, fact{subject: "server " + string(m.ID), value: "unreachable", after: briefly,
+			event: event("server-unreachable", m.ID, m.Addr, "%s runs, but other masters cannot connect to its port %s: "+
+				"open it in the firewall", m.Name(), m.Port())})
 	case !m.Alive && !m.Leader:
 		f.server(m.ID, status.Dead, "", briefly)
 	case m.Votes || m.AwaitsThird:
@@ -129,7 +133,7 @@ func (f *facts) master(m *status.Master) {
 func (f *facts) chunkserver(c *status.Chunkserver) {
 	state := c.State
 	switch {
-	case c.NeverServed:
+	case c.NeverServed || state == status.Unknown:
 		return
 	case state == status.Suspect && c.Leaving:
 		state = status.Draining
@@ -330,8 +334,8 @@ func (f *facts) balance() {
 
 func (f *facts) health() {
 	text := f.Health + " again"
-	if f.Health != status.Healthy && len(f.Reasons) > 0 {
-		text = f.Health + ": " + f.Reasons[0].What
+	if why := f.Headline(); why != "" {
+		text = f.Health + ": " + why
 	}
 	f.list = append(f.list, fact{subject: "health", value: f.Health, after: stays,
 		event: event("health", "", f.Health, "the cluster is %s", text)})

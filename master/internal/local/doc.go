@@ -4,6 +4,9 @@
 // A local.Master lasts as long as the master runs, whether the master leads or not. Package term is
 // the counterpart for the time in which it leads.
 //
-// The package has no locks. ProbeMasters starts a goroutine for each other master and waits for
-// them.
+// A master that knows no leader calls the other masters every second (search.go). The calls find a
+// leader that cannot connect to this master, and show that leader that this master runs.
+//
+// ProbeMasters and FindLeader start a goroutine for each other master and wait for them. Locks are
+// held for map operations only.
 package local

@@ -35,6 +35,7 @@ type Master struct {
 
 	room       disk.Room // of Dir
 	duplicates duplicates
+	search     search
 }
 
 // CID returns the cluster's id.

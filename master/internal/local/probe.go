@@ -20,7 +20,7 @@ const (
 
 // ProbeMasters describes all masters among rows. It connects to each other master to see whether
 // that master is alive and which certificate it shows. For this master, it relies on what the
-// others have reported: a leader is alive if they can reach it.
+// others have reported. A master that runs but accepts no connection is Unreachable, not Alive.
 func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []state.Server) []status.Master {
 	votes := map[lcfs.ServerID]bool{}
 	for _, member := range m.Node.Members() {
@@ -41,7 +41,8 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			probes.Go(func() { m.probe(ctx, s) })
 			continue
 		}
-		s.Alive, s.Disk, s.Parted = m.Node.Reachable(), m.diskSpace(), m.Parted()
+		s.Unreachable = !m.Node.Reachable() || leader == "" && m.search.isMissed()
+		s.Alive, s.Disk, s.Parted = !s.Unreachable, m.diskSpace(), m.Parted()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 	}
 	probes.Wait()
@@ -49,16 +50,17 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 }
 
 func (m *Master) probe(ctx context.Context, other *status.Master) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	soon, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	raw, err := m.Network.Dial(ctx, other.Addr)
+	raw, err := m.Network.Dial(soon, other.Addr)
 	if err != nil {
+		other.Unreachable = m.search.hasCalled(other.ID) || m.Node.Hears(ctx, other.ID)
 		return
 	}
 	defer raw.Close()
 	other.Alive = true
 	conn := tls.Client(raw, m.Dir.Identity.ClientTLS(lcfs.RoleMaster, string(other.ID)))
-	if conn.HandshakeContext(ctx) == nil {
+	if conn.HandshakeContext(soon) == nil {
 		other.Certificate = status.NewCertificate(conn.ConnectionState().PeerCertificates[0], nil)
 	}
 }
@@ -70,6 +72,10 @@ func (m *Master) diskSpace() status.Disk {
 
 // Ask asks another master for its version and its condition.
 func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, error) {
+	return m.ask(ctx, addr, &wire.UnderstandsRequest{})
+}
+
+func (m *Master) ask(ctx context.Context, addr string, q *wire.UnderstandsRequest) (*wire.UnderstandsReply, error) {
 	conn, err := m.Dial(addr)
 	if err != nil {
 		return nil, err
@@ -77,7 +83,7 @@ func (m *Master) Ask(ctx context.Context, addr string) (*wire.UnderstandsReply, 
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
-	return wire.NewAdminClient(conn).Understands(ctx, &wire.UnderstandsRequest{})
+	return wire.NewAdminClient(conn).Understands(ctx, q)
 }
 
 // Answer returns this master's reply to Ask.
@@ -85,6 +91,7 @@ func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
 	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), DiskFree: space.Free, DiskSize: space.Size,
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost()}
+	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {
 		r.KeptUntil = parted.Until.UnixNano()
 	}

@@ -27,7 +27,7 @@ type clusterMetrics struct {
 	capacity, used, replicas, failed           emitter
 	recopies, left, recopied, balance, yielded emitter
 	info, free                                 emitter
-	unreached, duplicate                       emitter
+	unreached, duplicate, closed               emitter
 	masterFree, masterSize                     emitter
 	mounts                                     emitter
 	leases, recalled, unsettled, oldest        emitter
@@ -49,6 +49,8 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 		"server", "role", "host", "addr")
 	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
 	c.describeReach()
+	c.closed = c.gauge("lcfs_cluster_master_unreachable",
+		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
 		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
 	c.chunks = c.gauge("lcfs_cluster_chunks",
@@ -125,17 +127,21 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 
 func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.Cluster) {
 	count := map[[2]string]int{}
-	for _, is := range []string{"alive", "suspect", "dead", "draining"} {
+	for _, is := range []string{"alive", "suspect", "dead", "draining", "unknown"} {
 		count[[2]string{"chunkserver", is}] = 0
 	}
-	count[[2]string{"master", "alive"}], count[[2]string{"master", "dead"}] = 0, 0
+	for _, is := range []string{"alive", "dead", "unreachable"} {
+		count[[2]string{"master", is}] = 0
+	}
 	server := func(id lcfs.ServerID, role, is string, v status.Certificate) {
 		count[[2]string{role, is}]++
 		up := 1.0
-		if is == status.Dead || is == status.Suspect {
+		if is == status.Dead || is == status.Suspect || is == "unreachable" {
 			up = 0
 		}
-		c.up(ch, up, string(id), role)
+		if is != status.Unknown {
+			c.up(ch, up, string(id), role)
+		}
 		if v.Ends != nil {
 			c.certificate(ch, inSeconds(*v.Ends), string(id), role)
 		}
@@ -144,6 +150,9 @@ func (c *clusterMetrics) collectServers(ch chan<- prometheus.Metric, s *status.C
 		is := "dead"
 		if m.Alive {
 			is = "alive"
+		} else if m.Unreachable {
+			is = "unreachable"
+			c.closed(ch, 1, string(m.ID), m.Host, m.Port())
 		}
 		server(m.ID, "master", is, m.Certificate)
 		c.info(ch, 1, string(m.ID), "master", m.Host, m.Addr)

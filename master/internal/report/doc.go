@@ -9,8 +9,9 @@
 //   - observer.go hands it to package events;
 //   - page.go hands it to package dashboard.
 //
-// A master that knows no leader reports what its own state says (leaderless.go). Every master
-// serves its own metrics (metrics.go) and the dashboard (web.go).
+// A master that cannot ask a leader reports on the masters, and calls the rest unknown
+// (leaderless.go). So does a new leader for the chunkservers that have yet to report
+// (unreported.go). Every master serves its own metrics (metrics.go) and the dashboard (web.go).
 //
 // The package changes nothing in the cluster.
 //

@@ -30,7 +30,7 @@ type diagnosis struct {
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
-		d.checkDuplicates(), d.checkPorts(), d.checkChunkservers(), d.checkCertificates())
+		d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(), d.checkCertificates())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -46,6 +46,9 @@ func about(server lcfs.ServerID, health, what, remedy string) status.Reason {
 }
 
 func (d *diagnosis) checkChunks() (out []status.Reason) {
+	if d.heardFromNone() {
+		return nil
+	}
 	add := func(health, remedy, what string, args ...any) {
 		out = append(out, status.Reason{Health: health, What: fmt.Sprintf(what, args...), Remedy: remedy})
 	}
@@ -85,10 +88,10 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	return out
 }
 
-// alive counts the chunkservers that serve.
+// alive counts the chunkservers that serve, or did when the last leader heard from them.
 func (d *diagnosis) alive() (n int) {
 	for _, c := range d.Chunkservers {
-		if c.State == status.Alive {
+		if c.State == status.Alive || c.State == status.Unknown {
 			n++
 		}
 	}
@@ -145,13 +148,17 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	for _, m := range d.Masters {
 		switch {
 		case m.Leader && !m.Alive:
-			out = append(out, about(m.ID, health,
-				fmt.Sprintf("%s leads, but the other masters cannot connect to it", m.ID),
-				"check that "+m.Addr+" is its address, and open in its firewall"))
+			out = append(out, unreachable(&m, health, "the other masters"))
+		case m.Unreachable && m.Votes:
+			out = append(out, unreachable(&m, health, "the leader"))
+		case m.Unreachable:
+			out = append(out, unreachable(&m, status.Degraded, "the leader"))
 		case !m.Alive:
 			r := about(m.ID, health, fmt.Sprintf("%s is dead", m.ID), orDrain(m.ID))
 			if !m.Votes {
 				r.Health, r.What = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
+			} else if health == status.AtRisk {
+				r.What += ", and without one more nothing works"
 			}
 			out = append(out, r)
 		case m.AwaitsThird:
@@ -177,6 +184,21 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 			Remedy: "add a third"})
 	}
 	return out
+}
+
+// unreachable makes the reason for a master that runs, but to which callers cannot connect.
+func unreachable(m *status.Master, health, callers string) status.Reason {
+	does := "runs"
+	if m.Leader {
+		does = "leads"
+	}
+	return about(m.ID, health, fmt.Sprintf("%s %s, but %s cannot connect to its port %s", m.ID, does, callers, m.Port()),
+		openPort(m))
+}
+
+func openPort(m *status.Master) string {
+	return fmt.Sprintf("open TCP port %s in the firewall of %s, and check that %s is its address", m.Port(),
+		cmp.Or(m.Host, "its machine"), m.Addr)
 }
 
 func orDrain(id lcfs.ServerID) string {
@@ -210,6 +232,9 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			r := about(c.ID, status.Degraded, fmt.Sprintf("%s is dead", c.ID), orDrain(c.ID))
 			if c.NeverServed {
 				r.What = fmt.Sprintf("%s has joined, but never served", c.ID)
+			} else if c.Astray {
+				r.What = fmt.Sprintf("%s has never reported to this leader, and counts as dead", c.ID)
+				r.Remedy = "see whether it runs; " + d.ifMoved()
 			}
 			out = append(out, r)
 			continue

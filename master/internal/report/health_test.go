@@ -73,7 +73,7 @@ func healthCases() []healthCase {
 		{"no server", three, []status.Chunkserver{server("a", "dead")}, nil, status.Unavailable,
 			"no chunkserver serves|a is dead"},
 		{"one of three masters", masters(true, true, false), []status.Chunkserver{a, b}, nil, status.AtRisk,
-			"m3 is dead|'lcfs drain m3'"},
+			"m3 is dead, and without one more nothing works|'lcfs drain m3'"},
 		{"one of five masters", masters(true, true, true, true, false), []status.Chunkserver{a, b}, nil, status.Degraded,
 			"m5 is dead|'lcfs drain m5'"},
 		{"a master that follows", append(masters(true), master("m2", true, false)), []status.Chunkserver{a, b}, nil,
@@ -87,11 +87,30 @@ func healthCases() []healthCase {
 	}
 }
 
+// reachCases are clusters whose servers run, but do not all reach the leader, or it them.
+func reachCases() []healthCase {
+	m1, m2 := status.Master{ID: "m1", Alive: true, Votes: true}, status.Master{ID: "m2", Alive: true, Votes: true}
+	closed := status.Master{ID: "m3", Addr: "there:9400", Host: "c", Votes: true, Unreachable: true}
+	a, b := status.Chunkserver{ID: "a", State: "alive"}, status.Chunkserver{ID: "b", State: "alive"}
+	x, y := status.Chunkserver{ID: "x", State: "unknown"}, status.Chunkserver{ID: "y", State: "unknown"}
+	one := []status.Master{m1}
+	return []healthCase{
+		{"a master's port is closed", []status.Master{m1, m2, closed}, []status.Chunkserver{a, b}, nil, status.AtRisk,
+			"m3 runs, but the leader cannot connect to its port 9400|firewall of c"},
+		{"a new leader", one, []status.Chunkserver{a, x}, map[int]uint64{2: 5}, status.Degraded,
+			"has not heard from x yet|wait"},
+		{"a restored master", one, []status.Chunkserver{x, y}, map[int]uint64{0: 5}, status.Degraded,
+			"has not heard from x, y yet|lcfs-chunkserver.master = "},
+		{"a server does not find the masters", one, []status.Chunkserver{a, b, {ID: "c", State: "dead", Astray: true}},
+			nil, status.Degraded, "c has never reported to this leader|lcfs-chunkserver.master = "},
+	}
+}
+
 // TestHealth holds what a cluster is called, and that each reason names what it is about, and what
 // to do.
 func TestHealth(t *testing.T) {
 	t.Parallel()
-	for _, k := range healthCases() {
+	for _, k := range slices.Concat(healthCases(), reachCases()) {
 		f := newDiagnosis(2)
 		f.Masters, f.Chunkservers = k.masters, k.servers
 		for live, chunks := range k.live {

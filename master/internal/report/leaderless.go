@@ -4,19 +4,25 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 )
 
-// WithoutLeader returns the condition of the cluster as a master sees it that knows no leader. The
-// facts about chunkservers and chunks come from that master's state.
+// WithoutLeader returns the condition of the cluster as a master sees it that cannot ask a leader.
+// The lists of servers and the number of chunks come from that master's state. The conditions of
+// chunkservers and replicas are unknown, as only a leader hears from chunkservers.
 func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 	s := status.New()
-	s.Health, s.Reasons = status.Unavailable, []status.Reason{whyNoLeader(self)}
+	s.Leaderless = &status.Leaderless{Master: self.ID}
+	if since := self.LastLed(); !since.IsZero() {
+		s.Leaderless.Since = &since
+	}
 	var rows []state.Server
 	self.State.View(func(v *state.View) {
 		rows = v.Servers()
@@ -27,10 +33,44 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 	})
 	s.Masters, s.Chunkservers = self.ProbeMasters(ctx, "", rows), chunkservers.Describe(rows, nil, "")
 	self.NameServers(s, nil)
+	s.Chunks.Forget()
+	for i := range s.Chunkservers {
+		if c := &s.Chunkservers[i]; c.State != status.Left {
+			c.State = status.Unknown
+		}
+	}
+	leader, _, _ := self.Node.Leader()
+	for i := range s.Masters {
+		if m := &s.Masters[i]; m.ID == leader && m.ID != self.ID && m.Unreachable {
+			// its heartbeats arrive; the level is the one that the leader itself gives this case
+			m.Leader, s.Health = true, status.AtRisk
+			s.Reasons = []status.Reason{unreachable(m, s.Health, string(self.ID))}
+			return s
+		}
+	}
+	absent := absentMasters(s.Masters, self.ID)
+	s.Health, s.Reasons = status.Unavailable, append([]status.Reason{whyNoLeader(self, s.Masters)}, absent...)
 	return s
 }
 
-func whyNoLeader(self *local.Master) status.Reason {
+// absentMasters has a reason for each voter to which no connection can be made.
+func absentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason) {
+	for _, m := range all {
+		switch {
+		case m.Alive || !m.Votes:
+		case m.ID == self:
+			out = append(out, unreachable(&m, status.Unavailable, "other masters"))
+		case m.Unreachable:
+			out = append(out, unreachable(&m, status.Unavailable, string(self)))
+		default:
+			out = append(out, about(m.ID, status.Unavailable, fmt.Sprintf("%s does not answer at %s", m.ID, m.Addr),
+				"start it; if it runs, "+openPort(&m)))
+		}
+	}
+	return out
+}
+
+func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	if holder, yes := self.Node.LacksEntries(); yes {
 		return about("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
@@ -40,6 +80,13 @@ func whyNoLeader(self *local.Master) status.Reason {
 		return about("", status.Unavailable, "no master leads, as they differ: no state is that of more than half of them",
 			"start the masters that are dead: they decide. If all run, see 'Masters differ' in docs/TROUBLE.md")
 	}
-	return about("", status.Unavailable, "no master leads",
-		"start the masters that are dead: more than half of them have to run")
+	remedy := "wait some seconds for the election; if it brings no leader, see the logs of the masters"
+	switch {
+	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && !m.Alive && !m.Unreachable }):
+		remedy = "start the masters that do not answer: more than half of all have to run. If they run, this machine is " +
+			"cut off: run 'lcfs status' on theirs"
+	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && m.Unreachable }):
+		remedy = "open the ports of the masters: more than half of them have to reach one another"
+	}
+	return about("", status.Unavailable, "no master leads", remedy)
 }

@@ -107,6 +107,7 @@ func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term), private: r.Self.Private,
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons()}
 	s.Health, s.Reasons = d.judge()
+	hideUnreported(s)
 	return s
 }
 

@@ -1,0 +1,139 @@
+package local
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	searchEvery   = time.Second
+	searchTimeout = 1500 * time.Millisecond // for the answers of one round
+	// A call or an answer counts for this long, which covers the time between two rounds.
+	searchCounts = 4 * time.Second
+	missedAfter  = 2 // rounds in a row without a master's answer
+)
+
+// search holds the results of the calls that masters without a leader make. The zero value is
+// ready.
+type search struct {
+	mu     sync.Mutex
+	led    time.Time                   // when this master last knew a leader
+	called map[lcfs.ServerID]time.Time // when each other master last called
+	silent map[string]int              // by address: rounds in a row in which that master gave no answer
+	missed time.Time                   // when a master last said that its calls do not reach this one
+}
+
+// SearchLeader calls the other masters every second while raft names no leader, until ctx ends.
+func (m *Master) SearchLeader(ctx context.Context) {
+	tick := time.NewTicker(searchEvery)
+	defer tick.Stop()
+	for {
+		if id, _, _ := m.Node.Leader(); id != "" {
+			m.search.noteLeader()
+		} else {
+			m.search.noteRound(m.callOthers(ctx, func(*wire.UnderstandsReply) bool { return false }))
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// FindLeader asks the other masters, and returns the address of the one that leads, or "". Raft
+// names no leader on a master to which the leader cannot connect.
+func (m *Master) FindLeader(ctx context.Context) string {
+	for addr, r := range m.callOthers(ctx, (*wire.UnderstandsReply).GetLeads) {
+		if r.GetLeads() {
+			return addr
+		}
+	}
+	return ""
+}
+
+// callOthers returns the answers of the other masters by address, nil for a master that gave none.
+// It stops waiting once an answer is enough.
+func (m *Master) callOthers(ctx context.Context,
+	enough func(*wire.UnderstandsReply) bool) map[string]*wire.UnderstandsReply {
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	defer cancel()
+	answers := map[string]*wire.UnderstandsReply{}
+	var mu sync.Mutex
+	var calls sync.WaitGroup
+	for _, addr := range m.OtherMasters() {
+		calls.Go(func() {
+			r, err := m.ask(ctx, addr, &wire.UnderstandsRequest{Searches: true})
+			if err == nil && enough(r) {
+				cancel()
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			answers[addr] = r
+		})
+	}
+	calls.Wait()
+	return answers
+}
+
+// AnswerSearch returns this master's reply to a master that knows no leader.
+func (m *Master) AnswerSearch(caller lcfs.ServerID) *wire.UnderstandsReply {
+	r, addr, s := m.Answer(), m.MasterAddr(caller), &m.search
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.called == nil {
+		s.called = map[lcfs.ServerID]time.Time{}
+	}
+	if time.Since(s.called[caller]) >= searchCounts { // the caller may have been down until now
+		delete(s.silent, addr)
+	}
+	s.called[caller], r.MissesCaller = time.Now(), s.silent[addr] >= missedAfter
+	return r
+}
+
+// LastLed returns when this master last knew a leader, or zero if it has known none since its
+// start.
+func (m *Master) LastLed() time.Time {
+	m.search.mu.Lock()
+	defer m.search.mu.Unlock()
+	return m.search.led
+}
+
+func (s *search) noteLeader() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.led, s.silent, s.missed = time.Now(), nil, time.Time{}
+}
+
+func (s *search) noteRound(answers map[string]*wire.UnderstandsReply) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	silent := map[string]int{}
+	for addr, r := range answers {
+		if r == nil {
+			silent[addr] = s.silent[addr] + 1
+		}
+		if r.GetMissesCaller() {
+			s.missed = time.Now()
+		}
+	}
+	s.silent = silent
+}
+
+// hasCalled reports whether another master has just called, and so runs.
+func (s *search) hasCalled(id lcfs.ServerID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.called[id]) < searchCounts
+}
+
+// isMissed reports whether another master has just said that its calls do not reach this one.
+func (s *search) isMissed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return time.Since(s.missed) < searchCounts
+}

@@ -1,0 +1,62 @@
+package report
+
+import (
+	"fmt"
+	"slices"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+const namedServers = 3 // a reason names at most so many
+
+// checkUnreported reports the chunkservers that a new leader has not heard from yet.
+func (d *diagnosis) checkUnreported() []status.Reason {
+	var ids []lcfs.ServerID
+	for _, c := range d.Chunkservers {
+		if c.State == status.Unknown {
+			ids = append(ids, c.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	who := status.JoinIDs(ids)
+	if len(ids) > namedServers {
+		who = plural(uint64(len(ids)), "chunkserver")
+	}
+	return []status.Reason{{Health: status.Degraded, What: "the leader is new, and has not heard from " + who + " yet",
+		Remedy: "wait some seconds; " + d.ifMoved()}}
+}
+
+// heardFromNone reports whether a new leader waits for chunkservers, and none has come yet. Such a
+// leader can say nothing about replicas.
+func (d *diagnosis) heardFromNone() bool {
+	has := func(state string) bool {
+		return slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == state })
+	}
+	return has(status.Unknown) && !has(status.Alive)
+}
+
+// ifMoved returns the remedy for a chunkserver that runs and does not find the leader.
+func (d *diagnosis) ifMoved() string {
+	addr := "HOST:PORT"
+	for _, m := range d.Masters {
+		if m.Leader {
+			addr = m.Addr
+		}
+	}
+	return fmt.Sprintf(`if the masters have moved, put 'lcfs-chunkserver.master = "%s"' at the top of `+
+		"/etc/lcfs/lcfs.toml on the chunkserver's machine, and restart the chunkserver", addr)
+}
+
+// hideUnreported takes back the counts of replicas while the leader has not heard from all
+// chunkservers. The counts come from the log, which may be as old as a backup.
+func hideUnreported(s *status.Cluster) {
+	for _, c := range s.Chunkservers {
+		if c.State == status.Unknown {
+			s.Chunks.Forget()
+			return
+		}
+	}
+}
