@@ -99,6 +99,34 @@ func TestOthersFillDisk(t *testing.T) {
 	}
 }
 
+// TestOthersFillExt4 is like TestOthersFillDisk, on a disk that writes in place. The master has
+// allocated its log, so it can go on for a long time.
+func TestOthersFillExt4(t *testing.T) {
+	h := newHome(t)
+	disk := disktest.Image(t, "ext4", 512<<20)
+	point := h.mount(t, "mnt", "--data-dir", disk+"/data")
+	t.Cleanup(func() {
+		_ = h.command("umount", point).Run() // fails if something was lost meanwhile
+		cluster.Wait(t, "the process to end", func() error { return errors.Join(busy(processes(t, h))...) })
+	})
+	must(t, os.WriteFile(point+"/before", []byte("before"), 0o644))
+	h.run(t, "sync", point)
+	free := disktest.Fill(t, disk)
+	for i := range 20 {
+		dir := fmt.Sprint(point, "/", i)
+		if err := os.Mkdir(dir, 0o755); err != nil && !errors.Is(err, syscall.ENOSPC) {
+			t.Error(err)
+		}
+		_ = exec.Command("sync", dir).Run() // may fail for lack of room
+	}
+	wantContent(t, point+"/before", "before")
+	free()
+	cluster.Wait(t, "room", func() error {
+		return errors.Join(os.WriteFile(point+"/after", []byte("after"), 0o644), exec.Command("sync", point+"/after").Run())
+	})
+	wantContent(t, point+"/after", "after")
+}
+
 // full makes directories until there is no room. waits: the masters' log was being written to when
 // others took the last of it, so that all has to wait until there is some.
 func full(t *testing.T, path string) (waits bool) {
