@@ -147,6 +147,24 @@ func TestMachineWithoutKey(t *testing.T) {
 	}
 }
 
+// The client of a server's machine goes with the server.
+func TestRemoveMachine(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	token := sharedToken(t, m, lcfs.RoleMachine, 1)
+	server, err1 := enrolSeat(t, token, 1, lcfs.RoleChunkserver)
+	mounts, err2 := enrolSeat(t, token, 1, lcfs.RoleClient)
+	if err := errors.Join(err1, err2, m.gate.CheckMember(lcfs.RoleClient, mounts)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.leading.Load().admin.Remove(t.Context(), lcfs.ServerID(server), false); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.gate.CheckMember(lcfs.RoleClient, mounts); !errors.Is(err, lcfs.Unauthenticated) {
+		t.Errorf("the machine's client: %v", err)
+	}
+}
+
 func TestPrecheck(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
@@ -173,7 +191,8 @@ func TestPrecheck(t *testing.T) {
 	}
 }
 
-// joinPaired starts a master that joins with a token of lcfs.RoleMachine, and waits until it follows.
+// joinPaired starts a master that joins with a token of lcfs.RoleMachine, and waits until it
+// follows.
 func joinPaired(t *testing.T, first *Master, token pki.Token) (m *Master, stop func()) {
 	t.Helper()
 	c := testConfig(t)

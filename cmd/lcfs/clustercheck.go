@@ -178,6 +178,9 @@ func checkNewDisk(dir string, role lcfs.Role) (host.Disk, error) {
 func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	t.Seat = readSeat()
 	optional := len(p.given.roles) == 0 && t.Role == lcfs.RoleMachine // the masters decide about a master
+	if err := p.checkMembers(ctx, *t); err != nil {
+		return err
+	}
 	needed := p.lacks(lcfs.RoleChunkserver, t.CID) || p.lacks(lcfs.RoleClient, t.CID) ||
 		p.lacks(lcfs.RoleMaster, t.CID) && !optional
 	r, err := client.Network{}.Precheck(ctx, *t, nil)
@@ -214,6 +217,31 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	for _, problem := range problems {
 		p.say("Note: %s.", problem)
 	}
+	return nil
+}
+
+// checkMembers finds the identities of this machine that the cluster has taken out. A client simply
+// joins again, but a server's directory must be emptied by the operator.
+func (p *machinePlan) checkMembers(ctx context.Context, t pki.Token) error {
+	out := func(dir string) (name string) {
+		identity, err := pki.Load(dir)
+		if err != nil || identity.CID != t.CID || identity.Usable(time.Now()) != nil || len(t.Masters) == 0 ||
+			(&membership{identity: identity}).known(ctx, t.Masters[0]) {
+			return ""
+		}
+		return identity.ID
+	}
+	var names, dirs []string
+	for _, role := range serverRoles {
+		if name := out(p.dirs(role)[0]); name != "" && p.roles[role] {
+			names, dirs = append(names, name), append(dirs, p.dirs(role)...)
+		}
+	}
+	if len(names) > 0 {
+		return fail("join the cluster", fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(names, " and ")),
+			"run 'systemctl stop lcfs-master lcfs-chunkserver', empty "+strings.Join(dirs, " and ")+", and run this again")
+	}
+	p.clientIsOut = out(p.memberDir(t.CID)) != ""
 	return nil
 }
 

@@ -43,6 +43,8 @@ type machinePlan struct {
 	settings []host.Setting // that the file lacks
 	stateDir string
 	seat     [16]byte // see pki.Token
+	// clientIsOut says that the masters refuse this machine's identity for mounts.
+	clientIsOut bool
 }
 
 func (p *machinePlan) flags(cmd *cobra.Command) {
@@ -304,7 +306,7 @@ func (p *machinePlan) has(role lcfs.Role, cid lcfs.ClusterID) bool {
 		return chunkserver.Exists(p.chunks.Disks[0]) && !chunkserver.Ended(p.chunks.Disks[0])
 	}
 	_, is := enrolled(p.memberDir(cid))
-	return is
+	return is && !p.clientIsOut
 }
 
 // lacks reports whether the plan has a role in which this machine has yet to enrol.

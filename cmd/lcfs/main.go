@@ -68,8 +68,8 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return configure(cmd) }
 	c.AddCommand(mountCommand(), umountCommand(), syncCommand(), formatCommand(), keyCommand(), infoCommand(),
 		verifyCommand(), dashboardCommand(),
-		clusterCommand(), masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(), setCommand(),
-		eventsCommand(),
+		clusterCommand(), masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(),
+		setCommand(), eventsCommand(),
 		drainCommand(), serverCommand(), snapshotCommand(),
 		authorityCommand(), backupCommand(), restoreCommand(), cloneCommand(), restoreFilesCommand(),
 		manualCommand(), versionCommand())

@@ -28,10 +28,10 @@ func serverDirs(cmd *cobra.Command) (masterDir, firstDisk string) {
 	return m("data-dir"), firstDisk
 }
 
-// clusterOfMachine returns the cluster whose volume 'lcfs mount' mounts without options: the cluster
-// of this machine's servers, or else the only one that the machine has joined with a token for
-// machines. It returns zero if there is none, or if the machine has or had a volume of its own in the
-// default place: private files must never land in a shared volume by mistake.
+// clusterOfMachine returns the cluster whose volume 'lcfs mount' mounts without options: the
+// cluster of this machine's servers, or else the only one that the machine has joined with a token
+// for machines. It returns zero if there is none, or if the machine has or had a volume of its own
+// in the default place: private files must never land in a shared volume by mistake.
 func clusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) {
 	if embedded.Exists(defaultDataDir()) {
 		return cid

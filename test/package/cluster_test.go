@@ -98,6 +98,13 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 	}
 	failsWith(t, d, "lcfs cluster create", "belongs to chunkserver-4 of another cluster")
 
+	// A machine that was taken out joins again, once its old data is gone.
+	a.Run(t, "lcfs server remove chunkserver-4")
+	join = "echo " + a.Run(t, "lcfs token create") + " | lcfs cluster join"
+	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "empty /srv/new/lcfs")
+	d.Run(t, "systemctl stop lcfs-master lcfs-chunkserver; rm -r /srv/new/lcfs/*; "+join)
+	failsWith(t, d, "lcfs mount /mnt/team", "this machine has no key")
+
 	// The first machine may be away, also for itself.
 	a.Run(t, "lcfs umount /mnt/team; systemctl stop lcfs-master")
 	for _, m := range []*machine.Machine{a, b} {

@@ -15,9 +15,10 @@
 // # Shared tokens
 //
 // A token for one machine in one role is a row that its enrolment deletes. A shared token is for
-// several machines, or for several roles of a machine. Its row stays until it expires, and an option
-// holds its number of uses. Each machine chooses a secret seat and sends it with every request. The
-// leader stores the names that it has given under the seat's hash, and counts the seats.
+// several machines, or for several roles of a machine. Its row stays until it expires, and an
+// option holds its number of uses. Each machine chooses a secret seat and sends it with every
+// request. The leader stores the names that it has given under the seat's hash, and counts the
+// seats.
 //
 //   - An answer is lost, or the machine dies before it saves the answer. The machine repeats the
 //     request with its seat, and gets a new certificate for the same name, even with another token.
@@ -34,6 +35,6 @@
 // # Goroutines and locks
 //
 // Only Precheck starts goroutines, and waits for them; package master runs Gate.Watch and
-// Authority.KeepRenewed. The locks are taken in this order: Issuer.enrolling, Issuer.replacing,
-// Issuer.issuing, Authority.mu, Gate.mu.
+// Authority.KeepRenewed. The locks are taken in this order: Issuer.replacing, Issuer.issuing,
+// Issuer.enrolling, Authority.mu, Gate.mu.
 package access

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -100,8 +101,20 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 			}
 		}
 	}
+	if server := cmp.Or(t.seat.Names[lcfs.RoleChunkserver], t.seat.Names[lcfs.RoleMaster]); server != "" &&
+		role == lcfs.RoleClient {
+		if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: id}); err != nil {
+			return err
+		}
+	}
 	_, err := i.Term.Propose(t.takeSeat(role, id))
 	return err
+}
+
+// ClientOf returns the name of the client that has joined together with a machine's chunkserver, or
+// with its master if it has none. It returns "" if there is no such client.
+func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
+	return lcfs.ServerID(state.Option(v, clientOfPrefix+string(server)))
 }
 
 // nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate

@@ -96,6 +96,9 @@ func (i *Issuer) newAuthority(force bool) error {
 		return lcfs.Errorf(op, lcfs.Invalid, "%s cannot be reached, and would have to join again with a new token",
 			strings.Join(away, ", "))
 	}
+	if _, err := i.RevokeTokens(); err != nil {
+		return err
+	}
 	next, err := i.Term.Secrets().Succeed(known, i.Term.Now())
 	if err != nil {
 		return err

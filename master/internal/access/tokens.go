@@ -21,6 +21,8 @@ const (
 	// These begin the names of options; the hash of a secret follows.
 	usesPrefix = "uses/" // the number of uses of a shared token
 	seatPrefix = "seat/" // a seat, as JSON
+	// A server's name follows this prefix; see ClientOf.
+	clientOfPrefix = "client/"
 )
 
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"lcfs/master/internal/access"
@@ -43,7 +44,27 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 			"%s has the only copy of %d %s; bring it back and drain it, or lose their files with --force",
 			id, r.Lost, chunks)
 	}
+	if err := l.shutOutKeyless(id); err != nil {
+		return nil, err
+	}
 	return r, l.takeOut(ctx, id)
+}
+
+// shutOutKeyless shuts out the client that has joined together with a server, unless a member of
+// the volume has mounted there. The operator knows that machine only by its servers' names.
+func (l *Leader) shutOutKeyless(server lcfs.ServerID) (err error) {
+	var client lcfs.ServerID
+	l.Term.View(func(v *state.View) {
+		client = access.ClientOf(v, server)
+		_, out := v.Server(client)
+		if out || slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == string(client) }) {
+			client = ""
+		}
+	})
+	if client != "" {
+		_, err = l.shutOut(client)
+	}
+	return err
 }
 
 // countReplicas counts the chunks with a replica on a server, and the chunks among them that have

@@ -81,7 +81,8 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 		return nil // no volume yet: its creator becomes the first member
 	}
 	if key == nil {
-		// Every server of 'lcfs cluster join' has such a name, and the first release cannot get one.
+		// Every server of 'lcfs cluster join' has such a name, and the first release cannot get
+		// one.
 		if strings.HasPrefix(client, pki.MachinePrefix) {
 			return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine has not shown a key of the volume")
 		}
