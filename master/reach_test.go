@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/events"
 	"lcfs/master/internal/placement"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/wire"
 )
 
@@ -91,4 +93,32 @@ func TestUnreachedServer(t *testing.T) {
 		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id,
 			Suspects: []string{"cs-0"}}}})
 	}
+}
+
+// TestClosedPortOutlastsLeader: a new leader does not call the cluster healthy before it has judged
+// a port that was closed.
+func TestClosedPortOutlastsLeader(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t)
+	c.Replicas = 1
+	m, stop := startNew(t, c)
+	var up atomic.Bool
+	s := prepareServer(t, m, "cs-0")
+	s.dataPort(m.CID(), &up)
+	s.attach(m, 1)
+	f := newMount(t, m)
+	f.connect(&wire.Hello{})
+	waitFor(t, "the closed port to be recorded", func() (closed bool) {
+		f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{Unreached: []string{"cs-0"}}}})
+		m.self.State.View(func(v *state.View) { closed = events.PortWasClosed(v, "cs-0") })
+		return closed
+	})
+	stop()
+	m, _ = start(t, c)
+	reporter := m.leading.Load().reporter
+	if got := reporter.Status(); !strings.Contains(fmt.Sprint(got.Reasons), "cs-0 could not be reached") {
+		t.Errorf("the new leader says %s: %+v", got.Health, got.Reasons)
+	}
+	s.attach(m, 1)
+	waitFor(t, "the next check", func() bool { return reporter.Status().Health == status.Healthy })
 }

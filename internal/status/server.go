@@ -90,6 +90,7 @@ type Chunkserver struct {
 	Silence     string `json:"-"` // the result of the leader's last probe, if that failed
 
 	PortsJudged  bool   `json:"-"` // the server has run long enough for Unreached to count
+	WasUnreached bool   `json:"-"` // the last recorded judgement, if PortsJudged is false
 	ClosedGossip string `json:"-"` // HOST:PORT of its gossip, if the leader cannot connect to it
 }
 

@@ -4,22 +4,32 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
 
 // duplicateStays is the time within which a new leader hears of a duplicate.
 const duplicateStays = 30 * time.Second
 
+const portClosed = "closed"
+
+func portSubject(id lcfs.ServerID) string { return "port " + string(id) }
+
+// PortWasClosed reports whether the last event about a chunkserver's port says that it is closed.
+func PortWasClosed(v *state.View, id lcfs.ServerID) bool {
+	return state.ToldOf(v, portSubject(id)) == portClosed
+}
+
 // dataPort adds whether all members can connect to a chunkserver. The value stays while that is
 // unknown.
 func (f *facts) dataPort(c *status.Chunkserver) {
-	fact := fact{subject: "port " + string(c.ID)}
+	fact := fact{subject: portSubject(c.ID)}
 	switch {
 	case c.State == status.Left:
 	case !c.PortsJudged:
 		return
 	case c.Unreached != nil:
-		fact.value = "closed"
+		fact.value = portClosed
 		fact.event = event("port-closed", c.ID, c.Addr, "%s", c.Unreached.Describe(c.ID, c.Host, c.Addr))
 	default:
 		fact.after = stays

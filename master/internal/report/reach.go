@@ -8,8 +8,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/events"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
+
+// recallPorts keeps a closed port in the status until the leader has judged it again, which takes
+// some seconds after a change of leader or a restart of the server.
+func (r *Reporter) recallPorts(s *status.Cluster) {
+	r.Term.View(func(v *state.View) {
+		for i := range s.Chunkservers {
+			c := &s.Chunkservers[i]
+			c.WasUnreached = !c.PortsJudged && events.PortWasClosed(v, c.ID)
+		}
+	})
+}
 
 // checkPorts reports the running chunkservers to which other members cannot connect.
 func (d *diagnosis) checkPorts() (out []status.Reason) {
@@ -22,7 +35,12 @@ func (d *diagnosis) checkPorts() (out []status.Reason) {
 		if c.Unreached.Confirmed() {
 			closed++
 		}
-		host, _, _ := net.SplitHostPort(c.Addr)
+		host, port, _ := net.SplitHostPort(c.Addr)
+		if c.WasUnreached {
+			out = append(out, about(c.ID, status.Degraded,
+				fmt.Sprintf("port %s of %s could not be reached at the last check", port, c.ID),
+				"wait some seconds for the next check"))
+		}
 		if u := c.Unreached; u != nil {
 			out = append(out, about(c.ID, status.Degraded, u.Describe(c.ID, c.Host, c.Addr),
 				fmt.Sprintf("open TCP port %d in the firewall of %s and on the way there; "+

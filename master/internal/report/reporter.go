@@ -94,6 +94,7 @@ func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
 	var rows []state.Server
 	r.Term.View(func(v *state.View) { n, rows, s.Snapshots = state.Expected(v), v.Servers(), sumSnapshots(v) })
 	r.addServers(s, rows)
+	r.recallPorts(s)
 	s.Chunks = countChunks(&n, r.Term.Cluster().Settings.Replicas)
 	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
 	backlog := r.Replicas.Backlog()
