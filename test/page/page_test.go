@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"lcfs/internal/status"
 	"lcfs/test/cluster"
 )
 
@@ -78,11 +79,14 @@ func TestThreeMasters(t *testing.T) {
 	b := browse(t, program, run(t, c, "dashboard"))
 	b.shows("#masters", "leads")
 	b.shows("#masters", "follows")
+	b.shows("#masters", status.ThisHost()+" · 127.")
+	b.shows("#chunkservers", status.ThisHost()+" · 127.")
+	b.shows("#facts", "Free for files")
 	b.shows("#snapshots", "before-the-upgrade")
 	b.shows("#events", "before-the-upgrade")
 	b.shows("h1", "All is well.")
 
-	png, err := b.screenshot(960, 520) // down to the servers
+	png, err := b.screenshot(960, 545) // down to the servers
 	if err == nil && *picture {
 		err = os.WriteFile("../../docs/dashboard.png", png, 0o644)
 	}

@@ -120,7 +120,7 @@ function master(m, led) {
   const state = !m.alive ? away : m.leader ? "leads" : m.votes ? "follows"
     : m.awaits_third ? "waits for a third master" : "does not vote yet";
   return el("li", el("div.top", el("span", m.id), el(m.alive ? "span.soft" : "span.bad", state)),
-    el("div.soft", place(m), m.disk_size > 0 && ` · ${bytes(m.disk_free)} free`), duplicate(m));
+    el("div.soft", place(m)), m.disk_size > 0 && el("div.soft", `${bytes(m.disk_free)} free`), duplicate(m));
 }
 
 function mount(m) {
