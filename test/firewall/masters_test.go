@@ -57,6 +57,13 @@ func closeLeadersPort(c *machines) {
 		}
 		return nil
 	})
+	// the log of the closed master is behind, so no master leads once the leader is away
+	leader := c.leader(other)
+	c.Unplug(leader)
+	for _, n := range []int{old, 6 - old - leader} {
+		c.WaitFor(n, fmt.Sprintf(`^UNAVAILABLE: no master leads.*master-%d on machine-%[1]d runs, but .* port 9400`, old))
+	}
+	c.Plug(leader)
 	c.OpenPort(old, 9400)
 	c.WaitFor(old, "^HEALTHY")
 }
