@@ -70,16 +70,17 @@ func TestSharedToken(t *testing.T) {
 	refused("a fourth machine", token, 4, lcfs.RoleClient, lcfs.Unauthenticated)
 
 	l := m.leading.Load()
-	if _, err := l.admin.Remove(t.Context(), lcfs.ServerID(mounts), false); err != nil {
-		t.Fatal(err)
-	}
-	refused("a client that was removed", token, 1, lcfs.RoleClient, lcfs.Unauthenticated)
 	row, _ := m.self.Server("chunkserver-1")
 	row.State = state.ServerDead
 	if _, err := l.term.Propose(&state.PutServer{Server: row}); err != nil {
 		t.Fatal(err)
 	}
 	refused("a second certificate for a server that has served", token, 1, lcfs.RoleChunkserver, lcfs.Exist)
+
+	if err := l.admin.Dismiss("master-3"); err != nil {
+		t.Fatal(err)
+	}
+	want(token, 2, lcfs.RoleMaster, "master-4")
 
 	if n, err := l.issuer.RevokeTokens(); n != 1 || err != nil {
 		t.Errorf("revoked %d tokens: %v", n, err)
@@ -147,11 +148,11 @@ func TestMachineWithoutKey(t *testing.T) {
 	}
 }
 
-// The client of a server's machine goes with the server.
+// The client of a server's machine goes with the server, and so does the token that it knows.
 func TestRemoveMachine(t *testing.T) {
 	t.Parallel()
 	m, _ := startNew(t, testConfig(t))
-	token := sharedToken(t, m, lcfs.RoleMachine, 1)
+	token := sharedToken(t, m, lcfs.RoleMachine, 10)
 	server, err1 := enrolSeat(t, token, 1, lcfs.RoleChunkserver)
 	mounts, err2 := enrolSeat(t, token, 1, lcfs.RoleClient)
 	if err := errors.Join(err1, err2, m.gate.CheckMember(lcfs.RoleClient, mounts)); err != nil {
@@ -162,6 +163,9 @@ func TestRemoveMachine(t *testing.T) {
 	}
 	if err := m.gate.CheckMember(lcfs.RoleClient, mounts); !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("the machine's client: %v", err)
+	}
+	if name, err := enrolSeat(t, token, 2, lcfs.RoleMaster); !errors.Is(err, lcfs.Unauthenticated) {
+		t.Errorf("the machine comes back as %q: %v", name, err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -123,8 +124,9 @@ func resumable(err error) error {
 // create makes this machine the first of a cluster, and prints a token for the next ones.
 func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32) error {
 	if !p.roles[lcfs.RoleMaster] {
-		return misused(p.cmd, "--roles lacks master: the first machine needs one")
+		return misused(p.cmd, "this machine's roles lack master, and the first machine needs one")
 	}
+	p.keepRoles()
 	if err := p.checkCreate(ctx); err != nil {
 		return err
 	}
@@ -133,7 +135,7 @@ func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32
 	}
 	if !master.Exists(p.master.Dir) {
 		first := p.master
-		first.ID = "master-1"
+		first.ID = cmp.Or(first.ID, "master-1")
 		if err := master.Init(ctx, first); err != nil {
 			return fail("make a cluster in "+first.Dir, err, "choose an empty directory with --master-dir")
 		}
@@ -162,7 +164,7 @@ func (p *machinePlan) create(ctx context.Context, ttl time.Duration, uses uint32
 		return err
 	}
 	p.say("\nThe cluster runs. On each further machine, run 'sudo lcfs cluster join' and paste this token.\n"+
-		"It is a secret, and admits %s within %s:\n", some(int(uses), "machine"), about(ttl))
+		"Keep it secret: it admits %s within %s, the first two as masters.\n", some(int(uses), "machine"), about(ttl))
 	if _, err := fmt.Fprintln(p.cmd.OutOrStdout(), token); err != nil {
 		return fail("print the token", err, "make another with 'lcfs token create'")
 	}
@@ -188,7 +190,7 @@ func (p *machinePlan) join(ctx context.Context, token pki.Token) error {
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(s.Masters, func(m status.Master) bool { return m.AwaitsThird }) {
+	if len(s.Masters) == 2 && slices.ContainsFunc(s.Masters, func(m status.Master) bool { return m.AwaitsThird }) {
 		p.say("\nThis machine has joined. Join a third one: only then does the cluster survive the loss of a machine.")
 	} else {
 		p.say("\nThis machine has joined. The cluster is %s.", plain(s.Health))
@@ -207,7 +209,8 @@ func (p *machinePlan) sayMount(t pki.Token) {
 		return
 	}
 	mount := "sudo lcfs mount /mnt/team"
-	if clusterOfMachine(p.cmd, p.stateDir) != t.CID {
+	setting, _ := serviceSettings(p.cmd, "mount") // begin has read the file
+	if clusterOfMachine(p.cmd, p.stateDir) != t.CID || setting("data-dir") != defaultDataDir() {
 		mount = "sudo lcfs mount " + (&mountOptions{stateDir: p.stateDir}).remote(m.masters) + " /mnt/team"
 	}
 	p.say("\nTo use the files here: %s", mount)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -21,35 +21,22 @@ import (
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
-	"lcfs/pkg/wire"
 )
 
-const (
-	// maxClockGap is more than a clock drifts in a week. Files get their times from the mount's
-	// clock, and snapshots from the masters'.
-	maxClockGap = time.Minute
-	leastRoom   = 512 << 20 // for a master's log, or some chunks
-	dialTimeout = 3 * time.Second
-)
+const leastRoom = 512 << 20 // for a master's log, or some chunks
 
 // checkCreate refuses a machine on which no cluster can begin. It changes nothing.
 func (p *machinePlan) checkCreate(ctx context.Context) error {
 	const what = "create a cluster"
+	if err := onDisk(p.master.Dir); err != nil {
+		return fail(what, err, "")
+	}
 	var cid lcfs.ClusterID
 	if identity, err := pki.Load(p.master.Dir); err == nil && master.Exists(p.master.Dir) {
 		cid = identity.CID
 	}
-	if data := filepath.Dir(p.master.Dir); p.ownVolume() && !p.keepVolume {
-		return fail(what, fmt.Errorf("this machine has a volume of its own in %s", data),
-			"add --keep-volume to make it the cluster's volume, or --master-dir DIR to leave it alone")
-	} else if p.ownVolume() && !systemd.Running(ctx, unitOf(lcfs.RoleMaster)) {
-		if _, done, err := (&admin{cmd: p.cmd, dataDir: p.master.Dir}).local(); err == nil {
-			done()
-			return fail(what, fmt.Errorf("the volume in %s is mounted", data), "unmount it with 'lcfs umount' first")
-		}
-	} else if p.keepVolume && cid == (lcfs.ClusterID{}) {
-		return fail(what, fmt.Errorf("%s has no volume to keep", data),
-			"give --master-dir DATA-DIR/master, or leave out --keep-volume")
+	if err := p.checkOwnVolume(ctx); err != nil {
+		return fail(what, err, "")
 	}
 	if err := p.checkOwners(cid); err != nil {
 		return err
@@ -66,7 +53,34 @@ func (p *machinePlan) checkCreate(ctx context.Context) error {
 	if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR {
 		p.say("Note: no time service sets this machine's clock, which says %s.", time.Now().Format(time.DateTime+" MST"))
 	}
-	return p.checkMachine(ctx, cid)
+	return p.checkMachine(ctx)
+}
+
+// checkOwnVolume refuses a mount's own volume that cannot become the cluster's, or is not meant to.
+func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
+	data := filepath.Dir(p.master.Dir)
+	switch {
+	case p.keepVolume && !master.Exists(p.master.Dir):
+		return fmt.Errorf("%s has no volume to keep; give --master-dir DATA-DIR/master, or leave out --keep-volume", data)
+	case !p.ownVolume():
+		return nil
+	case !p.keepVolume:
+		return fmt.Errorf("this machine has a volume of its own in %s; "+
+			"add --keep-volume to make it the cluster's volume, or --master-dir DIR to leave it alone", data)
+	}
+	if _, done, err := (&admin{cmd: p.cmd, dataDir: p.master.Dir}).local(); err == nil {
+		if done(); !systemd.Running(ctx, unitOf(lcfs.RoleMaster)) {
+			return fmt.Errorf("the volume in %s is mounted; unmount it with 'lcfs umount' first", data)
+		}
+	}
+	for _, line := range fstabLines() {
+		if slices.Contains(dirsOf(line), data) && (!line.Network() || data != defaultDataDir()) {
+			return fmt.Errorf("the line for %s in /etc/fstab would break the next boot; give it the option _netdev "+
+				"and no data-dir, then run this again", line.Point)
+		}
+	}
+	_, err := host.CheckDisk(p.master.Dir)
+	return err
 }
 
 // checkOwners refuses a machine whose servers belong to a cluster other than cid.
@@ -84,6 +98,9 @@ func (p *machinePlan) checkOwners(cid lcfs.ClusterID) error {
 		case role == lcfs.RoleMaster && p.ownVolume():
 			return fail("join the cluster", fmt.Errorf("this machine has a volume of its own in %s", filepath.Dir(dir)),
 				"give the master another place with --master-dir DIR, or join with --roles chunkserver,client")
+		case cid == (lcfs.ClusterID{}):
+			return fail("create a cluster", fmt.Errorf("%s of a cluster is in %s, and no master is in %s", identity.ID, dir,
+				p.master.Dir), "if the master's disk is missing, mount it; for a token, run 'lcfs token create' on a master")
 		default:
 			return fail("use "+dir, fmt.Errorf("it belongs to %s of another cluster (%s)", identity.ID, identity.CID),
 				"to leave that cluster, and lose its files if it has no other machine, run "+
@@ -95,7 +112,7 @@ func (p *machinePlan) checkOwners(cid lcfs.ClusterID) error {
 }
 
 // checkMachine checks the ports of the servers that do not run, and the disks that are new.
-func (p *machinePlan) checkMachine(ctx context.Context, cid lcfs.ClusterID) error {
+func (p *machinePlan) checkMachine(ctx context.Context) error {
 	devices := map[uint64]string{}
 	for _, role := range serverRoles {
 		if !p.roles[role] {
@@ -105,21 +122,18 @@ func (p *machinePlan) checkMachine(ctx context.Context, cid lcfs.ClusterID) erro
 			return err
 		}
 		for _, dir := range p.dirs(role) {
-			if p.has(role, cid) && (role == lcfs.RoleMaster || chunkserver.Exists(dir)) {
+			isNew := role == lcfs.RoleMaster && !master.Exists(dir) || role == lcfs.RoleChunkserver && p.isNewDisk(dir)
+			d, err := host.CheckDisk(dir)
+			if isNew {
+				if err := cmp.Or(onDisk(dir), err, p.checkNewDisk(dir, d)); err != nil {
+					return fail("use "+dir, withoutPath(err), "")
+				}
+				p.say("Checked: %s has %s free for the %s.", dir, size(d.Free), role)
+			}
+			if role != lcfs.RoleChunkserver || err != nil {
 				continue
 			}
-			d, err := checkNewDisk(dir, role)
-			if err != nil {
-				return fail("use "+dir, withoutPath(err), "")
-			}
-			p.say("Checked: %s has %s free for the %s.", dir, size(d.Free), role)
-			if d.InRAM {
-				p.say("Note: %s is in memory. A restart of this machine will lose its content.", dir)
-			}
-			if role != lcfs.RoleChunkserver {
-				continue
-			}
-			if other, ok := devices[d.Device]; ok {
+			if other, ok := devices[d.Device]; ok && isNew {
 				return fail("use "+dir, fmt.Errorf("it is on the same disk as %s", other),
 					"mount the other disk, or give one directory for each disk")
 			}
@@ -148,29 +162,22 @@ func (p *machinePlan) checkPorts(ctx context.Context, role lcfs.Role) error {
 }
 
 // checkNewDisk refuses a directory in which a new server cannot keep its data.
-func checkNewDisk(dir string, role lcfs.Role) (host.Disk, error) {
-	if err := onDisk(dir); err != nil {
-		return host.Disk{}, err
-	}
-	d, err := host.CheckDisk(dir)
-	if err != nil {
-		return d, err
-	}
+func (p *machinePlan) checkNewDisk(dir string, d host.Disk) error {
 	if d.Free < leastRoom {
-		return d, fmt.Errorf("its disk has only %s free; make room for %s at least", size(d.Free), size(leastRoom))
+		return fmt.Errorf("its disk has only %s free; make room for %s at least", size(d.Free), size(leastRoom))
 	}
-	// An interrupted enrolment leaves other files only beside the lock or the identity.
+	if d.InRAM {
+		p.say("Note: %s is in memory. A restart of this machine will lose its content.", dir)
+	}
 	entries, _ := os.ReadDir(dir)
-	begun := slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		return strings.HasPrefix(e.Name(), pki.IdentityFile) || role == lcfs.RoleMaster && e.Name() == "lock"
-	})
 	for _, e := range entries {
-		if !begun && e.Name() != lostFound {
-			return d, fmt.Errorf("it has other files, such as %q; choose an empty directory, such as %s", e.Name(),
+		// After an interrupted run, the server itself tells its own leftovers from other files.
+		if !p.resumed && e.Name() != lostFound {
+			return fmt.Errorf("it has other files, such as %q; choose an empty directory, such as %s", e.Name(),
 				filepath.Join(dir, "lcfs"))
 		}
 	}
-	return d, nil
+	return nil
 }
 
 // checkJoin checks the token, the clocks, this machine, and the network in both directions. It
@@ -178,13 +185,16 @@ func checkNewDisk(dir string, role lcfs.Role) (host.Disk, error) {
 func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 	t.Seat = readSeat()
 	optional := len(p.given.roles) == 0 && t.Role == lcfs.RoleMachine // the masters decide about a master
-	if err := p.checkMembers(ctx, *t); err != nil {
-		return err
+	r, err := client.Network{}.Precheck(ctx, *t, nil)
+	answered := time.Now()
+	if err == nil && len(r.Masters) > 0 {
+		t.Masters = r.Masters // the master that has answered comes first
+		if err := p.checkMembers(ctx, *t); err != nil {
+			return err
+		}
 	}
 	needed := p.lacks(lcfs.RoleChunkserver, t.CID) || p.lacks(lcfs.RoleClient, t.CID) ||
 		p.lacks(lcfs.RoleMaster, t.CID) && !optional
-	r, err := client.Network{}.Precheck(ctx, *t, nil)
-	answered := time.Now()
 	if err != nil && (needed || interrupted(err)) {
 		return unjoinable(*t, err)
 	}
@@ -193,16 +203,15 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 			return fail("join the cluster", errors.New("it has three masters already"),
 				"for another one, join with a token from 'lcfs token create --role master'")
 		}
-		delete(p.roles, lcfs.RoleMaster)
+		if delete(p.roles, lcfs.RoleMaster); err == nil {
+			p.say("The cluster has three masters, so this machine gets none.")
+		}
 	}
 	if err := p.checkOwners(t.CID); err != nil {
 		return err
 	}
-	if r != nil && len(r.Masters) > 0 {
-		t.Masters = r.Masters
-	}
 	p.chooseAddress(t.Masters)
-	if err := p.checkMachine(ctx, t.CID); err != nil || !needed && !p.lacks(lcfs.RoleMaster, t.CID) {
+	if err := p.checkMachine(ctx); err != nil || !needed && !p.lacks(lcfs.RoleMaster, t.CID) {
 		return err
 	}
 	problems := slices.Concat(p.checkClock(answered, r), p.checkReach(ctx, r))
@@ -225,7 +234,7 @@ func (p *machinePlan) checkJoin(ctx context.Context, t *pki.Token) error {
 func (p *machinePlan) checkMembers(ctx context.Context, t pki.Token) error {
 	out := func(dir string) (name string) {
 		identity, err := pki.Load(dir)
-		if err != nil || identity.CID != t.CID || identity.Usable(time.Now()) != nil || len(t.Masters) == 0 ||
+		if err != nil || pki.Fingerprint(identity.CA) != t.CAFingerprint || identity.Usable(time.Now()) != nil ||
 			(&membership{identity: identity}).known(ctx, t.Masters[0]) {
 			return ""
 		}
@@ -239,9 +248,11 @@ func (p *machinePlan) checkMembers(ctx context.Context, t pki.Token) error {
 	}
 	if len(names) > 0 {
 		return fail("join the cluster", fmt.Errorf("the cluster has taken out this machine's %s", strings.Join(names, " and ")),
-			"run 'systemctl stop lcfs-master lcfs-chunkserver', empty "+strings.Join(dirs, " and ")+", and run this again")
+			"run 'systemctl stop lcfs-master lcfs-chunkserver', move the content of "+strings.Join(dirs, " and ")+
+				" away, and run this again")
 	}
-	p.clientIsOut = out(p.memberDir(t.CID)) != ""
+	identity, err := pki.Load(p.memberDir(t.CID))
+	p.clientIsOut = out(p.memberDir(t.CID)) != "" || err == nil && pki.Fingerprint(identity.CA) != t.CAFingerprint
 	return nil
 }
 
@@ -258,118 +269,7 @@ func unjoinable(t pki.Token, err error) error {
 		remedy = "check that a master runs at " + strings.Join(t.Masters, " or ") + ", and that its firewall has that " +
 			"port open; if the address is wrong, run 'lcfs cluster create --address ADDRESS' there"
 	case lcfs.Unauthenticated:
-		if remedy = "make a new token with 'lcfs token create' on a master"; !wire.FromMaster(err) {
-			remedy = "check this machine's clock, which says " + time.Now().Format(time.DateTime+" MST") + ", and the token"
-		}
+		remedy = "make a new token with 'lcfs token create' on a master"
 	}
 	return fail("join the cluster", err, remedy)
-}
-
-// checkClock compares this machine's clock with the master's. The answer may have been under way
-// for a few seconds.
-func (p *machinePlan) checkClock(answered time.Time, r *wire.PrecheckReply) (problems []string) {
-	gap, how := answered.Sub(time.Unix(0, r.Now)), "ahead of"
-	if gap < 0 {
-		gap, how = -gap, "behind"
-	}
-	if gap > maxClockGap {
-		return []string{fmt.Sprintf("this machine's clock is %s %s that of %s: set both, as with 'timedatectl set-ntp true'",
-			about(gap), how, plain(r.Master))}
-	}
-	p.say("Checked: the token is good, and the clocks agree.")
-	return nil
-}
-
-// checkReach connects to the cluster's servers. A closed gossip port only delays the news of a
-// failure, so it gets a note.
-func (p *machinePlan) checkReach(ctx context.Context, r *wire.PrecheckReply) (problems []string) {
-	serves := p.roles[lcfs.RoleMaster] || p.roles[lcfs.RoleChunkserver]
-	closed, noGossip := make([]string, len(r.Servers)), make([]string, len(r.Servers))
-	var probes sync.WaitGroup
-	probe := func(result *string, id, addr string) {
-		probes.Go(func() {
-			conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
-			if err == nil {
-				conn.Close()
-				return
-			}
-			name, port, _ := net.SplitHostPort(addr)
-			*result = plain(fmt.Sprintf("this machine cannot connect to %s at %s: open port %s in the firewall of %s",
-				id, addr, port, name))
-		})
-	}
-	for i, s := range r.Servers {
-		if probe(&closed[i], s.Id, s.Addr); serves && s.Gossip != "" {
-			probe(&noGossip[i], "the gossip of "+s.Id, s.Gossip)
-		}
-	}
-	probes.Wait()
-	for i := range r.Servers {
-		if closed[i] != "" {
-			problems = append(problems, closed[i])
-		} else if noGossip[i] != "" {
-			p.say("Note: %s, for TCP and UDP.", noGossip[i])
-		}
-	}
-	if len(problems) == 0 {
-		p.say("Checked: this machine reaches %s.", some(len(r.Servers), "server"))
-	}
-	return problems
-}
-
-// checkReached listens on the ports of the new servers, and has a master connect to them.
-func (p *machinePlan) checkReached(ctx context.Context, t pki.Token) (problems []string, err error) {
-	var ports []port
-	var listeners []*net.TCPListener
-	var probe []string
-	for _, role := range serverRoles {
-		if !p.lacks(role, t.CID) {
-			continue
-		}
-		for _, at := range p.ports(role, t.Masters) {
-			l, err := net.Listen("tcp", at.listen)
-			if err != nil {
-				return nil, fail("listen at "+at.listen, err, "stop the process that has the port")
-			}
-			defer l.Close()
-			ports, probe = append(ports, at), append(probe, at.public)
-			listeners = append(listeners, l.(*net.TCPListener))
-		}
-	}
-	if len(probe) == 0 {
-		return nil, nil
-	}
-	r, err := client.Network{}.Precheck(ctx, t, probe)
-	if err != nil {
-		return nil, unjoinable(t, err)
-	}
-	for i, at := range ports {
-		_, number, _ := net.SplitHostPort(at.public)
-		closed := fmt.Sprintf("%s cannot connect to this machine at %s: open port %s in this machine's firewall",
-			plain(r.Master), at.public, number)
-		switch {
-		case slices.Contains(r.Unreachable, at.public) && at.gossip:
-			p.say("Note: %s, for TCP and UDP.", closed)
-		case slices.Contains(r.Unreachable, at.public):
-			problems = append(problems, closed+", or give the right --address")
-		case !at.gossip && !accepted(listeners[i]):
-			problems = append(problems, fmt.Sprintf("%s reaches another machine at %s: give the right --address",
-				plain(r.Master), at.public))
-		}
-	}
-	if len(problems) == 0 {
-		name, _, _ := net.SplitHostPort(probe[0])
-		p.say("Checked: %s reaches this machine at %s.", plain(r.Master), name)
-	}
-	return problems, nil
-}
-
-// accepted reports whether a connection has arrived at l.
-func accepted(l *net.TCPListener) bool {
-	_ = l.SetDeadline(time.Now().Add(time.Second)) // fails only on a closed listener
-	conn, err := l.Accept()
-	if err == nil {
-		conn.Close()
-	}
-	return err == nil
 }

@@ -27,6 +27,8 @@ import (
 // serverRoles lists the roles that run as services, in the order in which they start.
 var serverRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver}
 
+var allRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver, lcfs.RoleClient}
+
 // machinePlan says what 'lcfs cluster' makes of this machine.
 type machinePlan struct {
 	cmd   *cobra.Command
@@ -36,7 +38,10 @@ type machinePlan struct {
 	}
 	force, keepVolume bool
 
-	roles map[lcfs.Role]bool
+	roles map[lcfs.Role]bool // for this run
+	// kept has the roles that a later run without --roles takes; see rolesPath.
+	kept    map[lcfs.Role]bool
+	resumed bool // an earlier run was interrupted, or has failed
 	// The servers as their services will run them, once the settings are in the file.
 	master   master.Config
 	chunks   chunkserver.Config
@@ -60,6 +65,28 @@ func (p *machinePlan) flags(cmd *cobra.Command) {
 func unitOf(role lcfs.Role) string { return "lcfs-" + role.String() }
 
 func settingsPath() string { return filepath.Join(configDir(), "lcfs.toml") }
+
+// rolesPath names the file with the roles that earlier runs have chosen. So a repetition without
+// --roles gives a machine neither a master nor a key that it was not meant to have.
+func rolesPath() string { return filepath.Join(configDir(), "roles") }
+
+func readRoles() map[lcfs.Role]bool {
+	roles := map[lcfs.Role]bool{}
+	text, _ := os.ReadFile(rolesPath()) // missing before the first run
+	for name := range strings.FieldsSeq(strings.ToLower(string(text))) {
+		if role, err := lcfs.ParseRole(name); err == nil {
+			roles[role] = true
+		}
+	}
+	return roles
+}
+
+// keepRoles adds the roles of this run to the roles for later runs.
+func (p *machinePlan) keepRoles() {
+	for role, chosen := range p.roles {
+		p.kept[role] = p.kept[role] || chosen
+	}
+}
 
 // begin reads the flags and the settings, and keeps other 'lcfs cluster' commands out until unlock.
 func (p *machinePlan) begin(cmd *cobra.Command) (unlock func(), err error) {
@@ -92,7 +119,7 @@ func (p *machinePlan) begin(cmd *cobra.Command) (unlock func(), err error) {
 	if unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
 		err = fail(what, errors.New("another 'lcfs cluster' runs on this machine"), "wait for it, or end it")
 	} else {
-		err = p.readSettings()
+		p.resumed, err = readSeat() != [16]byte{}, p.readSettings()
 	}
 	if err != nil {
 		lock.Close()
@@ -121,8 +148,10 @@ func (p *machinePlan) readFlags() error {
 		}
 		p.roles[role] = true
 	}
-	if len(p.roles) == 0 {
-		p.roles = map[lcfs.Role]bool{lcfs.RoleMaster: true, lcfs.RoleChunkserver: true, lcfs.RoleClient: true}
+	if p.kept = readRoles(); len(p.roles) == 0 {
+		for _, role := range allRoles {
+			p.roles[role] = p.kept[role] || len(p.kept) == 0
+		}
 	}
 	given.address = strings.Trim(given.address, "[] ")
 	if a := given.address; a != "" && net.ParseIP(a) == nil && !hostName.MatchString(a) {
@@ -162,9 +191,9 @@ func (p *machinePlan) readSettings() error {
 		return err
 	}
 	p.master, p.chunks, p.stateDir = master.Default(), chunkserver.Default(), mount("state-dir")
-	p.master.ID, p.master.Dir, p.master.Advertise = "", m("data-dir"), m("advertise")
+	p.master.ID, p.master.Dir, p.master.Advertise = lcfs.ServerID(m("id")), m("data-dir"), m("advertise")
 	p.master.Listen, p.master.Gossip, p.master.HTTP = m("listen"), m("gossip"), m("http")
-	p.chunks.Disks, p.chunks.Advertise = strings.Split(c("disk"), ","), c("advertise")
+	p.chunks.ID, p.chunks.Disks, p.chunks.Advertise = lcfs.ServerID(c("id")), strings.Split(c("disk"), ","), c("advertise")
 	p.chunks.Listen, p.chunks.Gossip, p.chunks.HTTP = c("listen"), c("gossip"), c("http")
 	p.stateDir, _ = expandHome(p.stateDir)
 	for _, dir := range append([]string{p.stateDir, p.master.Dir}, p.chunks.Disks...) {
@@ -212,20 +241,20 @@ func (p *machinePlan) ownVolume() bool {
 
 // chooseRoles limits the roles to those that the token admits.
 func (p *machinePlan) chooseRoles(t pki.Token) error {
-	for role := range p.roles {
-		if pki.Admits(t.Role, role) {
-			continue
-		}
-		if len(p.given.roles) > 0 {
+	if t.Role != lcfs.RoleMachine && len(p.given.roles) == 0 {
+		p.roles = map[lcfs.Role]bool{t.Role: true}
+	}
+	for _, role := range allRoles {
+		if p.roles[role] && !pki.Admits(t.Role, role) {
 			return fail("join the cluster", fmt.Errorf("the token is for a %s, not for a %s", t.Role, role),
 				"make another with 'lcfs token create' on a master")
 		}
-		delete(p.roles, role)
 	}
 	// A client that joins before the volume exists could not recognise the volume later.
 	if t.VID == (lcfs.VolumeID{}) && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
 		delete(p.roles, lcfs.RoleClient)
 	}
+	p.keepRoles()
 	return nil
 }
 
@@ -312,4 +341,11 @@ func (p *machinePlan) has(role lcfs.Role, cid lcfs.ClusterID) bool {
 // lacks reports whether the plan has a role in which this machine has yet to enrol.
 func (p *machinePlan) lacks(role lcfs.Role, cid lcfs.ClusterID) bool {
 	return p.roles[role] && !p.has(role, cid)
+}
+
+// isNewDisk reports whether the chunkserver is to get dir now. Any other empty directory in the
+// settings may be the mount point of a missing disk.
+func (p *machinePlan) isNewDisk(dir string) bool {
+	return !chunkserver.Exists(dir) &&
+		(p.resumed || slices.Contains(p.given.disks, dir) || !chunkserver.Exists(p.chunks.Disks[0]))
 }

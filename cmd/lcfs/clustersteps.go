@@ -34,13 +34,22 @@ func readSeat() (seat [16]byte) {
 	return seat
 }
 
-// prepare makes the first changes: it saves the seat and the settings.
+// prepare makes the first changes: it saves the seat, the roles and the settings.
 func (p *machinePlan) prepare() error {
 	if p.seat = readSeat(); p.seat == [16]byte{} {
 		p.seat = pki.NewTokenSecret()
 		if err := disk.Replace(seatPath(), p.seat[:]); err != nil {
 			return fail("write "+seatPath(), withoutPath(err), "")
 		}
+	}
+	var roles []byte
+	for _, role := range allRoles {
+		if p.kept[role] {
+			roles = fmt.Appendln(roles, role)
+		}
+	}
+	if err := disk.Replace(rolesPath(), roles); err != nil {
+		return fail("write "+rolesPath(), withoutPath(err), "")
 	}
 	p.settings = slices.DeleteFunc(p.settings, func(s host.Setting) bool {
 		return !slices.ContainsFunc(serverRoles, func(r lcfs.Role) bool { return p.roles[r] && unitOf(r) == s.Section })
@@ -99,15 +108,19 @@ func (p *machinePlan) enrolAndStart(ctx context.Context, t pki.Token, roles ...l
 
 // setUpDisks gives the chunkserver the disks that it does not have yet.
 func (p *machinePlan) setUpDisks(masters []string) error {
-	if !slices.ContainsFunc(p.chunks.Disks, func(dir string) bool { return !chunkserver.Exists(dir) }) {
+	c := p.chunks
+	c.Disks = slices.DeleteFunc(slices.Clone(c.Disks), func(dir string) bool {
+		return dir != p.chunks.Disks[0] && !p.isNewDisk(dir)
+	})
+	if len(c.Disks) == 1 {
 		return nil
 	}
 	identity, err := pki.Load(p.chunks.Disks[0])
 	if err != nil {
 		return err
 	}
-	p.set(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service, also after an interrupted command
-	return chunkserver.Setup(p.chunks, identity, masters)
+	p.set(lcfs.RoleChunkserver, "disk", p.chunks.Disks) // restarts the service
+	return chunkserver.Setup(c, identity, masters)
 }
 
 // startServer enables and starts a server's service. The unit gives the data to its user.
@@ -118,6 +131,8 @@ func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 		return fail("start "+unit, err, "")
 	}
 	changed := slices.ContainsFunc(p.settings, func(s host.Setting) bool { return s.Section == unit })
+	// The interrupted run may have written the settings, and not have restarted the service.
+	changed = changed || p.resumed && (p.given.address != "" || p.given.zone != "" || len(p.given.disks) > 0)
 	if changed || !systemd.Running(ctx, unit) {
 		p.say("Starting %s as the service %s.", identity.ID, unit)
 	} else {

@@ -58,7 +58,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 			filepath.Join(m.dir, keyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
-		if !o.embedded() && !o.ofMachine {
+		if !o.embedded() && o.memberDir == "" {
 			again = "mount here with " + o.remote(f.Masters)
 		}
 		return fail(what, errors.New("this machine has no key for it"),

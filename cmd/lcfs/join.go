@@ -46,7 +46,7 @@ func tokenText(ctx context.Context, arg, remedy string) (token string, err error
 		if term.IsTerminal(int(os.Stdin.Fd())) {
 			fmt.Fprintln(os.Stderr, "paste the token, then press Enter:")
 		}
-		token, err = scanStdin(ctx)
+		token, err = untilInterrupted(ctx, func() (string, error) { return scanToken(os.Stdin) })
 	case isFile:
 		token, err = tokenFile(name)
 	default:
@@ -57,23 +57,6 @@ func tokenText(ctx context.Context, arg, remedy string) (token string, err error
 	}
 	_, err = pki.ParseToken(token)
 	return token, fail("read the token", err, "copy the whole token, in one line")
-}
-
-// scanStdin is scanToken for standard input. Ctrl-C ends it, although the read goes on.
-func scanStdin(ctx context.Context) (string, error) {
-	var token string
-	done := make(chan error, 1)
-	go func() {
-		var err error
-		token, err = scanToken(os.Stdin)
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		return token, err
-	case <-ctx.Done():
-		return "", ctx.Err()
-	}
 }
 
 // scanToken stops reading at the end of the token, so that a person who pastes a token need not end

@@ -46,8 +46,8 @@ type mountOptions struct {
 	readyFD    int
 	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
 	blank string
-	// ofMachine says that masters came from this machine's cluster, not from an option.
-	ofMachine bool
+	// memberDir is set if the masters are those of this machine's cluster, not of an option.
+	memberDir string
 	// starter is the pipe to the process that started this one in the background, or nil.
 	starter *os.File
 }

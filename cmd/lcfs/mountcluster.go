@@ -53,7 +53,12 @@ func clusterOfMachine(cmd *cobra.Command, stateDir string) (cid lcfs.ClusterID) 
 	if len(found) != 1 {
 		return cid
 	}
-	if m := (&membership{dir: filepath.Join(stateDir, found[0].String())}); m.predecessor(defaultDataDir()) != "" {
+	// A server in the default place shows that its disk is there, and an earlier volume gone for
+	// good.
+	present := serves && (filepath.Dir(masterDir) == defaultDataDir() && master.Exists(masterDir) ||
+		filepath.Dir(disk) == defaultDataDir() && chunkserver.Exists(disk))
+	m := &membership{dir: filepath.Join(stateDir, found[0].String())}
+	if !present && m.predecessor(defaultDataDir()) != "" {
 		return cid
 	}
 	return found[0]
@@ -66,8 +71,14 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 		return nil
 	}
 	cid := clusterOfMachine(cmd, o.stateDir)
+	services := isRoot() &&
+		slices.ContainsFunc(serverRoles, func(r lcfs.Role) bool { return systemd.Enabled(unitOf(r)) })
 	if cid == (lcfs.ClusterID{}) {
-		return nil
+		if !services || embedded.Exists(o.dataDir) {
+			return nil
+		}
+		return fail("mount at "+o.point, errors.New("this machine has services of a cluster, but their data or that of "+
+			"its own volume is missing"), "mount the missing disk, or choose a volume with --master HOST or --data-dir DIR")
 	}
 	dir := filepath.Join(o.stateDir, cid.String())
 	masterDir, disk := serverDirs(cmd)
@@ -75,7 +86,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 	var err error
 	if slices.Contains(members(o.stateDir), dir) {
 		m, err = loadMember(dir)
-	} else if o.fake || !chunkserver.Exists(disk) && !systemd.Running(cmd.Context(), unitOf(lcfs.RoleMaster)) {
+	} else if o.fake || !chunkserver.Exists(disk) && !services {
 		return nil // the master may be that of a mount's own cluster, in its first start
 	} else if m, err = o.joinOwnMaster(cmd, masterDir); errors.Is(err, lcfs.NotFound) {
 		err = fail("mount at "+o.point, errors.New("this machine serves a cluster, but may not mount its volume yet"),
@@ -93,7 +104,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 			o.masters = append(o.masters, addr)
 		}
 	}
-	if o.ofMachine = true; len(o.masters) == 0 {
+	if o.memberDir = dir; len(o.masters) == 0 {
 		return fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
 	}
 	return nil

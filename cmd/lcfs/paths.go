@@ -17,7 +17,6 @@ import (
 var pathFlags = []struct{ name, prefix string }{
 	{"state-dir", ""}, {"data-dir", ""}, {"disk", ""}, {"key", ""}, {"mount", ""}, {"join", "@"},
 	{"master-dir", ""}, {"token-file", ""},
-	{"master-dir", ""}, {"token-file", ""},
 }
 
 // resolvePaths expands ~ in the command's path flags: no shell does that for --flag=~/dir, a

@@ -168,6 +168,9 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slo
 
 // findCluster joins a cluster with a token, or finds a cluster that this machine has joined.
 func (o *mountOptions) findCluster(ctx context.Context) (*membership, error) {
+	if o.memberDir != "" {
+		return current(loadMember(o.memberDir))
+	}
 	if o.join == "" {
 		return findMember(ctx, o.stateDir, o.masters)
 	}

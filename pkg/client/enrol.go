@@ -201,7 +201,7 @@ func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enro
 			return reply, nil
 		}
 		failures = append(failures, err)
-		if lcfs.KindOf(err) != lcfs.Unavailable || ctx.Err() != nil {
+		if kind := lcfs.KindOf(err); kind != lcfs.Unavailable && kind != lcfs.Unsupported || ctx.Err() != nil {
 			break
 		}
 	}

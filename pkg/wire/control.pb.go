@@ -6772,6 +6772,7 @@ type UnderstandsReply struct {
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`                            // the name of this master's machine
 	Leads         bool                   `protobuf:"varint,16,opt,name=leads,proto3" json:"leads,omitempty"`
 	MissesCaller  bool                   `protobuf:"varint,17,opt,name=misses_caller,json=missesCaller,proto3" json:"misses_caller,omitempty"` // this master searches for a leader, too, and its calls do not reach the caller
+	SharedTokens  bool                   `protobuf:"varint,7,opt,name=shared_tokens,json=sharedTokens,proto3" json:"shared_tokens,omitempty"`  // the master knows tokens for several machines or roles
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6865,6 +6866,13 @@ func (x *UnderstandsReply) GetLeads() bool {
 func (x *UnderstandsReply) GetMissesCaller() bool {
 	if x != nil {
 		return x.MissesCaller
+	}
+	return false
+}
+
+func (x *UnderstandsReply) GetSharedTokens() bool {
+	if x != nil {
+		return x.SharedTokens
 	}
 	return false
 }
@@ -8858,7 +8866,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x18\n" +
 	"\x16ScheduleSnapshotsReply\"0\n" +
 	"\x12UnderstandsRequest\x12\x1a\n" +
-	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xfe\x01\n" +
+	"\bsearches\x18\x01 \x01(\bR\bsearches\"\xa3\x02\n" +
 	"\x10UnderstandsReply\x12\x16\n" +
 	"\x06newest\x18\x01 \x01(\rR\x06newest\x12\x1b\n" +
 	"\tdisk_free\x18\x02 \x01(\x04R\bdiskFree\x12\x1b\n" +
@@ -8869,7 +8877,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06parted\x18\x06 \x01(\tR\x06parted\x12\x12\n" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x14\n" +
 	"\x05leads\x18\x10 \x01(\bR\x05leads\x12#\n" +
-	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\"\xa6\x01\n" +
+	"\rmisses_caller\x18\x11 \x01(\bR\fmissesCaller\x12#\n" +
+	"\rshared_tokens\x18\a \x01(\bR\fsharedTokens\"\xa6\x01\n" +
 	"\x13FindOriginalRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\x06R\aprocess\x12\x12\n" +

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -88,6 +89,13 @@ func (m *Machine) Reboot(t testing.TB) {
 	t.Logf("%s went off in %v", m.Name, time.Since(began).Round(time.Millisecond))
 	m.boot(t)
 	m.waitForBoot(t)
+}
+
+// CutPower ends all processes of the machine at once. Its address stays, and refuses connections.
+func (m *Machine) CutPower(t testing.TB) {
+	t.Helper()
+	must(t, syscall.Kill(m.pid, syscall.SIGKILL))
+	<-m.off
 }
 
 func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }

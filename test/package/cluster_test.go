@@ -54,7 +54,9 @@ func wantServers(t *testing.T, m *machine.Machine, want string) {
 		}
 	}
 	for _, c := range s.Chunkservers {
-		got += " " + string(c.ID)
+		if c.State != status.Left {
+			got += " " + string(c.ID)
+		}
 	}
 	if got != want {
 		t.Errorf("the cluster is %q, want %q: %v", got, want, s.Reasons)
@@ -96,12 +98,12 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 			t.Errorf("%s: %s has restarted services", m.Name, command)
 		}
 	}
-	failsWith(t, d, "lcfs cluster create", "belongs to chunkserver-4 of another cluster")
+	failsWith(t, d, "lcfs cluster create", "chunkserver-4 of a cluster is in /srv/new/lcfs")
 
 	// A machine that was taken out joins again, once its old data is gone.
 	a.Run(t, "lcfs server remove chunkserver-4")
 	join = "echo " + a.Run(t, "lcfs token create") + " | lcfs cluster join"
-	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "empty /srv/new/lcfs")
+	failsWith(t, d, join, "has taken out this machine's chunkserver-4", "/srv/new/lcfs away")
 	d.Run(t, "systemctl stop lcfs-master lcfs-chunkserver; rm -r /srv/new/lcfs/*; "+join)
 	failsWith(t, d, "lcfs mount /mnt/team", "this machine has no key")
 
@@ -150,7 +152,9 @@ func TestInterruptedCommands(t *testing.T) {
 	a.Run(t, "lcfs mount /mnt/data; echo mine >/mnt/data/file")
 	failsWith(t, a, "lcfs cluster create", "--keep-volume")
 	failsWith(t, a, "lcfs cluster create --keep-volume", "is mounted")
-	a.Run(t, "lcfs umount /mnt/data")
+	a.Run(t, "lcfs umount /mnt/data; echo 'lcfs /mnt/data lcfs noauto 0 0' >>/etc/fstab")
+	failsWith(t, a, "lcfs cluster create --keep-volume", "/mnt/data in /etc/fstab", "_netdev")
+	a.Run(t, "sed -i s/noauto/noauto,_netdev/ /etc/fstab")
 	a.Run(t, killedAgainAndAgain("lcfs cluster create --keep-volume"))
 	token := a.Run(t, "lcfs token create --uses 2")
 	for _, m := range machines[1:] {
@@ -158,7 +162,8 @@ func TestInterruptedCommands(t *testing.T) {
 	}
 	b.Run(t, killedAgainAndAgain("lcfs cluster join <token"))
 
-	c.Run(t, killedAgainAndAgain("lcfs cluster create"))
+	c.Run(t, killedAgainAndAgain("lcfs cluster create --roles master,chunkserver"))
+	c.Run(t, "lcfs cluster create; test ! -e /etc/lcfs/keys") // the repetition keeps the roles
 	c.Run(t, "lcfs mount /mnt/team; touch /mnt/team/file; lcfs umount /mnt/team")
 	wantServers(t, c, "AT RISK master-1 chunkserver-1")
 	failsWith(t, c, "lcfs cluster join <token", "master-1 of another cluster", "move /var/lib/lcfs/master")

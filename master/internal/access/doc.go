@@ -27,14 +27,15 @@
 //   - A request is replayed by somebody who knows token and seat. That yields no new name, and no
 //     certificate for a server that has served.
 //   - The masters are restored. That deletes the rows of all tokens, so their options mean nothing.
-//   - An older master leads. It refuses a token of lcfs.RoleMachine, and uses up any other at once.
+//   - An older master leads, although none answered when the token was made. It refuses a token of
+//     lcfs.RoleMachine, and uses up any other at once.
 //
 // A token of lcfs.RoleMachine admits a master only while the cluster has fewer than three. Its
 // clients get names with pki.MachinePrefix, for which package mounts demands a key of the volume.
 //
 // # Goroutines and locks
 //
-// Only Precheck starts goroutines, and waits for them; package master runs Gate.Watch and
+// Precheck and CreateToken start goroutines, and wait for them; package master runs Gate.Watch and
 // Authority.KeepRenewed. The locks are taken in this order: Issuer.replacing, Issuer.issuing,
 // Issuer.enrolling, Authority.mu, Gate.mu.
 package access

@@ -2,7 +2,9 @@ package access
 
 import (
 	"context"
+	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -33,6 +35,9 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 	}
 	reply := &wire.PrecheckReply{Now: now.UnixNano(), Master: string(self.ID), Masters: self.Masters(),
 		TakesMaster: a.check(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe)}
+	if len(r.Probe) > 0 {
+		self.Log.Info("checking the ports of a machine that wants to join", "addrs", state.Text(strings.Join(r.Probe, " ")))
+	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var probes sync.WaitGroup
@@ -40,7 +45,9 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 		probes.Go(func() {
 			if conn, err := self.Network.Dial(ctx, addr); err == nil {
 				conn.Close()
-				reply.Unreachable[i] = ""
+				if !isLocal(conn.RemoteAddr().String()) || isLocal(self.Addr) {
+					reply.Unreachable[i] = ""
+				}
 			}
 		})
 	}
@@ -48,6 +55,13 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 	probes.Wait()
 	reply.Unreachable = slices.DeleteFunc(reply.Unreachable, func(addr string) bool { return addr == "" })
 	return reply, nil
+}
+
+// isLocal reports whether other machines cannot reach addr. Precheck does not tell what listens
+// there.
+func isLocal(addr string) bool {
+	at, _ := netip.ParseAddrPort(addr)
+	return at.Addr().IsLoopback() || at.Addr().IsLinkLocalUnicast()
 }
 
 // runningServers lists the masters that answer, and some chunkservers that the log calls alive.

@@ -3,8 +3,11 @@ package access
 import (
 	"encoding/hex"
 	"encoding/json"
+	"maps"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"lcfs/master/internal/local"
@@ -36,7 +39,7 @@ func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (strin
 	if err := pki.CheckTokenLimits(ttl, uses); err != nil {
 		return "", err
 	}
-	if shared && !i.Term.ClusterReaches(state.Release2) {
+	if shared && (!i.Term.ClusterReaches(state.Release2) || i.hasOlderMaster()) {
 		return "", lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
 	}
 	t := pki.Token{Role: role, Masters: i.Term.Masters(), CAFingerprint: i.Term.Secrets().CA.Fingerprint(),
@@ -69,12 +72,42 @@ func (i *Issuer) CreateToken(role lcfs.Role, ttl time.Duration, uses int) (strin
 	return t.String(), nil
 }
 
+// hasOlderMaster reports whether a master answers that it does not know shared tokens. A master
+// that is away does not count: the operator may need the token to replace it.
+func (i *Issuer) hasOlderMaster() bool {
+	var older atomic.Bool
+	var asked sync.WaitGroup
+	for _, addr := range i.Self.OtherMasters() {
+		asked.Go(func() {
+			if r, err := i.Self.Ask(i.Term.Context(), addr); err == nil && !r.SharedTokens {
+				older.Store(true)
+			}
+		})
+	}
+	asked.Wait()
+	return older.Load()
+}
+
 // RevokeTokens makes all tokens invalid, and returns how many had not expired.
-func (i *Issuer) RevokeTokens() (int, error) {
+func (i *Issuer) RevokeTokens() (int, error) { return i.revoke(false) }
+
+// RevokeSharedTokens makes the shared tokens invalid. A machine that is removed may have one, and
+// must not come back with it.
+func (i *Issuer) RevokeSharedTokens() error {
+	_, err := i.revoke(true)
+	return err
+}
+
+func (i *Issuer) revoke(onlyShared bool) (int, error) {
 	i.enrolling.Lock()
 	defer i.enrolling.Unlock()
 	var tokens map[string]state.Token
-	i.Term.View(func(v *state.View) { tokens = liveTokens(v) })
+	i.Term.View(func(v *state.View) {
+		tokens = liveTokens(v)
+		maps.DeleteFunc(tokens, func(hash string, _ state.Token) bool {
+			return onlyShared && state.Option(v, usesPrefix+hash) == ""
+		})
+	})
 	for _, t := range tokens {
 		if err := i.expire(t); err != nil {
 			return 0, err
@@ -194,6 +227,10 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 				others++
 			}
 		}
+		maps.DeleteFunc(a.seat.Names, func(_ lcfs.Role, name string) bool {
+			row, _ := v.Server(lcfs.ServerID(name))
+			return row.State == state.ServerLeft // the machine needs a new name
+		})
 		for _, s := range v.Servers() {
 			if s.Role == lcfs.RoleMaster && s.State != state.ServerLeft {
 				a.masters++

@@ -25,10 +25,10 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 		return lcfs.Errorf(op, lcfs.Invalid,
 			"%s is the only master, and without it all files are lost; add another one first", id)
 	case id == l.Term.ID:
-		if err := send(&wire.DrainProgress{}); err != nil {
+		if err := l.findSuccessor(ctx); err != nil {
 			return err
 		}
-		if err := l.findSuccessor(ctx); err != nil {
+		if err := send(&wire.DrainProgress{}); err != nil {
 			return err
 		}
 		l.Term.Node.StepDown()
@@ -53,16 +53,20 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 }
 
 // findSuccessor gives a vote to a master that awaits a third, since only a voter can take the lead.
-func (l *Leader) findSuccessor(ctx context.Context) error {
-	for _, m := range l.Term.Node.Members() {
-		if !m.Voter && l.Self.AwaitsThird(m.ID) {
-			return l.Term.Node.Add(ctx, m.Peer, func() bool {
-				row, _ := l.Self.Server(m.ID)
-				return row.State == state.ServerAlive
+func (l *Leader) findSuccessor(ctx context.Context) (err error) {
+	for _, m := range l.Self.ProbeMasters(ctx, l.Term.ID, l.Self.Servers()) {
+		row, _ := l.Self.Server(m.ID)
+		if m.AwaitsThird && m.Alive && row.RaftID != "" {
+			return l.Term.Node.Add(ctx, row.RaftID, func() bool {
+				now, _ := l.Self.Server(m.ID)
+				return now == row
 			})
 		}
+		if m.AwaitsThird {
+			err = lcfs.Errorf("drain server", lcfs.Invalid, "%s has to take the lead, and does not run; start it first", m.ID)
+		}
 	}
-	return nil
+	return err
 }
 
 // takeOut records that a server has left, tells all members, and removes a master from the

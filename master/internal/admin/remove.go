@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"slices"
@@ -44,7 +45,7 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 			"%s has the only copy of %d %s; bring it back and drain it, or lose their files with --force",
 			id, r.Lost, chunks)
 	}
-	if err := l.shutOutKeyless(id); err != nil {
+	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeyless(id)); err != nil {
 		return nil, err
 	}
 	return r, l.takeOut(ctx, id)
@@ -128,6 +129,9 @@ func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
 		return nil, lcfs.Errorf("remove", lcfs.NotFound,
 			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.Text(string(id)))
+	}
+	if err := l.Issuer.RevokeSharedTokens(); err != nil {
+		return nil, err
 	}
 	if err := l.Issuer.AddServer(state.Server{ID: id, Role: lcfs.RoleMaster}); err != nil {
 		return nil, err

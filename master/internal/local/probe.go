@@ -89,7 +89,8 @@ func (m *Master) ask(ctx context.Context, addr string, q *wire.UnderstandsReques
 // Answer returns this master's reply to Ask.
 func (m *Master) Answer() *wire.UnderstandsReply {
 	space, parted := m.diskSpace(), m.Parted()
-	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), DiskFree: space.Free, DiskSize: space.Size,
+	r := &wire.UnderstandsReply{Newest: uint32(state.NewestVersion), SharedTokens: true,
+		DiskFree: space.Free, DiskSize: space.Size,
 		Kept: parted.Kept, Parted: parted.Unkept, Host: status.ThisHost()}
 	_, r.Leads, _ = m.Node.Leader()
 	if parted.Until != nil {

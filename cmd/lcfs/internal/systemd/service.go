@@ -36,6 +36,12 @@ func Running(ctx context.Context, unit string) bool {
 	return state != "" && state != "inactive" && state != "failed"
 }
 
+// Enabled reports whether a service starts at boot. It works early in the boot, too.
+func Enabled(unit string) bool {
+	_, err := os.Lstat("/etc/systemd/system/multi-user.target.wants/" + unit + ".service")
+	return err == nil
+}
+
 // Start enables a unit, and returns when the unit is ready. With restart, a unit that runs starts
 // again, and so reads its settings.
 func Start(ctx context.Context, unit string, restart bool) error {

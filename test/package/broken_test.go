@@ -1,0 +1,44 @@
+package installed
+
+import (
+	"testing"
+
+	"lcfs/test/machine"
+)
+
+// until returns a script that repeats a command until it succeeds.
+func until(command string) string {
+	return "for ((i = 0; ; i++)); do " + command + " && break; [ $i -lt 120 ]; sleep 1; done\n"
+}
+
+// TestBrokenMachines types the commands of docs/BROKEN.md. First the machine with the leader and
+// the key is lost, and later two machines at once.
+func TestBrokenMachines(t *testing.T) {
+	machines := freshMachines(t, "a", "b", "c", "d", "e")
+	a, b, c, d, e := machines[0], machines[1], machines[2], machines[3], machines[4]
+	join := func(token string, machines ...*machine.Machine) {
+		for _, m := range machines {
+			m.Run(t, "echo "+token+" | lcfs cluster join")
+		}
+	}
+	join(a.Run(t, "lcfs cluster create"), b, c)
+	a.Run(t, "lcfs mount /mnt/team; seq 1000000 >/mnt/team/file; lcfs umount /mnt/team")
+	b.WriteFile(t, "/root/lcfs-recovery.txt", []byte(a.Run(t, "echo secret | lcfs key recovery")))
+	const whole = "seq 1000000 | cmp - /mnt/team/file; lcfs verify /mnt/team"
+
+	a.CutPower(t)
+	b.Run(t, until("lcfs status | grep 'chunkserver-1 *dead'"))
+	b.Run(t, "lcfs server remove master-1; lcfs server remove chunkserver-1")
+	join(b.Run(t, "lcfs token create"), d)
+	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+until("lcfs status")+whole)
+	wantServers(t, b, "HEALTHY master-2 master-3 master-4 chunkserver-2 chunkserver-3 chunkserver-4")
+
+	c.CutPower(t)
+	d.CutPower(t)
+	b.Run(t, until("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]
+systemctl stop lcfs-master; mv /var/lib/lcfs/master /var/lib/lcfs/master.old
+lcfs restore /root/lcfs.backup; systemctl start lcfs-master
+`+until("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
+	join(b.Run(t, "lcfs token create"), e)
+	b.Run(t, "lcfs set replicas=2;"+until("lcfs status")+whole)
+}
