@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lcfs/chunkserver"
 	"lcfs/embedded"
 	"lcfs/master"
 	"lcfs/pkg/client"
@@ -138,8 +139,11 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 			return wire.FromStatus(call(ctx, c))
 		}
 		joined := joinedElsewhere(a.identities())
-		if len(joined) == 0 || !errors.Is(err, lcfs.NotFound) {
+		if !errors.Is(err, lcfs.NotFound) {
 			return err
+		}
+		if len(joined) == 0 {
+			return a.asChunkserver(ctx, err, call)
 		}
 		if len(joined) > 1 {
 			return fail("find a master", fmt.Errorf("this machine has joined %d clusters", len(joined)),
@@ -149,6 +153,9 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 	}
 	masters = answering(ctx, masters)
 	m, err := findMember(ctx, a.identities(), masters)
+	if errors.Is(err, lcfs.NotFound) {
+		return a.asChunkserver(ctx, err, call)
+	}
 	if err != nil {
 		return err
 	}
@@ -156,6 +163,27 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 		return missing
 	}
 	return m.call(ctx, masters, call)
+}
+
+// asChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
+// that has no identity for mounts. It returns otherwise if there is no chunkserver, or no master
+// answers.
+func (a *admin) asChunkserver(ctx context.Context, otherwise error,
+	call func(context.Context, wire.AdminClient) error) error {
+	_, disk := serverDirs(a.cmd)
+	identity, err := pki.Load(disk)
+	if err != nil || a.dataDir != defaultDataDir() || a.mount != "" || a.notLocal != nil {
+		return otherwise
+	}
+	masters := a.masters
+	if len(masters) == 0 {
+		masters, _ = chunkserver.KnownMasters(disk)
+	}
+	err = (&membership{identity: identity}).call(ctx, answering(ctx, masters), call)
+	if len(masters) == 0 || lcfs.KindOf(err) == lcfs.Unavailable {
+		return otherwise
+	}
+	return err
 }
 
 // elsewhere reports whether the given data directory belongs to a cluster other than joined.

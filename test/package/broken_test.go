@@ -39,6 +39,8 @@ func TestBrokenMachines(t *testing.T) {
 systemctl stop lcfs-master; mv /var/lib/lcfs/master /var/lib/lcfs/master.old
 lcfs restore /root/lcfs.backup; systemctl start lcfs-master
 `+until("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
-	join(b.Run(t, "lcfs token create"), e)
-	b.Run(t, "lcfs set replicas=2;"+until("lcfs status")+whole)
+	join(b.Run(t, "lcfs token create --role chunkserver"), e)
+	b.Run(t, "lcfs set replicas=2")
+	e.Run(t, until("lcfs status")) // with no identity but its chunkserver's
+	b.Run(t, whole)
 }
