@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -192,6 +195,28 @@ func TestPrecheck(t *testing.T) {
 	_, err = client.Network{}.Precheck(t.Context(), sharedToken(t, m, lcfs.RoleClient, 1), probe)
 	if !errors.Is(err, lcfs.Invalid) {
 		t.Errorf("a client has the master connect to its addresses: %v", err)
+	}
+}
+
+// TestPrecheckBesideOlderMaster: the token's first master does not know the call, the second does.
+func TestPrecheckBesideOlderMaster(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	older := grpc.NewServer(grpc.Creds(credentials.NewTLS(m.self.Dir.Identity.ServerTLSEnrol(lcfs.RoleMaster))))
+	defer older.Stop()
+	go func() { _ = older.Serve(l) }()
+	token := sharedToken(t, m, lcfs.RoleChunkserver, 1)
+	token.Masters = []string{l.Addr().String()}
+	if _, err := (client.Network{}).Precheck(t.Context(), token, nil); !errors.Is(err, lcfs.VersionMismatch) {
+		t.Errorf("the older master alone: %v", err)
+	}
+	token.Masters = append(token.Masters, m.Addr())
+	if _, err := (client.Network{}).Precheck(t.Context(), token, nil); err != nil {
+		t.Errorf("both masters: %v", err)
 	}
 }
 

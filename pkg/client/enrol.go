@@ -10,9 +10,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
 
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
@@ -183,7 +185,7 @@ func (n Network) join(ctx context.Context, t pki.Token, key crypto.Signer, req *
 
 // Precheck asks a master whether the token is good, and for the facts that a machine checks before
 // it joins. The master tries to connect to the addresses in probe. The token stays unused. Kinds:
-// as for Enrol; Unsupported if the master is of an older release.
+// as for Enrol; VersionMismatch if the masters are of an older release.
 func (n Network) Precheck(ctx context.Context, t pki.Token, probe []string) (*wire.PrecheckReply, error) {
 	return askMasters(ctx, n, t, wire.EnrolmentClient.Precheck,
 		&wire.PrecheckRequest{Secret: t.Secret[:], Seat: t.Seat[:], Probe: probe})
@@ -201,7 +203,8 @@ func askMasters[Q, R any](ctx context.Context, n Network, t pki.Token, call enro
 			return reply, nil
 		}
 		failures = append(failures, err)
-		if kind := lcfs.KindOf(err); kind != lcfs.Unavailable && kind != lcfs.Unsupported || ctx.Err() != nil {
+		older := status.Code(err) == codes.Unimplemented
+		if lcfs.KindOf(err) != lcfs.Unavailable && !older || ctx.Err() != nil {
 			break
 		}
 	}
