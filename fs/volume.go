@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"sync"
@@ -217,7 +218,7 @@ func (v *Volume) Close(ctx context.Context) error {
 	err := v.ops.Leave(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = lcfs.Errorf("flush", lcfs.Unavailable,
-			"the servers have not taken the last changes in time, up to %d KiB of data among them", v.unsent())
+			"the servers have not taken the last changes in time%s", amongThem(v.unsent()))
 	}
 	if err = errors.Join(err, v.salvage(ctx)); err != nil {
 		return errors.Join(err, v.end(ctx))
@@ -237,6 +238,14 @@ func (v *Volume) unsent() int64 {
 	return (left + 1023) >> 10
 }
 
+// amongThem names the unsent data among some changes. Changes of names and attributes have none.
+func amongThem(kib int64) string {
+	if kib == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", up to %d KiB of data among them", kib)
+}
+
 // CutOff returns an error of Kind Unavailable if no master answers, or if the chunkservers have
 // taken none of the unwritten data since the last call. The error says how much data is unwritten.
 func (v *Volume) CutOff() error {
@@ -245,7 +254,7 @@ func (v *Volume) CutOff() error {
 	switch {
 	case v.session.Trust() <= 0:
 		return lcfs.Errorf("reach the masters", lcfs.Unavailable,
-			"no master answers, and none has the last changes, up to %d KiB of data among them; start the masters", left)
+			"no master answers, and none has the last changes%s; start the masters", amongThem(left))
 	case left > 0 && left == before:
 		return lcfs.Errorf("reach the chunkservers", lcfs.Unavailable,
 			"too few chunkservers take the last changes, up to %d KiB of data; start them, or see 'lcfs status'", left)

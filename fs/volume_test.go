@@ -188,3 +188,11 @@ func TestOpenRemoved(t *testing.T) {
 	first.ops.Release(a.Ino)
 	must(t, first.Close(bg))
 }
+
+func TestAmongThem(t *testing.T) {
+	for kib, want := range map[int64]string{0: "", 3: ", up to 3 KiB of data among them"} {
+		if got := amongThem(kib); got != want {
+			t.Errorf("%d KiB are %q, want %q", kib, got, want)
+		}
+	}
+}
