@@ -3,12 +3,19 @@ package systemd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"time"
 )
+
+// scopeLimit is how long a mount waits for its scope. systemd starts a scope after the units that
+// come before it, and network-online.target may never finish.
+const scopeLimit = 30 * time.Second
 
 // Caller is the kind of unit in which this process runs.
 type Caller int
@@ -69,6 +76,8 @@ func callerIn(groups string) Caller {
 //
 // Scope tries the command line first, so that the caller can do without a scope after an error.
 func (m Mount) Scope(ctx context.Context) (command []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, scopeLimit)
+	defer cancel()
 	properties := []string{"DefaultDependencies=no", "Conflicts=umount.target",
 		"Before=umount.target " + quote(m.Unit()), "RequiresMountsFor=" + quote(withTargets(m.Dirs)...)}
 	if m.Network {
@@ -83,8 +92,12 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 	// Since version 254 systemd-run can expand $ in arguments. Earlier versions refuse the option.
 	for _, run := range [][]string{slices.Concat(run, []string{"--expand-environment=no"}), run} {
 		if err = execute(ctx, slices.Concat(run, []string{"--", "true"})...); err == nil {
-			return append(run, fmt.Sprintf("--unit=lcfs-mount-%d.scope", os.Getpid()), "--"), nil
+			// a process id could come again while the scope lives, and a name must be unique
+			return append(run, fmt.Sprintf("--unit=lcfs-mount-%d.scope", rand.Uint64()), "--"), nil
 		}
+	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return nil, errors.New("systemd has not started a scope in time (see 'systemctl list-jobs')")
 	}
 	return nil, err
 }

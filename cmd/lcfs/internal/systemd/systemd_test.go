@@ -1,10 +1,12 @@
 package systemd
 
 import (
+	"context"
 	"os"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestUnit has the names that 'systemd-escape --path --suffix=mount' prints.
@@ -58,5 +60,36 @@ func TestDropIn(t *testing.T) {
 	got := strings.ReplaceAll(Mount{Dirs: []string{dir + "/link/data"}}.DropIn(), dir, "")
 	if want := "[Unit]\nRequiresMountsFor=\"/link/data\" \"/disk/100%% lcfs/data\"\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("the drop-in is\n%s\nwant\n%s", got, want)
+	}
+}
+
+// fakeRun puts a script in the place of systemd-run.
+func fakeRun(t *testing.T, script string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.WriteFile(dir+"/systemd-run", []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+}
+
+// TestScopeNamesDiffer has two mounts started under one process id.
+func TestScopeNamesDiffer(t *testing.T) {
+	fakeRun(t, "exit 0")
+	first, _ := Mount{Point: "/a"}.Scope(t.Context())
+	second, err := Mount{Point: "/a"}.Scope(t.Context())
+	if err != nil || slices.Equal(first, second) {
+		t.Errorf("the scopes are %q and %q, %v", first, second, err)
+	}
+}
+
+// TestScopeNeverStarts has a systemd-run that waits for another unit.
+func TestScopeNeverStarts(t *testing.T) {
+	fakeRun(t, "exec sleep 600")
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	scope, err := Mount{Point: "/a"}.Scope(ctx)
+	if scope != nil || err == nil || !strings.Contains(err.Error(), "list-jobs") {
+		t.Errorf("the scope is %q, %v", scope, err)
 	}
 }
