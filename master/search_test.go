@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // statusAt returns the status that the operator gets on a master's machine.
@@ -84,5 +86,32 @@ func TestNewLeaderKnowsNoChunkserver(t *testing.T) {
 	waitFor(t, "a healthy cluster", func() bool {
 		s := statusAt(t, m)
 		return s.Health == status.Healthy && !s.Chunks.Unknown
+	})
+}
+
+// A master that was taken out while it was down says so, instead of waiting for an election.
+func TestRemovedWhileDown(t *testing.T) {
+	t.Parallel()
+	first, stop, masters := startThree(t, nil)
+	stop()
+	delete(masters, first.self.ID)
+	if _, err := nextLeader(t, masters).leading.Load().admin.Remove(t.Context(), first.self.ID, false); err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- Run(ctx, first.cfg, nil) }() // it never gets ready
+	defer func() {
+		cancel()
+		<-ended
+	}()
+	waitFor(t, "the master to know that it has left", func() bool {
+		conn, err := client.DialLocal(first.self.Dir.File(client.ControlSocket))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		r, _ := wire.NewAdminClient(conn).Status(t.Context(), &wire.StatusRequest{})
+		return strings.Contains(string(r.GetJson()), "refuses it (master-1 has left the cluster for good)")
 	})
 }

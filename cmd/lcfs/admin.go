@@ -111,6 +111,10 @@ func (a *admin) none() error {
 			return f
 		}
 	}
+	if !isRoot() && hasServices() {
+		f.why, f.remedy = "only root may ask the services of this machine", "run the command with sudo"
+		return f
+	}
 	var hosts []string
 	for _, addr := range slices.Concat(joinedElsewhere(a.identities())...) {
 		host, _, _ := net.SplitHostPort(addr)
@@ -166,11 +170,11 @@ func (a *admin) anywhere(ctx context.Context, call func(context.Context, wire.Ad
 }
 
 // asChunkserver calls the masters with the identity of this machine's chunkserver, on a machine
-// that has no identity for mounts. It returns otherwise if there is no chunkserver, or no master
-// answers.
+// that has no identity for mounts. It returns otherwise if there is no chunkserver, or if the
+// machine has a stopped master and no other answers.
 func (a *admin) asChunkserver(ctx context.Context, otherwise error,
 	call func(context.Context, wire.AdminClient) error) error {
-	_, disk := serverDirs(a.cmd)
+	masterDir, disk := serverDirs(a.cmd)
 	identity, err := pki.Load(disk)
 	if err != nil || a.dataDir != defaultDataDir() || a.mount != "" || a.notLocal != nil {
 		return otherwise
@@ -180,7 +184,7 @@ func (a *admin) asChunkserver(ctx context.Context, otherwise error,
 		masters, _ = chunkserver.KnownMasters(disk)
 	}
 	err = (&membership{identity: identity}).call(ctx, answering(ctx, masters), call)
-	if len(masters) == 0 || lcfs.KindOf(err) == lcfs.Unavailable {
+	if len(masters) == 0 || lcfs.KindOf(err) == lcfs.Unavailable && master.Exists(masterDir) {
 		return otherwise
 	}
 	return err

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -61,7 +63,7 @@ may be old, because this master knows no leader.`,
 			}
 			if err == nil && !a.led(cmd.Context()) {
 				return &failure{what: "back up",
-					why: "this master knows no leader, so the saved metadata may be old", status: exitDegraded,
+					why: "the backup is saved, but this master knows no leader, so the saved metadata may be old", status: exitDegraded,
 					remedy: "if other masters have a leader, run this on one of them"}
 			}
 			return err
@@ -95,7 +97,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 				c.Dir = cmp.Or(serviceDir(cmd), c.Dir)
 			}
 			what := "restore " + args[0]
-			owners, seen, err := owners(stateDir, key)
+			owners, seen, err := owners(cmd.Context(), stateDir, key)
 			if err != nil {
 				return err
 			}
@@ -118,7 +120,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 				return fail(what, err, "choose an empty --data-dir")
 			case lcfs.Unauthenticated, lcfs.NotPermitted:
 				return fail(what, errors.New("no key on this machine opens the backup"),
-					"name the volume.key of the machine that made the volume with --key")
+					"give --key with the recovery copy, or the volume.key of the machine that made the volume")
 			}
 			if err != nil {
 				return fail(what, err, "")
@@ -133,22 +135,36 @@ not delete it. Make sure that none of the old masters still runs.`,
 	}
 	stateDirFlag(cmd, &stateDir)
 	f := cmd.Flags()
-	f.StringVar(&key, "key", "", "the volume.key to use; empty: the keys in --state-dir")
+	f.StringVar(&key, "key", "",
+		"the recovery copy or volume.key to use; empty: the keys in --state-dir")
 	f.StringVar(&id, "id", "master-1", "name of the master")
 	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "empty directory for the master; the master's data-dir in the configuration file replaces the default")
 	return cmd
 }
 
+// loadOwner reads a volume.key, or opens a recovery copy.
+func loadOwner(ctx context.Context, path string) (*keys.Identity, error) {
+	const limit = 1 << 20 // far more than a copy with a letter around it
+	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() < limit {
+		// LoadIdentity reports a failed read. A copy in UTF-16 has zeros between its letters.
+		text, _ := os.ReadFile(path)
+		if bytes.Contains(bytes.ReplaceAll(text, []byte{0}, nil), []byte("ENCRYPTED")) {
+			return openRecovery(ctx, text)
+		}
+	}
+	return keys.LoadIdentity(path)
+}
+
 // owners reads the keys that may open a backup. For each key it also returns the last keyring that
 // this machine saw, or nil.
-func owners(stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
+func owners(ctx context.Context, stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, err error) {
 	paths := []string{key}
 	if key == "" {
 		// the pattern is well-formed
 		paths, _ = filepath.Glob(filepath.Join(stateDir, "*", keyFile))
 	}
 	for _, path := range paths {
-		id, err := keys.LoadIdentity(path)
+		id, err := loadOwner(ctx, path)
 		if err != nil {
 			return nil, nil, fail("read the volume's key", err, "")
 		}
@@ -162,7 +178,7 @@ func owners(stateDir, key string) (all []*keys.Identity, seen []*keys.Keyring, e
 	if len(all) == 0 {
 		return nil, nil, &failure{what: "find the volume's key", why: "there is no key in " + stateDir,
 			status: exitFailure, cause: lcfs.NotFound,
-			remedy: "name the volume.key of the machine that made the volume with --key"}
+			remedy: "give --key with the recovery copy, or the volume.key of the machine that made the volume"}
 	}
 	return all, seen, nil
 }

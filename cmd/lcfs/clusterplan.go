@@ -254,6 +254,9 @@ func (p *machinePlan) chooseRoles(t pki.Token) error {
 	if t.VID == (lcfs.VolumeID{}) && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
 		delete(p.roles, lcfs.RoleClient)
 	}
+	if !p.roles[lcfs.RoleMaster] && t.Role == lcfs.RoleMachine && len(p.given.roles) == 0 {
+		p.say("This machine has joined without a master before, and gets none now. '--roles master' adds one.")
+	}
 	p.keepRoles()
 	return nil
 }

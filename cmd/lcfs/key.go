@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"lcfs/cmd/lcfs/internal/daemon"
 	"lcfs/fs"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -172,16 +173,9 @@ has to join with a token first. If a key is there already, the command keeps it 
 			if err != nil {
 				return fail("read "+args[0], withoutPath(err), "give the file with the recovery copy")
 			}
-			pass, err := passphrase(cmd.Context(), "Passphrase of the copy: ")
+			id, err := openRecovery(cmd.Context(), text)
 			if err != nil {
 				return err
-			}
-			id, err := keys.Restore(string(text), pass)
-			if lcfs.KindOf(err) == lcfs.Unauthenticated {
-				err = errors.New("the passphrase is wrong")
-			}
-			if err != nil {
-				return fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
 			}
 			path, err := keyPlace(*stateDir, id)
 			if err != nil {
@@ -195,9 +189,25 @@ has to join with a token first. If a key is there already, the command keeps it 
 					err = id.Save(path)
 				}
 			}
+			if err == nil && len(daemon.Mounting(cmd.Context())) > 0 {
+				cmd.PrintErrln("A mount that runs keeps its old key: unmount, and mount again.")
+			}
 			return fail("save the key", err, "")
 		},
 	}
+}
+
+// openRecovery asks for the passphrase of a recovery copy, and returns its key.
+func openRecovery(ctx context.Context, text []byte) (*keys.Identity, error) {
+	pass, err := passphrase(ctx, "Passphrase of the copy: ")
+	if err != nil {
+		return nil, err
+	}
+	id, err := keys.Restore(string(text), pass)
+	if lcfs.KindOf(err) == lcfs.Unauthenticated {
+		err = errors.New("the passphrase is wrong")
+	}
+	return id, fail("open the recovery copy", err, "check the passphrase and that the copy is whole")
 }
 
 // keyPlace finds the file in which the key id belongs: the key file of the cluster with id's volume
@@ -218,7 +228,7 @@ func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 	}
 	if len(same) != 1 {
 		return "", fail("find the cluster of volume "+id.Volume.String()[:12],
-			errors.New("this machine has not joined it"),
+			errors.New("this machine has not joined it for mounts"),
 			"join with a token first ('lcfs mount --join - MOUNTPOINT'), or mount the data directory")
 	}
 	return same[0], nil
@@ -250,6 +260,9 @@ tries to mount. Run the command on the machine that made the volume, with the vo
 				func(ctx context.Context) error { return post(ctx, p, call, q, nil) })
 			if lcfs.KindOf(err) == lcfs.Invalid {
 				return fail("add the key", err, "copy the whole line that the other machine has printed")
+			}
+			if lcfs.KindOf(err) == lcfs.Exist {
+				return fail("add the key", err, "it is added already: mount on that machine")
 			}
 			return fail("add the key", err, "run this on the machine that made the volume")
 		},

@@ -44,7 +44,7 @@ func (k *keyMount) find(ctx context.Context) (*daemon.Client, daemon.Request, er
 	if len(volumes) == 0 {
 		return nil, daemon.Request{}, fail("find the volume",
 			errors.New("this user has no volume mounted on this machine"),
-			"mount it, or run the command as the user who mounted it")
+			"run the command on the machine that made the volume, as the user who has mounted it there")
 	}
 	if len(volumes) > 1 {
 		return nil, daemon.Request{}, fail("find the volume", fmt.Errorf("%d volumes are mounted here", len(volumes)),

@@ -132,6 +132,10 @@ func findMember(ctx context.Context, dir string, masters []string) (*membership,
 	}
 	cid, err := clusterOf(ctx, masters)
 	if err != nil {
+		if len(masters) > 1 {
+			return nil, fail("reach a master", lcfs.Errorf("connect", lcfs.KindOf(err), "none answers at %s",
+				strings.Join(masters, ", ")), "start the masters; if they are gone for good, see docs/BROKEN.md")
+		}
 		return nil, fail("reach a master", err, "")
 	}
 	if !slices.Contains(found, filepath.Join(dir, cid)) {

@@ -28,6 +28,11 @@ func serverDirs(cmd *cobra.Command) (masterDir, firstDisk string) {
 	return m("data-dir"), firstDisk
 }
 
+// hasServices reports whether this machine starts a master or a chunkserver at boot.
+func hasServices() bool {
+	return slices.ContainsFunc(serverRoles, func(r lcfs.Role) bool { return systemd.Enabled(unitOf(r)) })
+}
+
 // clusterOfMachine returns the cluster whose volume 'lcfs mount' mounts without options: the
 // cluster of this machine's servers, or else the only one that the machine has joined with a token
 // for machines. It returns zero if there is none, or if the machine has or had a volume of its own
@@ -71,8 +76,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 		return nil
 	}
 	cid := clusterOfMachine(cmd, o.stateDir)
-	services := isRoot() &&
-		slices.ContainsFunc(serverRoles, func(r lcfs.Role) bool { return systemd.Enabled(unitOf(r)) })
+	services := isRoot() && hasServices()
 	if cid == (lcfs.ClusterID{}) {
 		if !services || embedded.Exists(o.dataDir) {
 			return nil

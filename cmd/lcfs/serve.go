@@ -151,6 +151,9 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slo
 		Made: func() {
 			say(
 				"This volume is new. Its key is in %s\nWithout that file nobody can read the data: keep it, and keep a copy elsewhere,\nwhich 'lcfs key recovery' prints.", m.dir)
+			if cluster != nil && !isRoot() && hasServices() {
+				say("This is your private volume, not that of this machine's cluster: 'sudo lcfs mount' mounts that one.")
+			}
 			if old := m.predecessor(o.dataDir); cluster != nil && old != "" {
 				say("Another volume, with its key in %s, had its data in %s,\nand it is not there any more. If a disk is missing, "+
 					"unmount, mount the disk, and mount again.", old, o.dataDir)

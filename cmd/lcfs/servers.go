@@ -166,8 +166,8 @@ func chunkserverCommand() *cobra.Command {
 		Long: `Runs a chunkserver in the foreground, logging to stderr, until it is told to stop. The first start
 needs --join and a token of role chunkserver; later starts find all they need on the first disk.
 
-If a chunkserver has lost its first disk, remove the chunkserver with 'lcfs drain' on a master, and let it join as a
-new one. To replace any other disk, mount an empty disk at the same place.`,
+If a chunkserver has lost its first disk, remove the chunkserver on a master, and let it join as a new one: see
+docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place.`,
 		Example: `  lcfs chunkserver --join - --disk /srv/lcfs
   lcfs chunkserver --disk /srv/lcfs --disk /mnt/disk2`,
 		Args: exactly(0, "no arguments"),

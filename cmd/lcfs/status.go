@@ -195,6 +195,7 @@ func (s *statusReport) printParts(w io.Writer) error {
 		if c.Trouble != "" {
 			used += ", " + c.Trouble
 		}
+		used = strings.TrimPrefix(used, ", ")
 		row("chunkserver", string(c.ID), c.State, c.Addr, c.Host, used, c.Zone)
 	}
 	for _, m := range s.Mounts {

@@ -27,7 +27,9 @@ func (c *Cluster) Headline() string {
 // withHost returns the finding of a reason, with the machine behind the name of its server.
 func (c *Cluster) withHost(r Reason) string {
 	name, words := c.nameOf(r.Server), strings.Split(r.What, " ")
-	if i := slices.Index(words, string(r.Server)); i >= 0 && !strings.Contains(r.What, name) {
+	onHost := strings.TrimPrefix(name, string(r.Server)) + " "
+	if i := slices.Index(words, string(r.Server)); i >= 0 && !strings.Contains(r.What, name) &&
+		!strings.Contains(r.What, onHost) {
 		words[i] = name
 	}
 	return strings.Join(words, " ")

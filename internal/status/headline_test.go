@@ -16,6 +16,7 @@ func TestHeadline(t *testing.T) {
 		"":                                 {hint},
 		"m1 on a is dead":                  {dead("m1"), dead("c1")},
 		"c2 is dead":                       {dead("c2")}, // an older server does not name its machine
+		"c1 runs on b (x)":                 {reason(Degraded, "c1", "c1 runs on b (x)")},
 		"c1 on b has a twin":               {reason(Degraded, "c1", "c1 on b has a twin")},
 		"disk /srv/c1 of c1 on b has died": {reason(Degraded, "c1", "disk /srv/c1 of c1 has died")},
 		"1 chunk with only one copy":       {few, hint},

@@ -37,7 +37,7 @@ func TestBrokenMachines(t *testing.T) {
 	d.CutPower(t)
 	b.Run(t, until("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]
 systemctl stop lcfs-master; mv /var/lib/lcfs/master /var/lib/lcfs/master.old
-lcfs restore /root/lcfs.backup; systemctl start lcfs-master
+echo secret | lcfs restore /root/lcfs.backup --id master-2 --key lcfs-recovery.txt; systemctl start lcfs-master
 `+until("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
 	join(b.Run(t, "lcfs token create --role chunkserver"), e)
 	b.Run(t, "lcfs set replicas=2")

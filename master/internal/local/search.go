@@ -2,6 +2,7 @@ package local
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +26,9 @@ type search struct {
 	called map[lcfs.ServerID]time.Time // when each other master last called
 	silent map[string]int              // by address: rounds in a row in which that master gave no answer
 	missed time.Time                   // when a master last said that its calls do not reach this one
+	// refusal says why a call has last failed on this master's certificate, at refused.
+	refusal string
+	refused time.Time
 }
 
 // SearchLeader calls the other masters every second while raft names no leader, until ctx ends.
@@ -71,6 +75,7 @@ func (m *Master) callOthers(ctx context.Context,
 			if err == nil && enough(r) {
 				cancel()
 			}
+			m.search.noteRefusal(wire.FromStatus(err))
 			mu.Lock()
 			defer mu.Unlock()
 			answers[addr] = r
@@ -101,6 +106,27 @@ func (m *Master) LastLed() time.Time {
 	m.search.mu.Lock()
 	defer m.search.mu.Unlock()
 	return m.search.led
+}
+
+// Refusal returns why another master has just refused this master's certificate, or "". A master
+// that was taken out while it was down learns of that in no other way.
+func (m *Master) Refusal() string {
+	m.search.mu.Lock()
+	defer m.search.mu.Unlock()
+	if time.Since(m.search.refused) >= searchCounts {
+		return ""
+	}
+	return m.search.refusal
+}
+
+func (s *search) noteRefusal(err error) {
+	if lcfs.KindOf(err) != lcfs.Unauthenticated {
+		return
+	}
+	why, _, _ := strings.Cut(err.Error(), "; ") // without the remedy
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusal, s.refused = strings.TrimSpace(why[strings.LastIndex(why, ": ")+1:]), time.Now()
 }
 
 func (s *search) noteLeader() {

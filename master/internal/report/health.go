@@ -265,8 +265,11 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 			What: fmt.Sprintf("%d copies of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
 				plural(uint64(alive), "chunkserver")),
 			Remedy: fmt.Sprintf("add some, or run 'lcfs set replicas=%d'", alive)}
+		suspect := func(c status.Chunkserver) bool { return c.State == status.Suspect }
 		if slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead }) {
 			r.Remedy = "bring back the dead chunkservers, or add new ones"
+		} else if slices.ContainsFunc(d.Chunkservers, suspect) {
+			r.Remedy = "bring back the chunkservers that do not answer" // fewer replicas would erase copies
 		}
 		out = append(out, r)
 	}

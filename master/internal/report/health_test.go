@@ -67,6 +67,8 @@ func healthCases() []healthCase {
 			"1 chunk with only one copy|wait"},
 		{"fewer servers than copies", three, []status.Chunkserver{a}, nil, status.AtRisk,
 			"2 copies of each chunk are wanted|'lcfs set replicas=1'"},
+		{"silent servers are no reason for fewer copies", three, []status.Chunkserver{a, server("b", "suspect")}, nil,
+			status.AtRisk, "2 copies of each chunk are wanted|bring back the chunkservers that do not answer"},
 		{"a chunk without a replica", three, []status.Chunkserver{a, b, server("c", "dead")}, map[int]uint64{0: 2},
 			status.Unavailable,
 			"2 chunks without a copy|bring back|c is dead"},

@@ -71,6 +71,12 @@ func absentMasters(all []status.Master, self lcfs.ServerID) (out []status.Reason
 }
 
 func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
+	if refusal := self.Refusal(); refusal != "" {
+		return about(self.ID, status.Unavailable,
+			fmt.Sprintf("%s knows no leader, as another master refuses it (%s)", self.ID, refusal),
+			"run 'lcfs status' on another machine: the cluster may work. If this master was taken out, stop it, and "+
+				"see 'Replace one server' in docs/BROKEN.md")
+	}
 	if holder, yes := self.Node.LacksEntries(); yes {
 		return about("", status.Unavailable, fmt.Sprintf("no master leads, as %s has come back without changes that %s has",
 			self.ID, cmp.Or(holder, "another one")),
@@ -84,7 +90,7 @@ func whyNoLeader(self *local.Master, all []status.Master) status.Reason {
 	switch {
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && !m.Alive && !m.Unreachable }):
 		remedy = "start the masters that do not answer: more than half of all have to run. If they run, this machine is " +
-			"cut off: run 'lcfs status' on theirs"
+			"cut off: run 'lcfs status' on theirs. If they are gone for good, see docs/BROKEN.md"
 	case slices.ContainsFunc(all, func(m status.Master) bool { return m.Votes && m.Unreachable }):
 		remedy = "open the ports of the masters: more than half of them have to reach one another"
 	}
