@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -33,7 +32,7 @@ type Config struct {
 	HTTP        string   // HOST:PORT of /metrics; "" = none
 	Version     string   // of lcfs, for /metrics
 	Zone        string   // failure domain: rack, room, site
-	Masters     []string // HOST:PORT; they are tried before the last known masters
+	Masters     []string // HOST:PORT; if empty, the last known masters
 	MemoryLimit int64    // bytes of idle buffers to keep
 	Connections int      // limit on simultaneous data connections
 	// ReadBack is the time within which a closed chunk is first scrubbed; 0 = only by ScrubPeriod.
@@ -203,17 +202,6 @@ func saveMasters(dir string, masters []string) error {
 		return lcfs.E("write masters", lcfs.KindOf(err), err)
 	}
 	return nil
-}
-
-// mastersToTry returns c.Masters, and then the other masters that the server knew last. A setting
-// that was made when the masters moved thus does no harm once they have changed again.
-func (c *Config) mastersToTry() ([]string, error) {
-	last, err := KnownMasters(c.Disks[0])
-	if len(c.Masters) == 0 {
-		return last, err
-	}
-	last = slices.DeleteFunc(last, func(addr string) bool { return slices.Contains(c.Masters, addr) })
-	return slices.Concat(c.Masters, last), nil
 }
 
 // KnownMasters returns the addresses of the masters, as the chunkserver whose first disk is dir has

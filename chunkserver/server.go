@@ -81,8 +81,10 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 	if err := identity.Usable(time.Now()); err != nil {
 		return err
 	}
-	if c.Masters, err = c.mastersToTry(); err != nil {
-		return err
+	if len(c.Masters) == 0 {
+		if c.Masters, err = KnownMasters(c.Disks[0]); err != nil {
+			return err
+		}
 	}
 	s, err := start(c, identity)
 	if err != nil {

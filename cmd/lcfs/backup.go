@@ -77,7 +77,7 @@ const afterRestore = `The cluster is restored. Start its master:
   lcfs master --data-dir %s      # or, as a service: systemctl enable --now lcfs-master
 If no old master had this machine's address, run this on each machine with a chunkserver:
   sed -i '1i lcfs-chunkserver.master = "THIS-MACHINE"' /etc/lcfs/lcfs.toml && systemctl restart lcfs-chunkserver
-Then mount again, with --master THIS-MACHINE.
+Delete that line once the chunkserver is alive. Then mount again, with --master THIS-MACHINE.
 `
 
 func restoreCommand() *cobra.Command {
