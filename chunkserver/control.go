@@ -68,7 +68,8 @@ func (s *Server) control(ctx context.Context) (err error) {
 		if rounds == roundsToWarn && !rival.keptOut {
 			s.log.Warn(
 				`no master accepts this chunkserver; if the masters have moved, put lcfs-chunkserver.master = "HOST" `+
-					"at the top of /etc/lcfs/lcfs.toml, or give it --master, and restart it",
+					"at the top of /etc/lcfs/lcfs.toml, or give it --master, and restart it; "+
+					"take that back once it is accepted",
 				"masters", s.masters.Addrs())
 		}
 		return min(leastPause<<min(rounds-1, 10), longestPause)

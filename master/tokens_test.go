@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
@@ -273,5 +274,26 @@ func TestDrainBeforeThird(t *testing.T) {
 	waitFor(t, "the second master to lead", func() bool { return second.leading.Load() != nil })
 	if _, err := enrolSeat(t, token, 1, lcfs.RoleChunkserver); err != nil {
 		t.Error(err)
+	}
+}
+
+// While the second and the third master catch up, the status asks for no further machine.
+func TestThirdIsThere(t *testing.T) {
+	t.Parallel()
+	c := testConfig(t)
+	c.heartbeat, c.CatchUp = 2*time.Second, time.Hour
+	first, _ := startNew(t, c)
+	token := sharedToken(t, first, lcfs.RoleMachine, 2)
+	joinPaired(t, first, token)
+	joinPaired(t, first, token)
+	var s *status.Cluster
+	waitFor(t, "three masters to answer", func() bool {
+		s = statusAt(t, first)
+		return len(s.Masters) == 3 && !slices.ContainsFunc(s.Masters, func(m status.Master) bool { return !m.Alive })
+	})
+	for _, m := range s.Masters[1:] {
+		if m.AwaitsThird || m.Votes {
+			t.Errorf("%s: awaits a third: %v, votes: %v", m.ID, m.AwaitsThird, m.Votes)
+		}
 	}
 }

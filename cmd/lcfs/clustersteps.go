@@ -238,14 +238,8 @@ func unready(s *status.Cluster, servers []lcfs.ServerID) string {
 			return string(c.ID) + " serves"
 		}
 	}
-	running := 0
 	for _, m := range s.Masters {
-		if m.Alive {
-			running++
-		}
-	}
-	for _, m := range s.Masters {
-		if slices.Contains(servers, m.ID) && !m.Votes && !(m.AwaitsThird && m.Alive && running < 3) {
+		if slices.Contains(servers, m.ID) && !m.Votes && !(m.AwaitsThird && m.Alive) {
 			return string(m.ID) + " votes, which takes about 10 s"
 		}
 	}

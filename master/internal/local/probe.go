@@ -36,7 +36,6 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 	for i := range all {
 		s := &all[i]
 		s.Duplicate = m.Duplicate(s.ID)
-		s.AwaitsThird = !s.Votes && m.AwaitsThird(s.ID)
 		if s.ID != m.ID {
 			probes.Go(func() { m.probe(ctx, s) })
 			continue
@@ -46,6 +45,15 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 	}
 	probes.Wait()
+	running := 0
+	for _, s := range all {
+		if s.Alive {
+			running++
+		}
+	}
+	for i, s := range all {
+		all[i].AwaitsThird = running < 3 && !s.Votes && m.AwaitsThird(s.ID)
+	}
 	return all
 }
 

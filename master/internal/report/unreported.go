@@ -47,7 +47,8 @@ func (d *diagnosis) ifMoved() string {
 		}
 	}
 	return fmt.Sprintf(`if the masters have moved, put 'lcfs-chunkserver.master = "%s"' at the top of `+
-		"/etc/lcfs/lcfs.toml on the chunkserver's machine, and restart the chunkserver", addr)
+		"/etc/lcfs/lcfs.toml on the chunkserver's machine, "+
+		"restart the chunkserver, and delete the line once it is alive", addr)
 }
 
 // hideUnreported takes back the counts of replicas while the leader has not heard from all
