@@ -19,6 +19,7 @@ import (
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/handover"
 	"lcfs/internal/reach"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
@@ -56,6 +57,9 @@ type Config struct {
 	// directory for the times at which tar has read snapshots on this machine. An incremental tar
 	// needs them to find all changes after the volume was opened again. "" = none
 	TarRuns string
+	// Holder lets the mount outlive this process; see Resume. nil = the mount ends with the process.
+	// Mount such a volume only once. Close drops all files that the Holder keeps.
+	Holder  handover.Holder
 	Metrics *Metrics // counts this mount's operations; nil = none
 	Log     *slog.Logger
 	Fault   *fault.Set // nil except in tests

@@ -30,7 +30,7 @@ var layers = []struct {
 	{folders: []string{"pkg/client", "internal/lane", "internal/reach"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
 	{folders: []string{"pkg/keys", "internal/status"}},
-	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest"}},
+	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr"}, sealed: true},
 }
