@@ -37,6 +37,8 @@ type Reason struct {
 	Count int       // of takeovers since the mount began, this one included
 	// Crash says that nobody asked for the takeover.
 	Crash bool
+	// Crashes counts the takeovers with Crash in the hour up to At, this one included.
+	Crashes int
 	// Fault says that the previous process failed by itself, as with a panic. An open request may
 	// be the cause.
 	Fault bool

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56, 0}
 }
 
 type EnrolRequest struct {
@@ -1668,6 +1668,7 @@ type KeepAlive struct {
 	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`       // when the mount last saved undone changes in lost+found, 0: never
 	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`     // the number of those changes
 	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`  // chunkservers to which the mount cannot connect, at most 64
+	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`    // missing: the mount still has its first process
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -1767,6 +1768,90 @@ func (x *KeepAlive) GetUnreached() []string {
 	return nil
 }
 
+func (x *KeepAlive) GetTakeover() *Takeover {
+	if x != nil {
+		return x.Takeover
+	}
+	return nil
+}
+
+// Takeover says when and why the mount's present process took over from the previous one.
+type Takeover struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	At            int64                  `protobuf:"varint,1,opt,name=at,proto3" json:"at,omitempty"`           // by the mount's clock
+	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`     // takeovers since the mount began, this one included
+	Crash         bool                   `protobuf:"varint,3,opt,name=crash,proto3" json:"crash,omitempty"`     // nobody asked for this one
+	Crashes       uint32                 `protobuf:"varint,4,opt,name=crashes,proto3" json:"crashes,omitempty"` // crashes in the hour up to `at`
+	Text          string                 `protobuf:"bytes,5,opt,name=text,proto3" json:"text,omitempty"`        // for people; at most 200 bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Takeover) Reset() {
+	*x = Takeover{}
+	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Takeover) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Takeover) ProtoMessage() {}
+
+func (x *Takeover) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Takeover.ProtoReflect.Descriptor instead.
+func (*Takeover) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Takeover) GetAt() int64 {
+	if x != nil {
+		return x.At
+	}
+	return 0
+}
+
+func (x *Takeover) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Takeover) GetCrash() bool {
+	if x != nil {
+		return x.Crash
+	}
+	return false
+}
+
+func (x *Takeover) GetCrashes() uint32 {
+	if x != nil {
+		return x.Crashes
+	}
+	return 0
+}
+
+func (x *Takeover) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 type Alive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
@@ -1778,7 +1863,7 @@ type Alive struct {
 
 func (x *Alive) Reset() {
 	*x = Alive{}
-	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	mi := &file_pkg_wire_control_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1790,7 +1875,7 @@ func (x *Alive) String() string {
 func (*Alive) ProtoMessage() {}
 
 func (x *Alive) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[13]
+	mi := &file_pkg_wire_control_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1803,7 +1888,7 @@ func (x *Alive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Alive.ProtoReflect.Descriptor instead.
 func (*Alive) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{13}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Alive) GetTerm() uint64 {
@@ -1850,7 +1935,7 @@ type Get struct {
 
 func (x *Get) Reset() {
 	*x = Get{}
-	mi := &file_pkg_wire_control_proto_msgTypes[14]
+	mi := &file_pkg_wire_control_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +1947,7 @@ func (x *Get) String() string {
 func (*Get) ProtoMessage() {}
 
 func (x *Get) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[14]
+	mi := &file_pkg_wire_control_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +1960,7 @@ func (x *Get) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Get.ProtoReflect.Descriptor instead.
 func (*Get) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{14}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Get) GetInodes() []uint64 {
@@ -1965,7 +2050,7 @@ type Name struct {
 
 func (x *Name) Reset() {
 	*x = Name{}
-	mi := &file_pkg_wire_control_proto_msgTypes[15]
+	mi := &file_pkg_wire_control_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2062,7 @@ func (x *Name) String() string {
 func (*Name) ProtoMessage() {}
 
 func (x *Name) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[15]
+	mi := &file_pkg_wire_control_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2075,7 @@ func (x *Name) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Name.ProtoReflect.Descriptor instead.
 func (*Name) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{15}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Name) GetParent() uint64 {
@@ -2021,7 +2106,7 @@ type List struct {
 
 func (x *List) Reset() {
 	*x = List{}
-	mi := &file_pkg_wire_control_proto_msgTypes[16]
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2033,7 +2118,7 @@ func (x *List) String() string {
 func (*List) ProtoMessage() {}
 
 func (x *List) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[16]
+	mi := &file_pkg_wire_control_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2046,7 +2131,7 @@ func (x *List) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use List.ProtoReflect.Descriptor instead.
 func (*List) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{16}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *List) GetIno() uint64 {
@@ -2088,7 +2173,7 @@ type WindowRef struct {
 
 func (x *WindowRef) Reset() {
 	*x = WindowRef{}
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2185,7 @@ func (x *WindowRef) String() string {
 func (*WindowRef) ProtoMessage() {}
 
 func (x *WindowRef) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[17]
+	mi := &file_pkg_wire_control_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2198,7 @@ func (x *WindowRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WindowRef.ProtoReflect.Descriptor instead.
 func (*WindowRef) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{17}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *WindowRef) GetIno() uint64 {
@@ -2153,7 +2238,7 @@ type Rows struct {
 
 func (x *Rows) Reset() {
 	*x = Rows{}
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2250,7 @@ func (x *Rows) String() string {
 func (*Rows) ProtoMessage() {}
 
 func (x *Rows) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[18]
+	mi := &file_pkg_wire_control_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2263,7 @@ func (x *Rows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rows.ProtoReflect.Descriptor instead.
 func (*Rows) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{18}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Rows) GetInodes() [][]byte {
@@ -2240,7 +2325,7 @@ type FileRow struct {
 
 func (x *FileRow) Reset() {
 	*x = FileRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2252,7 +2337,7 @@ func (x *FileRow) String() string {
 func (*FileRow) ProtoMessage() {}
 
 func (x *FileRow) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[19]
+	mi := &file_pkg_wire_control_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2265,7 +2350,7 @@ func (x *FileRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRow.ProtoReflect.Descriptor instead.
 func (*FileRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{19}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FileRow) GetIno() uint64 {
@@ -2303,7 +2388,7 @@ type ChunkRow struct {
 
 func (x *ChunkRow) Reset() {
 	*x = ChunkRow{}
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2315,7 +2400,7 @@ func (x *ChunkRow) String() string {
 func (*ChunkRow) ProtoMessage() {}
 
 func (x *ChunkRow) generated() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[20]
+	mi := &file_pkg_wire_control_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2328,7 +2413,7 @@ func (x *ChunkRow) generated() protoreflect.Message {
 
 // Deprecated: Use ChunkRow.ProtoReflect.Descriptor instead.
 func (*ChunkRow) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{20}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChunkRow) GetId() uint64 {
@@ -2400,7 +2485,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2497,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[21]
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2510,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{21}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Replica) GetServer() string {
@@ -2485,7 +2570,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2582,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2595,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Command) GetSeq() uint64 {
@@ -2657,7 +2742,7 @@ type OpenChunk struct {
 
 func (x *OpenChunk) Reset() {
 	*x = OpenChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2754,7 @@ func (x *OpenChunk) String() string {
 func (*OpenChunk) ProtoMessage() {}
 
 func (x *OpenChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +2767,7 @@ func (x *OpenChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenChunk.ProtoReflect.Descriptor instead.
 func (*OpenChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *OpenChunk) GetD() uint32 {
@@ -2746,7 +2831,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2758,7 +2843,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2771,7 +2856,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Compact) GetChunks() []uint64 {
@@ -2798,7 +2883,7 @@ type CloseChunk struct {
 
 func (x *CloseChunk) Reset() {
 	*x = CloseChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2895,7 @@ func (x *CloseChunk) String() string {
 func (*CloseChunk) ProtoMessage() {}
 
 func (x *CloseChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2908,7 @@ func (x *CloseChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChunk.ProtoReflect.Descriptor instead.
 func (*CloseChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CloseChunk) GetChunk() uint64 {
@@ -2849,7 +2934,7 @@ type NewRange struct {
 
 func (x *NewRange) Reset() {
 	*x = NewRange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2861,7 +2946,7 @@ func (x *NewRange) String() string {
 func (*NewRange) ProtoMessage() {}
 
 func (x *NewRange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2874,7 +2959,7 @@ func (x *NewRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewRange.ProtoReflect.Descriptor instead.
 func (*NewRange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *NewRange) GetInodes() uint32 {
@@ -2893,7 +2978,7 @@ type PutKeyring struct {
 
 func (x *PutKeyring) Reset() {
 	*x = PutKeyring{}
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +2990,7 @@ func (x *PutKeyring) String() string {
 func (*PutKeyring) ProtoMessage() {}
 
 func (x *PutKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +3003,7 @@ func (x *PutKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyring.ProtoReflect.Descriptor instead.
 func (*PutKeyring) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PutKeyring) GetKeyring() []byte {
@@ -2936,7 +3021,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +3033,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2961,7 +3046,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
 }
 
 // Result answers a Command. With Down.kind Conflict, `rows` has the current records of the Commit's
@@ -2979,7 +3064,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2991,7 +3076,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3004,7 +3089,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Result) GetRows() *Rows {
@@ -3044,7 +3129,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3056,7 +3141,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3069,7 +3154,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Release) GetInodes() []uint64 {
@@ -3087,7 +3172,7 @@ type StatFS struct {
 
 func (x *StatFS) Reset() {
 	*x = StatFS{}
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3184,7 @@ func (x *StatFS) String() string {
 func (*StatFS) ProtoMessage() {}
 
 func (x *StatFS) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3197,7 @@ func (x *StatFS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFS.ProtoReflect.Descriptor instead.
 func (*StatFS) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
 }
 
 type StatFSReply struct {
@@ -3128,7 +3213,7 @@ type StatFSReply struct {
 
 func (x *StatFSReply) Reset() {
 	*x = StatFSReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3225,7 @@ func (x *StatFSReply) String() string {
 func (*StatFSReply) ProtoMessage() {}
 
 func (x *StatFSReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3238,7 @@ func (x *StatFSReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFSReply.ProtoReflect.Descriptor instead.
 func (*StatFSReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StatFSReply) GetCapacity() uint64 {
@@ -3204,7 +3289,7 @@ type Older struct {
 
 func (x *Older) Reset() {
 	*x = Older{}
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3216,7 +3301,7 @@ func (x *Older) String() string {
 func (*Older) ProtoMessage() {}
 
 func (x *Older) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3229,7 +3314,7 @@ func (x *Older) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Older.ProtoReflect.Descriptor instead.
 func (*Older) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Older) GetEpoch() uint32 {
@@ -3266,7 +3351,7 @@ type OlderReply struct {
 
 func (x *OlderReply) Reset() {
 	*x = OlderReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3363,7 @@ func (x *OlderReply) String() string {
 func (*OlderReply) ProtoMessage() {}
 
 func (x *OlderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3376,7 @@ func (x *OlderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OlderReply.ProtoReflect.Descriptor instead.
 func (*OlderReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *OlderReply) GetInodes() []uint64 {
@@ -3324,7 +3409,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3336,7 +3421,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3349,7 +3434,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
 }
 
 type MembersReply struct {
@@ -3362,7 +3447,7 @@ type MembersReply struct {
 
 func (x *MembersReply) Reset() {
 	*x = MembersReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3459,7 @@ func (x *MembersReply) String() string {
 func (*MembersReply) ProtoMessage() {}
 
 func (x *MembersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3472,7 @@ func (x *MembersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
 func (*MembersReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MembersReply) GetPlaces() []*Place {
@@ -3418,7 +3503,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3515,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3528,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Place) GetMember() []byte {
@@ -3491,7 +3576,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3503,7 +3588,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3516,7 +3601,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Flush) GetNumber() uint64 {
@@ -3536,7 +3621,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3633,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3646,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Flushed) GetNumber() uint64 {
@@ -3586,7 +3671,7 @@ type ListSnapshots struct {
 
 func (x *ListSnapshots) Reset() {
 	*x = ListSnapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3683,7 @@ func (x *ListSnapshots) String() string {
 func (*ListSnapshots) ProtoMessage() {}
 
 func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3696,7 @@ func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshots.ProtoReflect.Descriptor instead.
 func (*ListSnapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
 }
 
 // Changes asks which inodes have changed between two snapshots, or until now if to = 0. A change
@@ -3628,7 +3713,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3640,7 +3725,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3653,7 +3738,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Changes) GetFrom() uint64 {
@@ -3687,7 +3772,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3699,7 +3784,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3712,7 +3797,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ChangesReply) GetInodes() []uint64 {
@@ -3739,7 +3824,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3836,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3849,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -3794,7 +3879,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3891,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3904,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -3868,7 +3953,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3880,7 +3965,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3893,7 +3978,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -3926,7 +4011,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4023,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4036,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Redo) GetData() []byte {
@@ -3978,7 +4063,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3990,7 +4075,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4003,7 +4088,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -4046,7 +4131,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4058,7 +4143,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4071,7 +4156,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -4100,7 +4185,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4112,7 +4197,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4125,7 +4210,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -4170,7 +4255,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4267,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4280,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Server) GetId() string {
@@ -4253,7 +4338,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4265,7 +4350,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4278,7 +4363,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -4312,7 +4397,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4324,7 +4409,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4337,7 +4422,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -4366,7 +4451,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +4463,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +4476,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -4432,7 +4517,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4529,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4542,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -4521,7 +4606,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4533,7 +4618,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4546,7 +4631,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -4579,7 +4664,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4591,7 +4676,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4604,7 +4689,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -4627,7 +4712,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4639,7 +4724,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4652,7 +4737,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -4697,7 +4782,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4709,7 +4794,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4722,7 +4807,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Report) GetId() uint64 {
@@ -4884,7 +4969,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4981,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +4994,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -5020,7 +5105,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5032,7 +5117,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5045,7 +5130,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -5076,7 +5161,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5173,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5186,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -5146,7 +5231,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5158,7 +5243,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5171,7 +5256,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -5233,7 +5318,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5245,7 +5330,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5258,7 +5343,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -5335,7 +5420,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5347,7 +5432,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5360,7 +5445,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -5396,7 +5481,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5408,7 +5493,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5421,7 +5506,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -5462,7 +5547,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5474,7 +5559,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5487,7 +5572,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -5516,7 +5601,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5528,7 +5613,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5541,7 +5626,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -5591,7 +5676,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5603,7 +5688,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5616,7 +5701,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Order) GetId() uint64 {
@@ -5820,7 +5905,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5832,7 +5917,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5845,7 +5930,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -5893,7 +5978,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5905,7 +5990,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5918,7 +6003,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -5941,7 +6026,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5953,7 +6038,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5966,7 +6051,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -6000,7 +6085,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6012,7 +6097,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6025,7 +6110,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -6057,7 +6142,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6069,7 +6154,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6082,7 +6167,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -6145,7 +6230,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6157,7 +6242,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6170,7 +6255,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -6206,7 +6291,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6218,7 +6303,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6231,7 +6316,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -6258,7 +6343,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6270,7 +6355,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6283,7 +6368,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -6302,7 +6387,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6314,7 +6399,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6327,7 +6412,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -6380,7 +6465,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6392,7 +6477,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6405,7 +6490,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 type ListSnapshotsReply struct {
@@ -6418,7 +6503,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6430,7 +6515,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6443,7 +6528,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -6469,7 +6554,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6566,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6579,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -6515,7 +6600,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6527,7 +6612,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6540,7 +6625,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -6566,7 +6651,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6578,7 +6663,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6591,7 +6676,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -6609,7 +6694,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6621,7 +6706,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6634,7 +6719,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -6646,7 +6731,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6658,7 +6743,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6671,7 +6756,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -6689,7 +6774,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6701,7 +6786,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6714,7 +6799,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 type UnderstandsRequest struct {
@@ -6726,7 +6811,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6738,7 +6823,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6751,7 +6836,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -6779,7 +6864,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6791,7 +6876,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6804,7 +6889,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -6893,7 +6978,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6905,7 +6990,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6918,7 +7003,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -6975,7 +7060,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6987,7 +7072,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7000,7 +7085,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -7033,7 +7118,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7045,7 +7130,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7058,7 +7143,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -7077,7 +7162,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7089,7 +7174,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7102,7 +7187,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -7124,7 +7209,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7136,7 +7221,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7149,7 +7234,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -7183,7 +7268,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7195,7 +7280,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7208,7 +7293,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -7233,7 +7318,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7245,7 +7330,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7258,7 +7343,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 type RevokeTokensReply struct {
@@ -7270,7 +7355,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7282,7 +7367,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7295,7 +7380,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -7314,7 +7399,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7411,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7339,7 +7424,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -7358,7 +7443,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7370,7 +7455,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7383,7 +7468,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -7401,7 +7486,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7413,7 +7498,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7426,7 +7511,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 type BackupPart struct {
@@ -7438,7 +7523,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7450,7 +7535,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7463,7 +7548,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7482,7 +7567,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7494,7 +7579,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7507,7 +7592,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -7527,7 +7612,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7539,7 +7624,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7552,7 +7637,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -7579,7 +7664,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7591,7 +7676,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7604,7 +7689,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -7634,7 +7719,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7646,7 +7731,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7659,7 +7744,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -7702,7 +7787,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +7799,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +7812,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7755,7 +7840,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7767,7 +7852,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7780,7 +7865,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -7805,7 +7890,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7817,7 +7902,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7830,7 +7915,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -7848,7 +7933,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7860,7 +7945,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7873,7 +7958,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -7932,7 +8017,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7944,7 +8029,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7957,7 +8042,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -7999,7 +8084,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8011,7 +8096,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8024,7 +8109,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -8061,7 +8146,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8073,7 +8158,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8086,7 +8171,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -8120,7 +8205,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8132,7 +8217,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8145,7 +8230,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -8176,7 +8261,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8188,7 +8273,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8201,7 +8286,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -8254,7 +8339,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8266,7 +8351,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8279,7 +8364,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -8297,7 +8382,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8309,7 +8394,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8322,7 +8407,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -8486,7 +8571,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
 	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
 	"\x04lane\x18\n" +
-	" \x01(\fR\x04lane\"\xe3\x01\n" +
+	" \x01(\fR\x04lane\"\x92\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -8495,7 +8580,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05tally\x18\x05 \x01(\v2\x0e.lcfs.v1.TallyR\x05tally\x12\x16\n" +
 	"\x06undone\x18\x06 \x01(\x03R\x06undone\x12\x18\n" +
 	"\achanges\x18\a \x01(\rR\achanges\x12\x1c\n" +
-	"\tunreached\x18\b \x03(\tR\tunreached\"N\n" +
+	"\tunreached\x18\b \x03(\tR\tunreached\x12-\n" +
+	"\btakeover\x18\t \x01(\v2\x11.lcfs.v1.TakeoverR\btakeover\"t\n" +
+	"\bTakeover\x12\x0e\n" +
+	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
+	"\x05crash\x18\x03 \x01(\bR\x05crash\x12\x18\n" +
+	"\acrashes\x18\x04 \x01(\rR\acrashes\x12\x12\n" +
+	"\x04text\x18\x05 \x01(\tR\x04text\"N\n" +
 	"\x05Alive\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1f\n" +
@@ -9018,7 +9110,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 119)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 120)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -9034,257 +9126,259 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*LogPosition)(nil),              // 11: lcfs.v1.LogPosition
 	(*Welcome)(nil),                  // 12: lcfs.v1.Welcome
 	(*KeepAlive)(nil),                // 13: lcfs.v1.KeepAlive
-	(*Alive)(nil),                    // 14: lcfs.v1.Alive
-	(*Get)(nil),                      // 15: lcfs.v1.Get
-	(*Name)(nil),                     // 16: lcfs.v1.Name
-	(*List)(nil),                     // 17: lcfs.v1.List
-	(*WindowRef)(nil),                // 18: lcfs.v1.WindowRef
-	(*Rows)(nil),                     // 19: lcfs.v1.Rows
-	(*FileRow)(nil),                  // 20: lcfs.v1.FileRow
-	(*ChunkRow)(nil),                 // 21: lcfs.v1.ChunkRow
-	(*Replica)(nil),                  // 22: lcfs.v1.Replica
-	(*Command)(nil),                  // 23: lcfs.v1.Command
-	(*OpenChunk)(nil),                // 24: lcfs.v1.OpenChunk
-	(*Compact)(nil),                  // 25: lcfs.v1.Compact
-	(*CloseChunk)(nil),               // 26: lcfs.v1.CloseChunk
-	(*NewRange)(nil),                 // 27: lcfs.v1.NewRange
-	(*PutKeyring)(nil),               // 28: lcfs.v1.PutKeyring
-	(*EndSession)(nil),               // 29: lcfs.v1.EndSession
-	(*Result)(nil),                   // 30: lcfs.v1.Result
-	(*Release)(nil),                  // 31: lcfs.v1.Release
-	(*StatFS)(nil),                   // 32: lcfs.v1.StatFS
-	(*StatFSReply)(nil),              // 33: lcfs.v1.StatFSReply
-	(*Older)(nil),                    // 34: lcfs.v1.Older
-	(*OlderReply)(nil),               // 35: lcfs.v1.OlderReply
-	(*Members)(nil),                  // 36: lcfs.v1.Members
-	(*MembersReply)(nil),             // 37: lcfs.v1.MembersReply
-	(*Place)(nil),                    // 38: lcfs.v1.Place
-	(*Flush)(nil),                    // 39: lcfs.v1.Flush
-	(*Flushed)(nil),                  // 40: lcfs.v1.Flushed
-	(*ListSnapshots)(nil),            // 41: lcfs.v1.ListSnapshots
-	(*Changes)(nil),                  // 42: lcfs.v1.Changes
-	(*ChangesReply)(nil),             // 43: lcfs.v1.ChangesReply
-	(*Snapshots)(nil),                // 44: lcfs.v1.Snapshots
-	(*Snapshot)(nil),                 // 45: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 46: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 47: lcfs.v1.Redo
-	(*Servers)(nil),                  // 48: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 49: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 50: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 51: lcfs.v1.Server
-	(*Grant)(nil),                    // 52: lcfs.v1.Grant
-	(*Recall)(nil),                   // 53: lcfs.v1.Recall
-	(*Returned)(nil),                 // 54: lcfs.v1.Returned
-	(*Lock)(nil),                     // 55: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 56: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 57: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 58: lcfs.v1.LockLease
-	(*Report)(nil),                   // 59: lcfs.v1.Report
-	(*Attach)(nil),                   // 60: lcfs.v1.Attach
-	(*Inventory)(nil),                // 61: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 62: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 63: lcfs.v1.Held
-	(*Usage)(nil),                    // 64: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 65: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 66: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 67: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 68: lcfs.v1.Damaged
-	(*Order)(nil),                    // 69: lcfs.v1.Order
-	(*Attached)(nil),                 // 70: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 71: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 72: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 73: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 74: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 75: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 76: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 77: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 78: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 79: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 80: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 81: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 82: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 83: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 84: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 85: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 86: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 87: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 88: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 89: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 90: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 91: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 92: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 93: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 94: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 95: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 96: lcfs.v1.RevokeTokensReply
-	(*SetRequest)(nil),               // 97: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 98: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 99: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 100: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 101: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 102: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 103: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 104: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 105: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 106: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 107: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 108: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 109: lcfs.v1.Tally
-	(*Operations)(nil),               // 110: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 111: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 112: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 113: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 114: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 115: lcfs.v1.DashboardReply
-	nil,                              // 116: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 117: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 118: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 119: lcfs.v1.SetReply.ValuesEntry
+	(*Takeover)(nil),                 // 14: lcfs.v1.Takeover
+	(*Alive)(nil),                    // 15: lcfs.v1.Alive
+	(*Get)(nil),                      // 16: lcfs.v1.Get
+	(*Name)(nil),                     // 17: lcfs.v1.Name
+	(*List)(nil),                     // 18: lcfs.v1.List
+	(*WindowRef)(nil),                // 19: lcfs.v1.WindowRef
+	(*Rows)(nil),                     // 20: lcfs.v1.Rows
+	(*FileRow)(nil),                  // 21: lcfs.v1.FileRow
+	(*ChunkRow)(nil),                 // 22: lcfs.v1.ChunkRow
+	(*Replica)(nil),                  // 23: lcfs.v1.Replica
+	(*Command)(nil),                  // 24: lcfs.v1.Command
+	(*OpenChunk)(nil),                // 25: lcfs.v1.OpenChunk
+	(*Compact)(nil),                  // 26: lcfs.v1.Compact
+	(*CloseChunk)(nil),               // 27: lcfs.v1.CloseChunk
+	(*NewRange)(nil),                 // 28: lcfs.v1.NewRange
+	(*PutKeyring)(nil),               // 29: lcfs.v1.PutKeyring
+	(*EndSession)(nil),               // 30: lcfs.v1.EndSession
+	(*Result)(nil),                   // 31: lcfs.v1.Result
+	(*Release)(nil),                  // 32: lcfs.v1.Release
+	(*StatFS)(nil),                   // 33: lcfs.v1.StatFS
+	(*StatFSReply)(nil),              // 34: lcfs.v1.StatFSReply
+	(*Older)(nil),                    // 35: lcfs.v1.Older
+	(*OlderReply)(nil),               // 36: lcfs.v1.OlderReply
+	(*Members)(nil),                  // 37: lcfs.v1.Members
+	(*MembersReply)(nil),             // 38: lcfs.v1.MembersReply
+	(*Place)(nil),                    // 39: lcfs.v1.Place
+	(*Flush)(nil),                    // 40: lcfs.v1.Flush
+	(*Flushed)(nil),                  // 41: lcfs.v1.Flushed
+	(*ListSnapshots)(nil),            // 42: lcfs.v1.ListSnapshots
+	(*Changes)(nil),                  // 43: lcfs.v1.Changes
+	(*ChangesReply)(nil),             // 44: lcfs.v1.ChangesReply
+	(*Snapshots)(nil),                // 45: lcfs.v1.Snapshots
+	(*Snapshot)(nil),                 // 46: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 47: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 48: lcfs.v1.Redo
+	(*Servers)(nil),                  // 49: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 50: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 51: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 52: lcfs.v1.Server
+	(*Grant)(nil),                    // 53: lcfs.v1.Grant
+	(*Recall)(nil),                   // 54: lcfs.v1.Recall
+	(*Returned)(nil),                 // 55: lcfs.v1.Returned
+	(*Lock)(nil),                     // 56: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 57: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 58: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 59: lcfs.v1.LockLease
+	(*Report)(nil),                   // 60: lcfs.v1.Report
+	(*Attach)(nil),                   // 61: lcfs.v1.Attach
+	(*Inventory)(nil),                // 62: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 63: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 64: lcfs.v1.Held
+	(*Usage)(nil),                    // 65: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 66: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 67: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 68: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 69: lcfs.v1.Damaged
+	(*Order)(nil),                    // 70: lcfs.v1.Order
+	(*Attached)(nil),                 // 71: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 72: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 73: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 74: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 75: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 76: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 77: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 78: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 79: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 80: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 81: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 82: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 83: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 84: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 85: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 86: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 87: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 88: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 89: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 90: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 91: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 92: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 93: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 94: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 95: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 96: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 97: lcfs.v1.RevokeTokensReply
+	(*SetRequest)(nil),               // 98: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 99: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 100: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 101: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 102: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 103: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 104: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 105: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 106: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 107: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 108: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 109: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 110: lcfs.v1.Tally
+	(*Operations)(nil),               // 111: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 112: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 113: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 114: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 115: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 116: lcfs.v1.DashboardReply
+	nil,                              // 117: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 118: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 119: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 120: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
 	10,  // 1: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
 	13,  // 2: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
-	15,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
-	23,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
-	31,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	54,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
-	32,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	46,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
-	34,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	56,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	57,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	58,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	58,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
-	36,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	41,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	40,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	42,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
+	24,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
+	32,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
+	55,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	33,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
+	47,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	35,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
+	57,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	58,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	59,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	59,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	37,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	42,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	41,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	43,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
 	11,  // 18: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
 	12,  // 19: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	14,  // 20: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	19,  // 21: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	30,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	33,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	48,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	52,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	53,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	47,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	25,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	35,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	37,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	44,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	39,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	43,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	55,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	58,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	55,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	49,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	15,  // 20: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	20,  // 21: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	31,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	34,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	49,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	53,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	54,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	48,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	26,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	36,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	38,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	45,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	40,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	44,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	56,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	59,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	56,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	50,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 38: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	109, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	16,  // 40: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	17,  // 41: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	18,  // 42: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	18,  // 43: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	20,  // 44: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	21,  // 45: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	22,  // 46: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	24,  // 47: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	26,  // 48: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	27,  // 49: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	28,  // 50: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	29,  // 51: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	18,  // 52: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	19,  // 53: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	38,  // 54: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	45,  // 55: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	51,  // 56: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	49,  // 57: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	51,  // 58: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 59: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	55,  // 60: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	55,  // 61: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	60,  // 62: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	61,  // 63: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	64,  // 64: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	66,  // 65: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	67,  // 66: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	68,  // 67: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	62,  // 68: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	64,  // 69: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	49,  // 70: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 71: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	63,  // 72: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	65,  // 73: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 74: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	70,  // 75: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	72,  // 76: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	74,  // 77: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	75,  // 78: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	48,  // 79: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	78,  // 80: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	76,  // 81: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	77,  // 82: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	71,  // 83: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	73,  // 84: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	22,  // 85: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	44,  // 86: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	116, // 87: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	45,  // 88: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	117, // 89: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	118, // 90: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	119, // 91: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	110, // 92: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	113, // 93: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 94: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 95: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 96: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 97: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	59,  // 98: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	91,  // 99: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	93,  // 100: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	95,  // 101: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	97,  // 102: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	99,  // 103: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	101, // 104: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	103, // 105: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	107, // 106: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	105, // 107: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	79,  // 108: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	81,  // 109: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	83,  // 110: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	85,  // 111: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	114, // 112: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	87,  // 113: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	89,  // 114: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	111, // 115: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 116: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 117: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 118: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 119: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	69,  // 120: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	92,  // 121: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	94,  // 122: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	96,  // 123: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	98,  // 124: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	100, // 125: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	102, // 126: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	104, // 127: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	108, // 128: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	106, // 129: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	80,  // 130: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	82,  // 131: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	84,  // 132: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	86,  // 133: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	115, // 134: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	88,  // 135: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	90,  // 136: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	112, // 137: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	116, // [116:138] is the sub-list for method output_type
-	94,  // [94:116] is the sub-list for method input_type
-	94,  // [94:94] is the sub-list for extension type_name
-	94,  // [94:94] is the sub-list for extension extendee
-	0,   // [0:94] is the sub-list for field type_name
+	110, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	14,  // 40: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	17,  // 41: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	18,  // 42: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	19,  // 43: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	19,  // 44: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	21,  // 45: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	22,  // 46: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	23,  // 47: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	25,  // 48: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	27,  // 49: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	28,  // 50: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	29,  // 51: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	30,  // 52: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	19,  // 53: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	20,  // 54: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	39,  // 55: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	46,  // 56: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	52,  // 57: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	50,  // 58: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	52,  // 59: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 60: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	56,  // 61: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	56,  // 62: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	61,  // 63: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	62,  // 64: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	65,  // 65: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	67,  // 66: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	68,  // 67: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	69,  // 68: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	63,  // 69: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	65,  // 70: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	50,  // 71: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 72: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	64,  // 73: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	66,  // 74: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 75: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	71,  // 76: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	73,  // 77: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	75,  // 78: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	76,  // 79: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	49,  // 80: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	79,  // 81: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	77,  // 82: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	78,  // 83: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	72,  // 84: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	74,  // 85: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	23,  // 86: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	45,  // 87: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	117, // 88: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	46,  // 89: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	118, // 90: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	119, // 91: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	120, // 92: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	111, // 93: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	114, // 94: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 95: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 96: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 97: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 98: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	60,  // 99: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	92,  // 100: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	94,  // 101: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	96,  // 102: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	98,  // 103: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	100, // 104: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	102, // 105: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	104, // 106: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	108, // 107: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	106, // 108: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	80,  // 109: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	82,  // 110: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	84,  // 111: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	86,  // 112: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	115, // 113: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	88,  // 114: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	90,  // 115: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	112, // 116: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 117: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 118: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 119: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 120: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	70,  // 121: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	93,  // 122: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	95,  // 123: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	97,  // 124: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	99,  // 125: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	101, // 126: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	103, // 127: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	105, // 128: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	109, // 129: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	107, // 130: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	81,  // 131: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	83,  // 132: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	85,  // 133: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	87,  // 134: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	116, // 135: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	89,  // 136: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	91,  // 137: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	113, // 138: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	117, // [117:139] is the sub-list for method output_type
+	95,  // [95:117] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -9330,7 +9424,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[22].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[23].OneofWrappers = []any{
 		(*Command_Commit)(nil),
 		(*Command_OpenChunk)(nil),
 		(*Command_CloseChunk)(nil),
@@ -9338,7 +9432,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_PutKeyring)(nil),
 		(*Command_EndSession)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[58].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[59].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -9347,7 +9441,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[68].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[69].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -9364,7 +9458,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   119,
+			NumMessages:   120,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

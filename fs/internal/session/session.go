@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/internal/reach"
 	"lcfs/pkg/client"
 	"lcfs/pkg/fault"
@@ -97,7 +98,10 @@ type Config struct {
 	// Prober gets the list of chunkservers and the leader's heartbeats, and keep-alives carry its
 	// findings; nil = none.
 	Prober *reach.Prober
-	Log    *slog.Logger
+	// Takeover says why this process took the mount over, and keep-alives carry it; zero: the mount
+	// has its first process.
+	Takeover handover.Reason
+	Log      *slog.Logger
 	// LockDir is a directory through which the sessions of this machine detect one another's death;
 	// "" = none. It must vanish at a reboot.
 	LockDir string
