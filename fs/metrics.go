@@ -5,36 +5,43 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/tally"
 )
 
 // Metrics is a prometheus.Collector for the lcfs_mount_… metrics, summed over all mounts of this
 // process. A nil *Metrics in Config records nothing.
 type Metrics struct {
-	tally                       *tally.Metrics
-	connected, unwritten, cache *prometheus.Desc
+	tally                         *tally.Metrics
+	connected, unwritten, cache   *prometheus.Desc
+	takeovers, takenOver, crashed *prometheus.Desc
 
 	mu     sync.Mutex
 	mounts map[*Volume]bool
 	gone   tally.Sum // totals of mounts that have ended
+	// the takeover by this process; of several mounts, the oldest has the highest count
+	takeover handover.Reason
 }
 
 // NewMetrics returns metrics for Config.Metrics.
 func NewMetrics() *Metrics {
-	gauge := func(name, help string) *prometheus.Desc {
+	metric := func(name, help string) *prometheus.Desc {
 		return prometheus.NewDesc("lcfs_mount_"+name, help, nil, nil)
 	}
 	return &Metrics{mounts: map[*Volume]bool{},
 		tally:     tally.NewMetrics("lcfs_mount_", "since this process began."),
-		connected: gauge("connected", "0 if the masters have not answered for 8 s: programs wait then."),
-		unwritten: gauge("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
-		cache:     gauge("cache_bytes", "Memory for what was read, beside the kernel's page cache.")}
+		connected: metric("connected", "0 if the masters have not answered for 8 s: programs wait then."),
+		unwritten: metric("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
+		cache:     metric("cache_bytes", "Memory for what was read, beside the kernel's page cache."),
+		takeovers: metric("takeovers_total", "Times that a new process took the mount over."),
+		takenOver: metric("last_takeover_timestamp_seconds", "When the previous process ended; absent if there was none."),
+		crashed:   metric("last_takeover_crashed", "1 if the previous process crashed, 0 if it was replaced on request.")}
 }
 
 // Describe lists all metrics.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.tally.Describe(ch)
-	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache} {
+	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache, m.takeovers, m.takenOver, m.crashed} {
 		ch <- d
 	}
 }
@@ -51,12 +58,27 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		w, c, _ := v.data.Memory()
 		unwritten, cache = unwritten+w, cache+c
 	}
+	takeover := m.takeover
 	m.mu.Unlock()
 	m.tally.Collect(&sum, ch)
+	m.collectTakeover(&takeover, ch)
 	for d, n := range map[*prometheus.Desc]float64{m.connected: connected, m.unwritten: float64(unwritten),
 		m.cache: float64(cache)} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, n)
 	}
+}
+
+func (m *Metrics) collectTakeover(why *handover.Reason, ch chan<- prometheus.Metric) {
+	ch <- prometheus.MustNewConstMetric(m.takeovers, prometheus.CounterValue, float64(why.Count))
+	if why.Count == 0 {
+		return
+	}
+	crashed := 0.0
+	if why.Crash {
+		crashed = 1
+	}
+	ch <- prometheus.MustNewConstMetric(m.takenOver, prometheus.GaugeValue, float64(why.At.UnixMilli())/1000)
+	ch <- prometheus.MustNewConstMetric(m.crashed, prometheus.GaugeValue, crashed)
 }
 
 func (m *Metrics) mounted(v *Volume) {
@@ -64,6 +86,9 @@ func (m *Metrics) mounted(v *Volume) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.mounts[v] = true
+		if why := v.session.Takeover(); why.Count > m.takeover.Count {
+			m.takeover = why
+		}
 	}
 }
 

@@ -48,7 +48,8 @@ func about(d time.Duration) string {
 	return fmt.Sprintf("%d days", d/(24*time.Hour))
 }
 
-// describeMount names a mount's write leases, its pending changes, and whether it needs an update.
+// describeMount names a mount's write leases, its pending changes, its last takeover, and whether
+// it needs an update.
 func describeMount(s *status.Mount) string {
 	var parts []string
 	if s.VolumeLease {
@@ -62,6 +63,12 @@ func describeMount(s *status.Mount) string {
 	if s.Oldest >= 1 {
 		parts = append(parts, fmt.Sprintf("%d batches of changes wait for the masters, the oldest for %.0f s",
 			s.Unsettled, s.Oldest))
+	}
+	if t := s.Takeover; t != nil {
+		parts = append(parts, fmt.Sprintf("process replaced at %s %s", t.At.Local().Format(time.DateTime), t.Cause()))
+		if t.Count > 1 {
+			parts = append(parts, fmt.Sprintf("%d takeovers in all", t.Count))
+		}
 	}
 	if s.Forgeable {
 		parts = append(parts, "an older lcfs: update it, as removed members can forge what it reads and writes")

@@ -21,7 +21,7 @@ func TestPlain(t *testing.T) {
 	}
 	const evil = `"a\u001b[2J\n\tb"`
 	var s statusReport
-	if err := json.Unmarshal([]byte(strings.ReplaceAll(`{"sessions": [{"mount": X, "host": X}],
+	if err := json.Unmarshal([]byte(strings.ReplaceAll(`{"sessions": [{"mount": X, "host": X, "takeover": {"why": X}}],
 		"chunkservers": [{"addr": X, "zone": X, "trouble": X}], "masters": [{"id": "m", "addr": X}],
 		"reasons": [{"what": X, "remedy": X}], "recopies": {"waits": [{"why": X}]}, "lost_found": [X]}`, "X", evil)),
 		&s); err != nil {
@@ -61,6 +61,11 @@ func TestStatusText(t *testing.T) {
 			{"mount": "/b", "host": "i", "state": "live", "forgeable": true}]}`,
 			"HEALTHY: no chunks yet\nmount  /a  live  h  \n" +
 				"mount  /b  live  i  an older lcfs: update it, as removed members can forge what it reads and writes\n"},
+		{`{"chunks": {"by_copies": [0, 0], "wanted_copies": 1}, "sessions": [{"mount": "/a", "host": "h", "state": "live",
+			"takeover": {"at": "` + time.Date(2026, 12, 21, 22, 11, 4, 0, time.Local).UTC().Format(time.RFC3339) + `",
+				"count": 3, "crash": true, "why": "killed"}}]}`,
+			"HEALTHY: no chunks yet\n" +
+				"mount  /a  live  h  process replaced at 2026-12-21 22:11:04 after a crash (killed), 3 takeovers in all\n"},
 	} {
 		var s statusReport
 		s.Health = "HEALTHY"

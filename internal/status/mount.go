@@ -23,6 +23,8 @@ type Mount struct {
 	// Forgeable marks a connected mount of an older release. A removed member can forge the data
 	// that such a mount reads and writes.
 	Forgeable bool `json:"forgeable"`
+	// Takeover is the last replacement of the mount's process; nil: the leader knows of none.
+	Takeover *Takeover `json:"takeover,omitempty"`
 	Certificate
 
 	Began int64 `json:"-"` // start of the session, in Unix nanoseconds
@@ -31,6 +33,29 @@ type Mount struct {
 
 // Place returns HOST:PATH.
 func (m *Mount) Place() string { return m.Host + ":" + m.MountPoint }
+
+// Takeover says when and why a new process took a mount over. The mount reports all fields, and
+// the masters cannot check them.
+type Takeover struct {
+	At    time.Time `json:"at"`    // by the mount's clock
+	Count uint32    `json:"count"` // of takeovers since the mount began
+	Crash bool      `json:"crash"` // nobody asked for this takeover
+	// RecentCrashes counts the crashes in the hour up to At. It is 0 from an hour after At on.
+	RecentCrashes uint32 `json:"recent_crashes"`
+	Why           string `json:"why"`
+}
+
+// Cause completes "the process was replaced", as in "after a crash (killed by SIGKILL)".
+func (t *Takeover) Cause() string {
+	cause := "on request"
+	if t.Crash {
+		cause = "after a crash"
+	}
+	if t.Why != "" {
+		cause += " (" + t.Why + ")"
+	}
+	return cause
+}
 
 // Tally counts the work of programs in one mount since the leader's term began.
 type Tally struct {

@@ -149,6 +149,8 @@ type Session struct {
 		at      int64
 		changes uint32
 	}
+
+	takeoverOf lcfs.SessionID // the session that reports Config.Takeover
 }
 
 // Open starts a session and waits for the first welcome, or until ctx ends. The error says why no

@@ -6,9 +6,12 @@ import (
 	"time"
 
 	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // TestTakeover: each leader learns of a takeover at once, even if the text is long and not UTF-8.
+// A later session does not report the takeover again.
 func TestTakeover(t *testing.T) {
 	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
 		cfg.Takeover = handover.Reason{At: time.Now(), Count: 3, Crash: true, Crashes: 2,
@@ -23,6 +26,11 @@ func TestTakeover(t *testing.T) {
 			}
 			p.hangUp()
 			p, _ = m.greet(false)
+		}
+		p.say(&wire.Down{Kind: uint32(lcfs.Fenced), Error: "too late"})
+		p, _ = m.greet(false)
+		if k := p.next().GetKeepAlive(); k == nil || k.Takeover != nil {
+			t.Errorf("the next session begins with %v", k)
 		}
 		go p.serve()
 		s.abandon()

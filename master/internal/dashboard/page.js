@@ -123,10 +123,13 @@ function master(m, led) {
     el("div.soft", place(m)), m.disk_size > 0 && el("div.soft", `${bytes(m.disk_free)} free`), duplicate(m));
 }
 
+const takeover = t => el(t.recent_crashes > 0 ? "div.warn" : "div.soft", "process replaced ", time(t.at),
+  t.crash ? " after a crash" : " on request", t.why && ` (${t.why})`);
+
 function mount(m) {
   const state = { live: "", late: "silent", lost: "not connected" }[m.state] ?? m.state;
   return el("li", el("div.top", el("span", m.host), el("span.warn", state)), el("div.soft", m.mount),
-    m.waits > 0 && el("div.warn", `changes have waited for the masters for ${m.waits} s`));
+    m.waits > 0 && el("div.warn", `changes have waited for the masters for ${m.waits} s`), m.takeover && takeover(m.takeover));
 }
 
 function facts(s, mounts) {
@@ -165,8 +168,8 @@ function draw(now) {
   show("masters", [led, s.masters.sort(byName)], () => s.masters.map(m => master(m, led)));
   show("chunkservers", [led, s.chunkservers], () => s.chunkservers.map(c => chunkserver(c, led)));
   $("used-by").hidden = !led;
-  const mounts = s.sessions.map(({ host, mount, state, oldest_unsettled_s: waits }) =>
-    ({ host, mount, state, waits: Math.floor(waits) }));
+  const mounts = s.sessions.map(({ host, mount, state, takeover, oldest_unsettled_s: waits }) =>
+    ({ host, mount, state, takeover, waits: Math.floor(waits) }));
   const more = now.mounts - mounts.length;
   show("mounts", [mounts, more], () => [...list(mounts, mount),
     more > 0 && el("li.soft", `and ${number(more)} more: see 'lcfs status'`)]);

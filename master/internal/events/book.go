@@ -33,6 +33,8 @@ type fact struct {
 	value string
 	event state.Event   // for a change to this level; no event if the text is empty
 	after time.Duration // the level must last so long first
+	// incident makes the value an event even in the first round, which is otherwise silent.
+	incident bool
 }
 
 func level(value string) string {
@@ -42,7 +44,7 @@ func level(value string) string {
 
 // ofMachines has the topics that all machines with mounts share. The topic of one machine has the
 // machine's name appended.
-var ofMachines = map[string]bool{"mount ": true, "undone ": true}
+var ofMachines = map[string]bool{"mount ": true, "takeover ": true, "undone ": true}
 
 // topic returns the name under which the rate limit counts an event.
 func topic(e *state.Event) string {
@@ -124,7 +126,7 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		switch known := b.known[f.subject]; {
 		case known == f.value:
 			continue
-		case first || f.event.Text == "" || level(known) == level(f.value):
+		case first && !f.incident || f.event.Text == "" || level(known) == level(f.value):
 			news.event = state.Event{}
 			out = append(out, news)
 		default:

@@ -327,6 +327,42 @@ func TestUndone(t *testing.T) {
 	expect(t, leader.see(s, time.Second), "a:/mnt had to undo 5 changes: what they were is in lost+found")
 }
 
+// TestTakeovers: a takeover is one event under all leaders, even in the first round. A process that
+// is killed every few seconds floods nothing, even if its master restarts with it.
+func TestTakeovers(t *testing.T) {
+	l := &log{told: map[string]string{}}
+	s := cluster(status.Alive)
+	s.Mounts = []status.Mount{mount(lcfs.NewSessionID(), "a:/mnt")}
+	m := &s.Mounts[0]
+	first := &status.Takeover{At: noon, Count: 1, Why: "version 1 to 2"}
+	m.Takeover = first
+	expect(t, l.lead(noon).see(s, 0), "events are kept from now on",
+		"the process of a:/mnt was replaced on request (version 1 to 2): takeover 1")
+	leader := l.lead(noon)
+	for _, m.Takeover = range []*status.Takeover{nil, first} { // a new leader hears from the mount late
+		expect(t, leader.see(s, time.Second))
+	}
+
+	before := len(l.events)
+	for n := range uint32(200) {
+		m.Takeover = &status.Takeover{At: leader.now, Count: n + 2, Crash: true, Why: "killed by SIGKILL"}
+		leader = l.lead(leader.now)
+		leader.see(s, 3*time.Second)
+	}
+	if n := len(l.events) - before; n != int(ofOne.atOnce)-1 {
+		t.Errorf("200 crashes in ten minutes are %d events", n)
+	}
+	expect(t, leader.see(s, ofOne.every),
+		"the process of a:/mnt was replaced after a crash (killed by SIGKILL): takeover 201")
+
+	subject := "takeover " + m.ID
+	s.Mounts = nil
+	expect(t, leader.see(s, time.Second), "a:/mnt was unmounted")
+	if l.told[subject] != "" {
+		t.Error("the takeover outlasts its session")
+	}
+}
+
 // TestMounts: people learn why a mount has gone, if the masters ended it.
 func TestMounts(t *testing.T) {
 	_, leader := begin()

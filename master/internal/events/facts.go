@@ -75,6 +75,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	}
 	if !f.sameMounts {
 		f.mounts()
+		f.takeovers()
 	}
 	f.undone()
 	f.snapshots()
@@ -220,6 +221,31 @@ func (f *facts) mounts() {
 		}
 	}
 	f.list = append(f.list, came...)
+}
+
+// takeovers adds the last takeover of each mount. The value stays as long as the session, also
+// while a new leader has not heard from the mount yet.
+func (f *facts) takeovers() {
+	there := map[string]bool{}
+	for i := range f.Mounts {
+		m := &f.Mounts[i]
+		subject, t := "takeover "+m.ID, m.Takeover
+		if there[subject] = true; t == nil {
+			continue
+		}
+		kind := "takeover-planned"
+		if t.Crash {
+			kind = "takeover-crash"
+		}
+		f.list = append(f.list, fact{subject: subject, value: fmt.Sprint(t.Count, t.At.UnixNano()), incident: true,
+			event: event(kind, "", m.Place(), "the process of %s was replaced %s: takeover %d", m.Place(), t.Cause(),
+				t.Count)})
+	}
+	for _, subject := range f.subjects("takeover") {
+		if !there[subject] {
+			f.list = append(f.list, fact{subject: subject})
+		}
+	}
 }
 
 // undone adds the changes that mounts had to undo. A mount keeps reporting them, even in later

@@ -31,6 +31,8 @@ func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	}
 	t.all.cfg.Ports.ReportUnreached(t.sid, t.place, k.Unreached)
 	k.Unreached = nil
+	t.recordTakeover(k.Takeover, k.Now)
+	k.Takeover = nil
 	t.tellUndone(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())

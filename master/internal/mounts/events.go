@@ -2,6 +2,8 @@ package mounts
 
 import (
 	"maps"
+	"strings"
+	"time"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/state"
@@ -38,4 +40,25 @@ func (t *mountStream) tellUndone(k *wire.KeepAlive) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	keep(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+}
+
+// recordTakeover stores the takeover that a mount reports in every keep-alive. The mount's clock
+// read now when it sent the report.
+func (t *mountStream) recordTakeover(report *wire.Takeover, now int64) {
+	if report == nil {
+		return
+	}
+	takeover := status.Takeover{At: time.Unix(0, report.At).UTC(), Count: report.Count, Crash: report.Crash,
+		Why: strings.Clone(state.Text(report.Text))} // the copy lets go of a long text
+	if time.Unix(0, now).Sub(takeover.At) < time.Hour {
+		takeover.RecentCrashes = report.Crashes
+	}
+	all := t.all
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	// an older stream may be that of the previous process
+	if known := all.takeovers[t.sid]; all.byID[t.sid] == t && (known == nil || *known != takeover) {
+		all.takeovers[t.sid] = &takeover
+		all.changes.Add(1)
+	}
 }

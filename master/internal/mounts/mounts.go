@@ -103,7 +103,9 @@ type Mounts struct {
 	byID    map[lcfs.SessionID]*mountStream
 	tallies tallies
 	events  status.MountEvents
-	gate    chan struct{} // closed and replaced when waiting requests should try again
+	// the last takeover of each session that has reported one; a value never changes
+	takeovers map[lcfs.SessionID]*status.Takeover
+	gate      chan struct{} // closed and replaced when waiting requests should try again
 }
 
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
@@ -111,8 +113,8 @@ func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
 		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
-		recalls: map[locks.File]lockRecall{},
-		gate:    make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
+		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -148,7 +150,8 @@ func (all *Mounts) connected() []*mountStream {
 	return slices.Collect(maps.Values(all.byID))
 }
 
-// Changes returns a counter that grows whenever a session begins, ends or gets a new stream.
+// Changes returns a counter that grows whenever a session begins, ends, gets a new stream or
+// reports a takeover.
 func (all *Mounts) Changes() uint64 { return all.changes.Load() }
 
 // TellMasters sends all mounts the addresses of the masters.
@@ -225,6 +228,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	t := all.byID[sid]
 	delete(all.byID, sid)
 	delete(all.tallies.of, sid)
+	delete(all.takeovers, sid)
 	all.mu.Unlock()
 	if t != nil {
 		t.tellEnded()

@@ -15,6 +15,7 @@ import (
 const (
 	littleSpace = 10 << 30  // or a twentieth of a master's disk: the operator gets a hint
 	leastSpace  = 256 << 20 // the cluster is degraded
+	manyCrashes = 2         // of a mount's process within an hour: the operator gets a hint
 )
 
 // diagnosis has all facts from which the health of a cluster follows.
@@ -30,7 +31,8 @@ type diagnosis struct {
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
-		d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(), d.checkCertificates())
+		d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(), d.checkCertificates(),
+		d.checkCrashes())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -293,4 +295,28 @@ func (d *diagnosis) checkCertificates() (out []status.Reason) {
 			Remedy: "run 'lcfs authority replace' again if it has ended: it goes on"})
 	}
 	return out
+}
+
+// checkCrashes names the mount whose process has crashed most often lately. The finding is only a
+// hint: programs go on working, and a mount's own report must not change the cluster's health.
+func (d *diagnosis) checkCrashes() []status.Reason {
+	var worst *status.Mount
+	crashing := uint64(0)
+	for i := range d.Mounts {
+		if m := &d.Mounts[i]; m.Takeover != nil && m.Takeover.RecentCrashes >= manyCrashes {
+			if crashing++; worst == nil || m.Takeover.RecentCrashes > worst.Takeover.RecentCrashes {
+				worst = m
+			}
+		}
+	}
+	if worst == nil {
+		return nil
+	}
+	what := fmt.Sprintf("the process of %s has crashed %d times within an hour", worst.Place(),
+		worst.Takeover.RecentCrashes)
+	if crashing > 1 {
+		what += fmt.Sprintf(", the most of %d mounts that crash repeatedly", crashing)
+	}
+	return []status.Reason{{Health: status.Healthy, What: what,
+		Remedy: "see the mount's log, and whether its machine is short of memory"}}
 }
