@@ -5,6 +5,7 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/session"
+	"lcfs/internal/handover"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -29,6 +30,7 @@ type chunks struct {
 	vid   lcfs.VolumeID
 	ring  *keys.Ring
 	suite uint8
+	open  *openChunks
 }
 
 // Open opens a chunk for this session. The chunk's header names the key that seals its blocks, so
@@ -46,6 +48,7 @@ func (c chunks) Open(ctx context.Context, avoid []string, compact bool) (*wire.C
 	}
 	got, err := seal.ParseHeader(rows[0].GetHeader())
 	want.Chunk = lcfs.ChunkID(rows[0].GetId())
+	c.open.add(want.Chunk, c.open.shared.Put(handover.OpenChunk, nil, uint64(want.Chunk)))
 	if err == nil && got != want {
 		err = lcfs.Errorf("open chunk", lcfs.Corrupt, "the master has made another chunk than it was asked for")
 	}
@@ -54,6 +57,7 @@ func (c chunks) Open(ctx context.Context, avoid []string, compact bool) (*wire.C
 
 // CloseChunk closes a chunk at its committed length.
 func (c chunks) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error {
+	defer c.open.remove(id)
 	_, err := c.s.Do(ctx, &wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{
 		Chunk: uint64(id), Suspects: suspects}}})
 	if lcfs.KindOf(err) == lcfs.ChunkClosed {

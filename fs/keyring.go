@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 )
@@ -18,13 +19,15 @@ type currentKeyring struct {
 	id       *keys.Identity // unlocks the keyring
 	lastSeen string         // file for the last keyring that this machine has seen; "" = none
 	log      *slog.Logger
+	memory   *handover.Memory
 	keyring  atomic.Pointer[keys.Keyring] // nil until unlock has succeeded
 	ring     *keys.Ring                   // always holds the keys of keyring
 	rekeyed  chan struct{}                // signals that keyring was replaced
 
-	renewing sync.Mutex // held while the keyring is replaced; guards the fields below
-	shown    []byte     // the last keyring that the masters sent
-	newKey   func()     // called when data has to be sealed with another key
+	renewing sync.Mutex      // held while the keyring is replaced; guards the fields below
+	shown    []byte          // the last keyring that the masters sent
+	newKey   func()          // called when data has to be sealed with another key
+	record   handover.Record // of keyring, for the next process
 
 	keeping sync.WaitGroup // goroutines that write a keyring to lastSeen
 }
@@ -61,6 +64,7 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 		c.log.Error("the new keyring is not taken", "err", err)
 		return
 	}
+	c.record.Replace(c.memory.Put(handover.Keyring, b))
 	before := c.ring.Write(0)
 	c.ring.Renew(ring)
 	c.keyring.Store(k)
@@ -82,10 +86,34 @@ func (c *currentKeyring) unlock(join func(*keys.Keyring, *keys.Ring) (newKey fun
 	if err != nil {
 		return err
 	}
+	c.record = c.memory.Put(handover.Keyring, c.shown)
+	c.use(k, ring, join)
+	return nil
+}
+
+// inheritKeyring is like unlock, with the keyring that the previous process trusted. Another mount
+// may have seen a newer one since; the masters send that with their welcome.
+func (c *currentKeyring) inheritKeyring(join func(*keys.Keyring, *keys.Ring) (newKey func())) error {
+	c.record = c.memory.Latest(handover.Keyring)
+	c.shown = bytes.Clone(c.record.Body())
+	k, err := keys.ParseKeyring(c.shown)
+	if err == nil {
+		err = k.Verify(c.id.Volume, 0, 0)
+	}
+	if err != nil {
+		return err
+	}
+	ring, err := k.Unlock(c.id)
+	if err == nil {
+		c.use(k, ring, join)
+	}
+	return err
+}
+
+func (c *currentKeyring) use(k *keys.Keyring, ring *keys.Ring, join func(*keys.Keyring, *keys.Ring) (newKey func())) {
 	c.ring = ring
 	c.keyring.Store(k)
 	c.newKey = join(k, ring)
-	return nil
 }
 
 // open checks a keyring and unlocks it.

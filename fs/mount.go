@@ -34,19 +34,23 @@ func (v *Volume) Mount(dir string, others, debug bool) (*Mount, error) {
 
 // MountWith mounts the volume at dir, which must be an empty or ordinary directory.
 func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
-	options := slices.Clone(o.Kernel)
-	if v.cfg.ReadOnly {
-		options = append(options, "ro")
-	}
-	srv, err := fusefs.Mount(v.ops, snapshotfs.NewTree(v.past, v.ops), dir, fusefs.Config{
-		Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options, Debug: o.Debug,
-		Tally: &v.tally, Log: v.cfg.Log, CutOff: func() bool { return v.session.Trust() < -cutOffAfter }})
+	srv, err := fusefs.Mount(v.ops, snapshotfs.NewTree(v.past, v.ops, v.shared), dir, v.kernelConfig(o))
 	if err != nil {
 		return nil, err
 	}
 	v.kernel.Store(srv)
 	v.cfg.Metrics.mounted(v)
 	return &Mount{srv}, nil
+}
+
+func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
+	options := slices.Clone(o.Kernel)
+	if v.cfg.ReadOnly {
+		options = append(options, "ro")
+	}
+	return fusefs.Config{Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options,
+		Debug: o.Debug, Tally: &v.tally, CutOff: func() bool { return v.session.Trust() < -cutOffAfter },
+		Log: v.cfg.Log, Holder: v.cfg.Holder, Shared: v.shared, Fault: v.cfg.Fault}
 }
 
 // KernelOption reports whether the kernel itself implements an option of mount(8).

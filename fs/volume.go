@@ -57,8 +57,8 @@ type Config struct {
 	// directory for the times at which tar has read snapshots on this machine. An incremental tar
 	// needs them to find all changes after the volume was opened again. "" = none
 	TarRuns string
-	// Holder lets the mount outlive this process; see Resume. nil = the mount ends with the process.
-	// Mount such a volume only once. Close drops all files that the Holder keeps.
+	// Holder lets the mount outlive this process; see Resume. nil = the mount ends with the
+	// process. Mount such a volume only once. Close drops all files that the Holder keeps.
 	Holder  handover.Holder
 	Metrics *Metrics // counts this mount's operations; nil = none
 	Log     *slog.Logger
@@ -70,6 +70,7 @@ type Volume struct {
 	currentKeyring
 	inspector
 	cfg     Config
+	shared  *handover.Memory // nil without Config.Holder
 	session *session.Session
 	servers *client.Data
 	prober  *reach.Prober
@@ -111,8 +112,12 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
 		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "the creation of the volume has not finished")
 	}
-	v, err := connect(ctx, cfg)
+	shared, err := share(cfg.Holder)
 	if err != nil {
+		return nil, err
+	}
+	v := newVolume(cfg, shared)
+	if err := v.connect(ctx); err != nil {
 		return nil, err
 	}
 	if err = v.unlock(v.join); err == nil {
@@ -124,24 +129,46 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	return v, nil
 }
 
-// connect starts a session and nothing else.
+// connect starts a session that ends with this process, and nothing else.
 func connect(ctx context.Context, cfg Config) (*Volume, error) {
-	v := &Volume{cfg: cfg, stop: func() {}, currentKeyring: currentKeyring{
-		id: cfg.Keys, lastSeen: cfg.LastKeyring, log: cfg.Log, rekeyed: make(chan struct{}, 1)}}
-	if cfg.LookFor > 0 {
-		look, cancel := context.WithTimeout(ctx, cfg.LookFor)
-		defer cancel()
-		ctx = look
-	}
+	cfg.Holder = nil
+	v := newVolume(cfg, nil)
+	return v, v.connect(ctx)
+}
+
+func newVolume(cfg Config, shared *handover.Memory) *Volume {
+	v := &Volume{cfg: cfg, shared: shared, stop: func() {}, currentKeyring: currentKeyring{
+		id: cfg.Keys, lastSeen: cfg.LastKeyring, log: cfg.Log, memory: shared, rekeyed: make(chan struct{}, 1)}}
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
 		DialFailed: v.prober.Doubt})
-	s, err := session.Open(ctx, session.Config{Masters: cfg.Masters, Mount: cfg.Name, Host: cfg.Host,
+	return v
+}
+
+// connect starts a new session. After an error, v has ended.
+func (v *Volume) connect(ctx context.Context) (err error) {
+	if v.cfg.LookFor > 0 {
+		look, cancel := context.WithTimeout(ctx, v.cfg.LookFor)
+		defer cancel()
+		ctx = look
+	}
+	if v.session, err = session.Open(ctx, v.sessionConfig()); err != nil {
+		v.prober.Close()
+		v.servers.Close()
+		v.unshare()
+		return errors.Join(v.why(), err)
+	}
+	return nil
+}
+
+func (v *Volume) sessionConfig() session.Config {
+	cfg := v.cfg
+	return session.Config{Masters: cfg.Masters, Mount: cfg.Name, Host: cfg.Host,
 		ReadOnly: cfg.ReadOnly, Events: sessionEvents{v}, Log: cfg.Log, Clock: cfg.Clock, LockDir: cfg.Remains,
 		Claim: func(sid lcfs.SessionID) (member, proof []byte) {
 			return cfg.Keys.Sign(keys.Claim{CID: cfg.Identity.CID, Session: sid, Machine: cfg.Identity.ID})
 		},
-		Flush: v.flush, Prober: v.prober, Tally: &v.tally, Fault: cfg.Fault,
+		Flush: v.flush, Prober: v.prober, Tally: &v.tally, Holder: cfg.Holder, Shared: v.shared, Fault: cfg.Fault,
 		RecallLocks: func(file locks.File) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -149,14 +176,7 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 				v.ops.RecallLocks(file)
 			}
 		},
-		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)})
-	if err != nil {
-		v.prober.Close()
-		v.servers.Close()
-		return nil, errors.Join(v.why(), err)
-	}
-	v.session = s
-	return v, nil
+		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)}
 }
 
 // join creates the parts of an unlocked volume; start runs them. It returns the function to call
@@ -165,14 +185,15 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	for _, s := range k.Slots() { // the masters would refuse the changes of a read-only member
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
-	lost := losses.New()
+	lost := losses.Shared(v.shared)
 	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: uint32(os.Getuid()),
 		GID: uint32(os.Getgid()), Told: v.session.Undid, Log: v.cfg.Log})
 	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
-		Keep: v.keeper, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
+		Keep: v.keeper, Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
-	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite}
+	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
+		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
 	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,
 		Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
@@ -185,17 +206,19 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			Fault: v.cfg.Fault,
 		},
 		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.keeper.Lost, Log: v.cfg.Log, Now: v.session.Now,
+		Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.past.Join(v.data)
 	v.keeper.Join(v.names, v.data)
 	v.ops = ops.New(v.names, v.data, v.session, written, fragmented, lost, v.cfg.Log)
+	ops.ShareLocks(v.ops, v.shared)
 	v.inspector = inspector{ops: v.ops, names: v.names, past: v.past, chunks: v.chunks, servers: v.servers,
 		keys: ring.Keys, params: p}
 	return v.data.Rekeyed
 }
 
-// start runs the parts and checks that there is a root directory.
-func (v *Volume) start(ctx context.Context) error {
+// run starts the goroutines of the parts.
+func (v *Volume) run() {
 	run, cancel := context.WithCancel(context.Background())
 	v.stop = cancel
 	v.running.Go(func() { _ = v.names.Run(run) })
@@ -209,6 +232,15 @@ func (v *Volume) start(ctx context.Context) error {
 	}
 	v.mu.Unlock()
 	v.running.Go(func() { v.renewOn(run) })
+	if v.shared != nil {
+		v.running.Go(func() { v.chunks.closeInherited(run) })
+		v.running.Go(func() { v.watchShared(run) })
+	}
+}
+
+// start runs the parts and checks that there is a root directory.
+func (v *Volume) start(ctx context.Context) error {
+	v.run()
 	_, err := v.ops.GetAttr(ctx, lcfs.RootIno)
 	if lcfs.KindOf(err) == lcfs.Stale {
 		return lcfs.Errorf("open volume", lcfs.NotFound, "the volume has no root directory")
@@ -309,6 +341,7 @@ func (v *Volume) end(ctx context.Context) error {
 	}
 	v.prober.Close()
 	v.servers.Close()
+	v.unshare()
 	return err
 }
 

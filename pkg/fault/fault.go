@@ -125,9 +125,9 @@ func (s *Set) arm(point string, hit int, do func() error) {
 	s.points[point] = append(s.points[point], armed{hit, do})
 }
 
-// Parse reads "point=fail@3,other=kill@1": comma-separated points, each with fail or kill and the
-// hit at which it fires. Without "@N" a point fires at every hit. An absolute path is passed to
-// Watch. An empty text gives a nil Set.
+// Parse reads "point=fail@3,other=kill@1": comma-separated points, each with fail, kill or panic,
+// and the hit at which it fires. Without "@N" a point fires at every hit. An absolute path is
+// passed to Watch. An empty text gives a nil Set.
 func Parse(text string) (*Set, error) {
 	if strings.TrimSpace(text) == "" {
 		return nil, nil
@@ -152,8 +152,10 @@ func Parse(text string) (*Set, error) {
 			s.Fail(point, hit, nil)
 		case ok && point != "" && action == "kill":
 			s.Kill(point, hit)
+		case ok && point != "" && action == "panic":
+			s.arm(point, hit, func() error { panic(ErrInjected) })
 		default:
-			return nil, fmt.Errorf("fault %q: want point=fail@N or point=kill@N", item)
+			return nil, fmt.Errorf("fault %q: want point=fail@N, point=kill@N or point=panic@N", item)
 		}
 	}
 	return s, nil

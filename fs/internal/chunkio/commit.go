@@ -168,8 +168,7 @@ func (b *batch) cuts(blockSize int) []FileUpdate {
 		if !ok || j.Append || cuts[i].Append || j.Instead != nil || cuts[i].Instead != nil {
 			at[j.Ino] = len(cuts)
 			cuts = append(cuts, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
-				Session: j.session,
-				Append:  j.Append, Instead: j.Instead})
+				Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead})
 			continue
 		}
 		cut := &cuts[i]

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
@@ -24,6 +25,7 @@ type FileUpdate struct {
 	// Append moves the extents, which begin at offset 0, to the end that the file has at the
 	// commit. Size is then their length.
 	Append bool
+	Note   *handover.Note // of the request that appends, or nil
 	// Instead is set if the bytes were only sealed again. It lists the old extents, or the parts of
 	// them that the update covers. The update takes effect only if the file still has exactly these
 	// extents there, and is skipped otherwise. It changes neither size nor times.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -37,10 +38,11 @@ type Job struct {
 	FID     lcfs.FID
 	Runs    []Run // ascending, disjoint, at least one and at most 1,000
 	Mtime   int64
-	Append  bool          // as in FileUpdate
-	Instead []meta.Extent // as in FileUpdate
-	Own     bool          // large or part of something large: goes into a chunk of the file's own
-	Later   bool          // more jobs follow: the commit may wait for them, or for Hurry
+	Append  bool           // as in FileUpdate
+	Note    *handover.Note // as in FileUpdate
+	Instead []meta.Extent  // as in FileUpdate
+	Own     bool           // large or part of something large: goes into a chunk of the file's own
+	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
 	// Wait says that a caller waits for the job. If the job is small, the commit carries its bytes
 	// as redo, and the replicas sync afterwards.
 	Wait   bool

@@ -7,6 +7,8 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/losses"
+	"lcfs/internal/handover"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -40,4 +42,6 @@ type Config struct {
 	Losses *losses.Log  // records failed writes; nil = a private log
 	Log    *slog.Logger // nil = none
 	Now    func() time.Time
+	Shared *handover.Memory // holds the uncommitted bytes, for the next process; nil = none
+	Fault  *fault.Set       // point: filedata.copied
 }

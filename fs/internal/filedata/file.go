@@ -4,11 +4,13 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
 )
 
 const (
+	minBuffer    = 512       // bytes that even the smallest buffer counts for
 	maxBuffer    = 1 << 20   // size limit of one buffer of dirty data
 	streamBuffer = 128 << 10 // small sequential writes get buffers that grow up to this size
 )
@@ -33,6 +35,7 @@ type file struct {
 	large bool // the file fills chunks of its own
 	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
+	record handover.Record // see inherit.go
 }
 
 // piece is the position of a range's bytes in a buffer. Each byte of a buffer belongs to one piece
@@ -49,6 +52,9 @@ type buffer struct {
 	b    []byte // all bytes written so far, live or not
 	size int    // the length to which b may grow
 	live int64  // bytes that belong to pieces
+
+	record handover.Record // whose body b is; see inherit.go
+	cuts   []handover.Record
 }
 
 func bytesOf(it ranges.Item[piece]) []byte {
@@ -73,6 +79,7 @@ func (f *file) write(off int64, p []byte) (took int64) {
 	for _, g := range f.dirty.Gaps(r) {
 		took += f.add(g.Off, p[g.Off-off:g.End()-off])
 	}
+	_ = f.d.cfg.Fault.At("filedata.copied")
 	return took
 }
 
@@ -83,21 +90,19 @@ func (f *file) add(off int64, p []byte) (took int64) {
 		want := min(len(p), maxBuffer)
 		if before := f.dirty.Before(off); before != nil {
 			b := before.Value.buf
-			if room := b.size - len(b.b); room > 0 && before.Value.off+int(before.Len) == len(b.b) {
-				n := min(room, len(p))
-				b.b = append(b.b, p[:n]...)
-				b.live += int64(n)
+			if n := min(b.size-len(b.b), len(p)); n > 0 && before.Value.off+int(before.Len) == len(b.b) &&
+				f.isLatest(b, lcfs.Range{Off: off, Len: int64(n)}) {
+				b.append(p[:n])
 				before.Len += int64(n)
 				off, p = off+int64(n), p[n:]
 				continue
 			}
 			want = max(want, int(min(2*before.Len, streamBuffer)))
 		}
-		b := &buffer{b: f.d.pool.Get(want)[:0], size: want}
+		b := f.newBuffer(off, want)
 		n := min(want, len(p))
 		took += int64(cap(b.b))
-		b.b = append(b.b, p[:n]...)
-		b.live = int64(n)
+		b.append(p[:n])
 		f.dirty.Put(lcfs.Range{Off: off, Len: int64(n)}, piece{buf: b})
 		off, p = off+int64(n), p[n:]
 	}
@@ -112,8 +117,9 @@ func (f *file) release(gone []ranges.Item[piece]) (freed int64) {
 		b.live -= it.Len
 		if b.live == 0 {
 			freed += int64(cap(b.b))
-			f.d.pool.Put(b.b)
-			b.b = nil
+			f.d.free(b)
+		} else {
+			b.cut(f.d.cfg.Shared, it.Range)
 		}
 	}
 	return freed

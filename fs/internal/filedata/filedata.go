@@ -167,6 +167,7 @@ func (d *Data) put(f *file) {
 	f.pins--
 	if f.pins == 0 && f.clean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
+		f.record.Drop()
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
 )
@@ -75,6 +76,9 @@ func (d *Data) Lose(err error) {
 			f.lose(err)
 		} else {
 			f.keep(err)
+		}
+		for _, it := range f.flushing.All() { // the next process must not commit them in a later session
+			it.Value.buf.record.Hide()
 		}
 		f.mu.Unlock()
 	}
@@ -168,7 +172,7 @@ func (d *Data) Told(ino lcfs.Ino) (told bool) {
 }
 
 // Dated records that the file's inode record has a newer modification time than all writes so far.
-func (d *Data) Dated(ino lcfs.Ino) { change(d, ino, func(f *file) { f.mtime = 0 }) }
+func (d *Data) Dated(ino lcfs.Ino) { change(d, ino, func(f *file) { f.setMtime(0) }) }
 
 // change calls do with the file locked, if d has any state for the file.
 func change(d *Data, ino lcfs.Ino, do func(f *file)) {
@@ -244,7 +248,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 	d.mem.add(int64(cap(b)))
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{
-		Ino: ino, FID: fid, Mtime: mtime, Append: true, Wait: true, Attend: true,
+		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
 		Runs: []chunkio.Run{{Parts: [][]byte{b}}},
 		Done: func(err error) {
 			d.mem.add(-int64(cap(b)))

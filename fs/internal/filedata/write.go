@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -17,6 +18,17 @@ const maxRuns = 1000
 // Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
 // nanoseconds since 1970. Write blocks while there is too much dirty data.
 func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
+	return d.write(ctx, ino, fid, off, p, mtime, nil)
+}
+
+// WriteAtEnd is like Write, for an append to a file that ends at off. It marks the handover.Note of
+// ctx as made, so that the next process does not append again.
+func (d *Data) WriteAtEnd(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
+	return d.write(ctx, ino, fid, off, p, mtime, handover.NoteOf(ctx))
+}
+
+func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64,
+	note *handover.Note) error {
 	if len(p) == 0 {
 		return nil
 	}
@@ -30,8 +42,8 @@ func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	defer d.put(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.fid, f.mtime = fid, max(f.mtime, mtime)
-	waiting := d.mem.add(f.write(off, p))
+	f.wrote(fid, mtime)
+	waiting := d.mem.add(f.writeOnce(note, off, p))
 	f.stream(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.limit/2 {
 		d.pressure()

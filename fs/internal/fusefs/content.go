@@ -6,7 +6,6 @@ import (
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
@@ -84,7 +83,7 @@ func (h *handles) refresh(r *request, a *ops.Attr) {
 		if old {
 			r.conn.invalidate(a.Ino, 0)
 		}
-		if now.size > before.size {
+		if now.size > before.size && before.read != unknown {
 			h.leavePages(r, a.Ino)
 			r.conn.extend(a.Ino, now.size)
 		}
@@ -156,6 +155,5 @@ func (c *conn) extend(ino lcfs.Ino, size int64) {
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_STORE_CACHE},
 		fuse.NotifyStoreOut{Nodeid: uint64(ino), Offset: uint64(size - 1), Size: 1}}
 	out.OutHeader.Length = uint32(unsafe.Sizeof(out)) + out.Size
-	parts := [2]unix.Iovec{{Base: (*byte)(unsafe.Pointer(&out)), Len: uint64(unsafe.Sizeof(out))}, {Len: 1}}
-	_, _, _ = unix.Syscall(unix.SYS_WRITEV, uintptr(c.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))
+	c.notifyPages(bytesOf(&out), int(out.Size))
 }

@@ -14,7 +14,7 @@ import (
 // TestRefresh: the kernel drops its pages of a file before it hears of what another mount has made
 // of it, and keeps them if this mount alone changes the file.
 func TestRefresh(t *testing.T) {
-	h := newHandles("")
+	h := newHandles("", nil)
 	begin, notified := playKernel(t)
 	file := func(read uint64, size, mtime int64) *ops.Attr {
 		return &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size, Mtime: mtime}, Read: read}
@@ -23,7 +23,7 @@ func TestRefresh(t *testing.T) {
 	if _, ok := notified(); ok {
 		t.Error("the kernel has no pages of a file that was never open")
 	}
-	h.add(ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	for _, c := range []struct {
 		what string
 		is   *ops.Attr
@@ -47,11 +47,11 @@ func TestRefresh(t *testing.T) {
 
 // TestForgetClosed: what the kernel keeps of many closed files is forgotten, but not of open ones.
 func TestForgetClosed(t *testing.T) {
-	h := newHandles("")
+	h := newHandles("", nil)
 	var out fuse.OpenOut
-	h.add(ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
+	h.add(0, ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
 	for ino := range lcfs.Ino(maxContent + 10) {
-		h.add(ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
+		h.add(0, ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
 		h.remove(out.Fh)
 	}
 	if n := len(h.content); n > maxContent+1 || h.content[1] == nil {

@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/handover"
 	"lcfs/pkg/meta"
 )
 
@@ -26,7 +27,8 @@ type dirHandle struct {
 	mu   sync.Mutex
 	read metadata.DirCursor // the page read last; for a small directory, all names as of the first read
 
-	keeps bool // the kernel caches the names; guarded by handles.mu
+	keeps  bool // the kernel caches the names; guarded by handles.mu
+	record handover.Record
 }
 
 // opendir may let the kernel cache the names wherever it may cache attributes. The kernel uses the
@@ -34,7 +36,7 @@ type dirHandle struct {
 // attributes have expired. The mtime can be set back, though: see dropOld.
 func (d *dirs) opendir(r *request) error {
 	out := result[fuse.OpenOut](r)
-	out.Fh, out.OpenFlags = d.handles.addDir(d.vol.OpenDir(r.ino()), d.vol.Listing(r.ino()))
+	out.Fh, out.OpenFlags = d.handles.addDir(r.unique, d.vol.OpenDir(r.ino()), d.vol.Listing(r.ino()))
 	return nil
 }
 
@@ -44,13 +46,14 @@ func (d *dirs) dropOld(r *request, a *ops.Attr) {
 	if !a.IsDir() {
 		d.handles.refresh(r, a)
 	} else if d.handles.stale(a.Ino, d.vol.Listing) {
-		r.conn.invalidate(a.Ino, 0)
+		r.conn.invalidateNames(a.Ino)
 	}
 }
 
 func (d *dirs) releasedir(r *request) error {
-	d.handles.removeDir(args[fuse.ReleaseIn](r).Fh)
-	d.vol.CloseDir(r.ino())
+	if d.handles.removeDir(args[fuse.ReleaseIn](r).Fh) {
+		d.vol.CloseDir(r.ino())
+	}
 	return nil
 }
 

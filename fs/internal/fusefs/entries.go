@@ -21,6 +21,9 @@ func (r *request) caller(umask uint32) ops.Caller {
 
 func (fs *filesystem) lookup(r *request) error {
 	name := name[fuse.InHeader](r)
+	if fs.fault != nil {
+		_ = fs.fault.At("fuse.name." + name)
+	}
 	if name == "." || name == ".." {
 		return fs.byNumber(r, name == "..")
 	}

@@ -44,7 +44,7 @@ func (f *files) created(r *request, a *ops.Attr, file ops.File, err error) error
 		out := result[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
 		in := args[fuse.CreateIn](r)
-		f.handles.add(file, in.Flags, f.handles.sight.of(in.Uid, in.Pid), &out.OpenOut)
+		f.handles.add(r.unique, file, in.Flags, f.handles.sight.of(in.Uid, in.Pid), &out.OpenOut)
 	}
 	return err
 }
@@ -73,7 +73,7 @@ func (f *files) open(r *request) error {
 		f.locks.dropClosed(r.call, r.ino())
 	}
 	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(in.Uid, in.Pid) && !locked
-	f.handles.add(file, in.Flags, seen, out)
+	f.handles.add(r.unique, file, in.Flags, seen, out)
 	f.handles.reader(file.Ino, r.thread)
 	if !keep {
 		out.OpenFlags &^= fuse.FOPEN_KEEP_CACHE
@@ -166,11 +166,16 @@ func (f *files) flush(r *request) error {
 // release comes when the last descriptor of a handle is closed.
 func (f *files) release(r *request) error {
 	var err error
-	for _, owner := range f.handles.remove(args[fuse.ReleaseIn](r).Fh) {
-		owner.forget()
+	h, found := f.handles.remove(args[fuse.ReleaseIn](r).Fh)
+	if !found { // the previous process has released it
+		return nil
+	}
+	for _, owner := range h.owners {
 		err = errors.Join(err, f.vol.DropLocks(r.call, r.ino(), owner.id))
+		owner.forget()
 	}
 	f.vol.Mapped(r.call, r.ino())
+	h.record.Drop()
 	f.vol.Release(r.ino())
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/tally"
 )
 
@@ -17,6 +18,7 @@ type filesystem struct {
 	trees
 	log    *slog.Logger
 	debug  bool
+	fault  *fault.Set
 	latest latest
 	cut    cutOff
 	files
@@ -25,11 +27,12 @@ type filesystem struct {
 }
 
 func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
-	h := newHandles(dev)
+	h := newHandles(dev, cfg.Shared)
 	l := newFileLocks(t.now, h)
-	return &filesystem{vol: t.now, trees: t, log: cfg.Log, debug: cfg.Debug,
-		files: files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
-		dirs:  dirs{vol: t.now, trees: t, handles: h}, fileLocks: l}
+	return &filesystem{vol: t.now, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
+		latest: latest{shared: cfg.Shared},
+		files:  files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
+		dirs:   dirs{vol: t.now, trees: t, handles: h}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -100,6 +103,10 @@ const (
 	opBatchForget = 42
 )
 
+func isOperation(opcode uint32) bool {
+	return int(opcode) < len(operations) && operations[opcode].do != nil
+}
+
 // handle runs a request and returns its status.
 func (fs *filesystem) handle(r *request) fuse.Status {
 	r.n = 0
@@ -113,7 +120,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	case opInterrupt:
 		return r.conn.interrupt(r)
 	}
-	if int(h.Opcode) >= len(operations) || operations[h.Opcode].do == nil {
+	if !isOperation(h.Opcode) {
 		return fuse.ENOSYS
 	}
 	r.begin()
@@ -121,6 +128,9 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	r.kind = operations[h.Opcode].kind
 	status := fs.status(op, handler(h.Opcode, r.ino())(fs, r))
 	r.count(h.Opcode, status)
+	if fs.fault != nil {
+		_ = fs.fault.At("fuse.answer." + op)
+	}
 	if fs.debug {
 		fs.log.Info("request", "op", op, "ino", h.NodeId, "status", fmt.Sprint(status))
 	}

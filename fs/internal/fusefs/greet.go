@@ -28,11 +28,8 @@ const wanted2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
 
 // greet answers the first request, in which the kernel says what it can do.
 func (c *conn) greet() error {
-	r, err := newRequest()
-	if err != nil {
-		return err
-	}
-	defer r.free()
+	r := c.request()
+	defer c.retire(r)
 	if !c.next(r) {
 		return errors.New("the kernel ended the connection at once")
 	}

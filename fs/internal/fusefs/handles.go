@@ -7,11 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
-// handles is the table of open files and directories. mu guards all fields except sight, dev and
-// mapsDirect, which never change.
+// handles is the table of open files and directories. mu guards all fields except sight, dev,
+// shared and mapsDirect, which never change.
 type handles struct {
 	mu    sync.RWMutex
 	files map[uint64]openFile
@@ -34,6 +35,7 @@ type handles struct {
 	bypassed map[lcfs.Ino]int
 	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
+	shared     *handover.Memory // has a record of each handle and owner; see records.go
 }
 
 type openFile struct {
@@ -43,11 +45,12 @@ type openFile struct {
 	maps   bool    // the handle allows writable mappings
 	syncs  bool    // each write must be durable when it returns
 	owners []owner // the owners that have asked for locks through this handle
+	record handover.Record
 }
 
-func newHandles(dev string) *handles {
+func newHandles(dev string, shared *handover.Memory) *handles {
 	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]uint64{},
-		maps:  map[lcfs.Ino]int{},
+		maps: map[lcfs.Ino]int{}, shared: shared,
 		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{}, watched: map[uint64]lcfs.Ino{},
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
 }
@@ -56,7 +59,7 @@ func newHandles(dev string) *handles {
 // reports which program closes the handle, and such a close ends locks. But programs that read or
 // create many files should not wait for FLUSH. So their handles do without it if the mount can
 // inspect the program (seen); see owner.
-func (h *handles) add(file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
+func (h *handles) add(request uint64, file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
 	reads := flags&unix.O_ACCMODE == unix.O_RDONLY
 	if reads {
 		file.Heard.Reads()
@@ -77,17 +80,23 @@ func (h *handles) add(file ops.File, flags uint32, seen bool, out *fuse.OpenOut)
 	out.Fh = h.last
 	f := openFile{File: file, reads: reads, silent: quiet, maps: flags&unix.O_ACCMODE == unix.O_RDWR,
 		syncs: flags&unix.O_DSYNC != 0}
-	h.files[out.Fh] = f
-	h.counts(f, 1)
-	if quiet {
-		h.silent[file.Ino] = silent{h.silent[file.Ino].count + 1, out.Fh}
-	}
+	f.record = h.recordFile(out.Fh, request, &f)
+	h.insert(out.Fh, f)
 	if file.Append {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO // only the commit finds out where the file ends
 		return
 	}
 	if h.same(file.Ino, file.Content, shown{file.Read, file.Size}) {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
+	}
+}
+
+// insert puts a file's handle into the table. mu is held.
+func (h *handles) insert(fh uint64, f openFile) {
+	h.files[fh] = f
+	h.counts(f, 1)
+	if f.silent {
+		h.silent[f.Ino] = silent{h.silent[f.Ino].count + 1, fh}
 	}
 }
 
@@ -103,7 +112,7 @@ func (h *handles) open(fh uint64) openFile {
 // caches the names that it reads, but only for one handle of a directory at a time. With two
 // handles reading, the kernel could cache names that one handle got before a change under the mtime
 // of that change.
-func (h *handles) addDir(dir ops.File, content uint64) (fh uint64, flags uint32) {
+func (h *handles) addDir(request uint64, dir ops.File, content uint64) (fh uint64, flags uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, busy := h.listed[dir.Ino]
@@ -116,7 +125,8 @@ func (h *handles) addDir(dir ops.File, content uint64) (fh uint64, flags uint32)
 		flags |= fuse.FOPEN_KEEP_CACHE
 	}
 	h.last++
-	h.dirs[h.last] = &dirHandle{File: dir, keeps: keeps}
+	d := &dirHandle{File: dir, keeps: keeps}
+	h.dirs[h.last], d.record = d, h.recordDir(h.last, request, d)
 	return h.last, flags
 }
 
@@ -148,13 +158,20 @@ func (h *handles) dir(fh uint64) *dirHandle {
 	return h.dirs[fh]
 }
 
-func (h *handles) removeDir(fh uint64) {
+// removeDir deletes a handle. It returns false if the previous process has done so.
+func (h *handles) removeDir(fh uint64) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if d := h.dirs[fh]; d.keeps {
+	d := h.dirs[fh]
+	if d == nil {
+		return false
+	}
+	if d.keeps {
 		delete(h.listed, d.Ino)
 	}
+	d.record.Drop()
 	delete(h.dirs, fh)
+	return true
 }
 
 // mappable reports whether programs may have writable mappings of a file. Such a mapping needs a

@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/handover"
 )
 
 // shellReads is how long a shell keeps its snapshot after it has opened a file there by path.
@@ -16,6 +17,8 @@ const shellReads = time.Minute
 // latest remembers which snapshots each program has got as the newest, so that a backup which runs
 // for hours reads one snapshot. See docs/adr/0011.
 type latest struct {
+	shared *handover.Memory
+
 	mu       sync.Mutex
 	programs map[program]pins
 	room     int // at this many entries, programs that have exited are dropped
@@ -30,6 +33,8 @@ type pins struct {
 
 	shell   uint64 // the snapshot in which the shell has opened a file
 	shellAt time.Time
+
+	record handover.Record
 }
 
 func (l *latest) pins(p program) pins {
@@ -46,14 +51,22 @@ func (l *latest) pin(p program, change func(*pins)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.programs) >= l.room {
-		maps.DeleteFunc(l.programs, func(p program, _ pins) bool { return startOf(p.pid) != p.start })
+		maps.DeleteFunc(l.programs, func(p program, its pins) bool {
+			exited := startOf(p.pid) != p.start
+			if exited {
+				its.record.Drop()
+			}
+			return exited
+		})
 		l.room = 1000 + 2*len(l.programs)
 	}
 	if l.programs == nil {
 		l.programs = map[program]pins{}
 	}
 	now := l.programs[p]
-	change(&now)
+	if change(&now); now != l.programs[p] {
+		now.record.Replace(l.recordPins(p, now))
+	}
 	l.programs[p] = now
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
@@ -24,6 +25,8 @@ type owner struct {
 	process int    // pidfd; 0: the program needs no checks
 	pid     uint32
 	files   []string // the program's descriptors of the file, as paths in /proc
+	ended   bool     // the program ended while no process served the mount
+	record  handover.Record
 }
 
 // silent counts the handles of a file that have no FLUSH, and names the latest of them.
@@ -101,7 +104,7 @@ func isFile(path string, file lcfs.Ino, dev string) bool {
 // closed reports whether the program has ended or closed any of its descriptors.
 func (o *owner) closed(file lcfs.Ino) bool {
 	if o.process <= 0 {
-		return false
+		return o.ended
 	}
 	p := []unix.PollFd{{Fd: int32(o.process), Events: unix.POLLIN}}
 	if n, _ := unix.Poll(p, 0); n > 0 {
@@ -116,7 +119,12 @@ func (o *owner) closed(file lcfs.Ino) bool {
 	return err == nil
 }
 
+// watched reports whether the mount must check in /proc that the owner still has the file open.
+func (o *owner) watched() bool { return o.process > 0 || o.ended }
+
+// forget is called once the owner's locks are released, or another owner value stands for them.
 func (o *owner) forget() {
+	o.record.Drop()
 	if o.process > 0 {
 		_ = unix.Close(o.process)
 	}
@@ -141,9 +149,15 @@ func (h *handles) locks(fh uint64, l locks.Lock, thread uint32) {
 	o.seen = latest
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f = h.files[fh] // the handle stays during a lock request
+	o.record = h.recordOwner(fh, &o, l.Flock)
+	h.setOwner(fh, o, l.Flock) // the handle stays during a lock request
+}
+
+// setOwner adds an owner to a handle, or replaces it. mu is held.
+func (h *handles) setOwner(fh uint64, o owner, flock bool) {
+	f := h.files[fh]
 	f.owners = slices.Clone(f.owners)
-	if i := slices.IndexFunc(f.owners, same); i >= 0 {
+	if i := slices.IndexFunc(f.owners, func(other owner) bool { return other.id == o.id }); i >= 0 {
 		f.owners[i].forget()
 		f.owners[i] = o
 	} else {
@@ -153,19 +167,19 @@ func (h *handles) locks(fh uint64, l locks.Lock, thread uint32) {
 	if len(h.locked) >= maxContent {
 		clear(h.locked)
 	}
-	if !l.Flock {
+	if !flock {
 		h.locked[f.Ino] = true
 	}
-	if o.process > 0 {
+	if o.watched() {
 		h.watched[fh] = f.Ino
 	}
 }
 
-// remove deletes a handle and returns the owners that asked for locks through it.
-func (h *handles) remove(fh uint64) []owner {
+// remove deletes a handle and returns it. The caller drops its record, and forgets its owners.
+func (h *handles) remove(fh uint64) (f openFile, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f := h.files[fh]
+	f, found = h.files[fh]
 	if f.silent {
 		if s := h.silent[f.Ino]; s.count > 1 {
 			h.silent[f.Ino] = silent{s.count - 1, s.latest}
@@ -176,7 +190,7 @@ func (h *handles) remove(fh uint64) []owner {
 	delete(h.files, fh)
 	delete(h.watched, fh)
 	h.counts(f, -1)
-	return f.owners
+	return f, found
 }
 
 // dropClosed releases the locks of programs that have closed the file without a FLUSH. With ino 0,
@@ -196,8 +210,8 @@ func (f *fileLocks) dropClosed(ctx context.Context, ino lcfs.Ino) {
 	}
 	defer func() { <-f.dropping }()
 	for _, o := range f.handles.closed(ino) {
-		o.forget()
 		_ = f.vol.DropLocks(ctx, o.ino, o.id)
+		o.forget()
 	}
 }
 
@@ -225,7 +239,7 @@ func (h *handles) closed(ino lcfs.Ino) (gone []closedOwner) {
 		}
 		f.owners = left
 		h.files[fh] = f
-		if !slices.ContainsFunc(left, func(o owner) bool { return o.process > 0 }) {
+		if !slices.ContainsFunc(left, func(o owner) bool { return o.watched() }) {
 			delete(h.watched, fh)
 		}
 	}

@@ -61,7 +61,7 @@ func TestSight(t *testing.T) {
 // masters. The check that runs every second must not wait for that release, or such checks would
 // pile up.
 func TestDropInterrupted(t *testing.T) {
-	l := newFileLocks(nil, newHandles(""))
+	l := newFileLocks(nil, newHandles("", nil))
 	l.dropping <- struct{}{}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/tally"
 )
 
@@ -30,6 +31,9 @@ type request struct {
 	n   int    // bytes of the result
 	*call
 
+	buffer *inBuffer       // for the next read; nil: it was given back
+	short  handover.Record // see shortRequest
+
 	came     time.Time  // when it was read
 	kind     tally.Kind // the kind under which the tally counts it
 	changes  [2]uint64  // told.changes when the request began
@@ -37,19 +41,37 @@ type request struct {
 	quick    int        // how many requests in a row came fast
 }
 
-// newRequest allocates the buffers outside Go's heap: most of their pages are never touched, and
-// need no clearing.
-func newRequest() (*request, error) {
-	b, err := unix.Mmap(-1, 0, 2*bufSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
-	if err != nil {
-		return nil, err
+// request returns the buffers for a reader.
+func (c *conn) request() *request {
+	select {
+	case r := <-c.spare:
+		return r
+	default:
 	}
-	return &request{in: b[inStart:bufSize], out: b[bufSize+outStart:], call: &call{}}, nil
+	// outside Go's heap: most of the pages are never touched, and need no clearing
+	out, err := unix.Mmap(-1, 0, bufSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		panic("fusefs: no memory for a request: " + err.Error())
+	}
+	return &request{out: out[outStart:], call: &call{}, short: c.buffers.newShort()}
+}
+
+// retire takes the buffers of a reader back.
+func (c *conn) retire(r *request) {
+	if r.buffer != nil {
+		c.buffers.put(r.buffer)
+		r.buffer = nil
+	}
+	select {
+	case c.spare <- r:
+	default:
+		r.free()
+	}
 }
 
 func (r *request) free() {
-	b := unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(&r.in[0]), -inStart)), 2*bufSize)
-	_ = unix.Munmap(b)
+	_ = unix.Munmap(unsafe.Slice((*byte)(unsafe.Add(unsafe.Pointer(&r.out[0]), -outStart)), bufSize))
+	r.short.Drop()
 }
 
 // args reads a request as one of go-fuse's structures, which all begin with the header.
@@ -97,6 +119,11 @@ type call struct {
 	eager  bool   // an interrupt ends the request at once
 	brief  bool   // the request does not wait for unreachable masters; see cutOff
 
+	note        *handover.Note // nil: no process takes over
+	ownNote     handover.Note
+	spareBuffer *inBuffer     // the request needs this buffer no longer, and gives it back if it waits
+	begunToWait chan struct{} // if not nil, closed when the request begins to wait
+
 	mu          sync.Mutex
 	done        chan struct{} // nil: the request never waited
 	err         error
@@ -109,8 +136,13 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value always returns nil.
-func (c *call) Value(any) any { return nil }
+// Value has only the request's note.
+func (c *call) Value(key any) any {
+	if _, ok := key.(handover.NoteKey); ok {
+		return c.note
+	}
+	return nil
+}
 
 // Err is set when Done is closed.
 func (c *call) Err() error {

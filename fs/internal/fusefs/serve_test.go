@@ -32,16 +32,21 @@ type kernel struct {
 	wait chan struct{} // tells of each that begins to wait
 }
 
+func testConn(t *testing.T, fd int) *conn {
+	c, err := newConn(fd, Config{Log: slog.New(slog.DiscardHandler), Tally: new(tally.Counter)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
 func newKernel(t *testing.T) *kernel {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &kernel{t: t, fd: pair[0], conn: newConn(pair[1], slog.New(slog.DiscardHandler), new(tally.Counter)),
+	k := &kernel{t: t, fd: pair[0], conn: testConn(t, pair[1]),
 		end: make(chan struct{}), wait: make(chan struct{}, 100)}
-	if k.conn.standby, err = newStandby(pair[1]); err != nil {
-		t.Fatal(err)
-	}
 	k.conn.run(func(r *request) fuse.Status {
 		r.n = 0
 		switch args[fuse.InHeader](r).Opcode {
@@ -69,7 +74,7 @@ func newKernel(t *testing.T) *kernel {
 			<-k.end
 		}
 		return fuse.OK
-	}, func(context.Context) {})
+	}, func() {}, func(context.Context) {})
 	return k
 }
 

@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"log/slog"
 	"testing"
 	"time"
 	"unsafe"
@@ -12,7 +11,6 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
-	"lcfs/pkg/tally"
 )
 
 // playKernel returns a connection whose other end is not the kernel, requests of a thread, and what
@@ -23,14 +21,11 @@ func playKernel(t *testing.T) (begin func(thread uint32) *request, notified func
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { unix.Close(pair[0]); unix.Close(pair[1]) })
-	c := newConn(pair[1], slog.New(slog.DiscardHandler), new(tally.Counter))
+	c := testConn(t, pair[1])
 	begin = func(thread uint32) *request {
-		r, err := newRequest()
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := c.request()
 		t.Cleanup(r.free)
-		r.conn = c
+		r.conn, r.in = c, r.short.Body()
 		args[fuse.InHeader](r).Pid = thread
 		r.begin()
 		return r
@@ -90,21 +85,21 @@ func TestTold(t *testing.T) {
 // TestListedOnce has a directory opened by several at a time: the kernel keeps names for one of
 // them.
 func TestListedOnce(t *testing.T) {
-	h := newHandles("")
-	first, flags := h.addDir(ops.File{Ino: 7}, 1)
+	h := newHandles("", nil)
+	first, flags := h.addDir(0, ops.File{Ino: 7}, 1)
 	if flags != fuse.FOPEN_CACHE_DIR {
 		t.Errorf("the first handle has flags %#x", flags)
 	}
-	second, flags := h.addDir(ops.File{Ino: 7}, 1)
+	second, flags := h.addDir(0, ops.File{Ino: 7}, 1)
 	if flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the second handle has flags %#x, want those that leave the first alone", flags)
 	}
 	h.removeDir(second)
-	if _, flags = h.addDir(ops.File{Ino: 7}, 1); flags != fuse.FOPEN_KEEP_CACHE {
+	if _, flags = h.addDir(0, ops.File{Ino: 7}, 1); flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the third handle has flags %#x", flags)
 	}
 	h.removeDir(first)
-	if _, flags = h.addDir(ops.File{Ino: 7}, 1); flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
+	if _, flags = h.addDir(0, ops.File{Ino: 7}, 1); flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("a handle after the first has flags %#x", flags)
 	}
 }

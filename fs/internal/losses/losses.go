@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -15,7 +16,8 @@ const maxIdle = 1 << 16
 
 // Log records the losses of one mount. Log is safe for concurrent use.
 type Log struct {
-	last atomic.Uint64 // number of the latest loss; set with mu held
+	shared *handover.Memory
+	last   atomic.Uint64 // number of the latest loss; set with mu held
 
 	mu     sync.Mutex
 	inodes map[lcfs.Ino]*inode // open, or with a loss that no fsync has reported; guarded by mu
@@ -32,6 +34,8 @@ type inode struct {
 	heard  bool // fsync has reported the loss
 	told   bool // close, rename or link has reported it
 	writer bool // write has reported it
+	// for the next process, until heard is set. Words: the inode, the error's kind. Body: its text.
+	record handover.Record
 }
 
 // unheard reports whether the inode has a loss that no call has reported.
@@ -46,6 +50,22 @@ type sum struct {
 // New makes an empty log.
 func New() *Log { return &Log{inodes: map[lcfs.Ino]*inode{}, since: map[lcfs.Kind]*sum{}} }
 
+// maxText bounds the text of an error in a record, in bytes.
+const maxText = 1 << 10
+
+// Shared makes a log that the next process inherits, and that has the losses of the previous
+// process. That process may have reported them to close or write already; they are reported again.
+func Shared(shared *handover.Memory) *Log {
+	l := New()
+	l.shared = shared
+	for _, r := range shared.Inherited(handover.Loss) {
+		ino := lcfs.Ino(r.Word(0))
+		l.Add(ino, &lcfs.Error{Op: "previous process", Kind: lcfs.Kind(r.Word(1)), Err: errors.New(string(r.Body()))})
+		r.Drop()
+	}
+	return l
+}
+
 // Add records a loss of an inode. Every report of the loss returns err.
 func (l *Log) Add(ino lcfs.Ino, err error) {
 	l.mu.Lock()
@@ -56,12 +76,15 @@ func (l *Log) Add(ino lcfs.Ino, err error) {
 		l.inodes[ino] = i
 		l.idle++
 	}
-	*i = inode{opens: i.opens, number: l.last.Add(1), err: err}
+	text := []byte(err.Error())
+	i.record.Replace(l.shared.Put(handover.Loss, text[:min(len(text), maxText)], uint64(ino), uint64(lcfs.KindOf(err))))
+	*i = inode{opens: i.opens, number: l.last.Add(1), err: err, record: i.record}
 	for ino, other := range l.inodes {
 		if l.idle <= maxIdle {
 			break
 		}
 		if other.opens == 0 && other != i {
+			other.record.Drop()
 			delete(l.inodes, ino)
 			l.idle--
 		}
@@ -79,6 +102,7 @@ func (l *Log) Forget(ino lcfs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := l.inodes[ino]; i != nil {
+		i.record.Drop()
 		*i = inode{opens: i.opens}
 		l.tidy(ino, i)
 	}
@@ -218,6 +242,7 @@ func (h *Handle) Fsync() error {
 		return nil
 	}
 	i.heard, h.fsync = true, i.number
+	i.record.Drop()
 	return i.err
 }
 

@@ -3,6 +3,7 @@ package metadata
 import (
 	"bytes"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -35,6 +36,12 @@ type batch struct {
 	// leased says that nothing of the batch took effect, because another mount had a lease on its
 	// inodes. Valid after done.
 	leased bool
+
+	// For the next process; see records.go.
+	changes   []handover.Record
+	command   handover.Record
+	marks     []mark // of a change that is sent alone
+	inherited bool   // the batch is one of the previous process
 }
 
 // change holds a row before and after the batch.
@@ -59,8 +66,8 @@ func newBatch() *batch {
 }
 
 // name records the change of a name in dir. Ino 0 means that the name does not exist.
-func (b *batch) name(dir *Node, name string, before, after meta.Dentry) {
-	k := nameKey{dir.Rec.Ino, name}
+func (b *batch) name(dir lcfs.Ino, name string, before, after meta.Dentry) {
+	k := nameKey{dir, name}
 	c, ok := b.names[k]
 	if !ok {
 		c.before, c.had = before, before.Ino != 0
@@ -81,14 +88,16 @@ func (b *batch) xattr(row meta.Xattr, had bool) {
 	b.xattrs[k] = c
 }
 
-func (b *batch) extent(k meta.ExtentKey, before, after *meta.Extent) {
+// extent records that a file gets an extent, or loses it.
+func (b *batch) extent(ino lcfs.Ino, e *meta.Extent, add bool) {
+	k := meta.ExtentKey{Ino: ino, Off: e.Off}
 	c, ok := b.extents[k]
 	if !ok {
-		c.had = before != nil
+		c.had = !add
 		b.size += 64
 	}
-	if c.has = after != nil; c.has {
-		c.after = *after
+	if c.has = add; add {
+		c.after = *e
 	}
 	b.extents[k] = c
 }
@@ -112,7 +121,7 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 		if n.Rec.Nlink == 0 && known.opens.handles(ino) == 0 && n.Rec.V == 0 {
 			skipped[ino] = true // created and removed before the masters heard of it
 			n.gone = true
-			delete(known.leases.held, ino)
+			known.leases.end(ino)
 			continue
 		}
 		if known.opens.handles(ino) > 0 && (n.Rec.Nlink == 0 || b.alone && n.Rec.V == 0) {

@@ -288,7 +288,7 @@ func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 		w.stored -= int64(e.Len)
 		n.windows.taken -= int64(e.Len)
 		d.Sub(w.item(n.Rec.FID, &e))
-		tx.b.extent(meta.ExtentKey{Ino: n.Rec.Ino, Off: e.Off}, &e, nil)
+		tx.extent(n, &e, false)
 	}
 	if e := old[0]; e.Off < r.Off {
 		tx.put(n, i, e.Slice(lcfs.Range{Off: e.Off, Len: r.Off - e.Off}), d)
@@ -305,7 +305,7 @@ func (tx *Tx) put(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
 	w.stored += int64(e.Len)
 	n.windows.taken += int64(e.Len)
 	d.Add(w.item(n.Rec.FID, &e))
-	tx.b.extent(meta.ExtentKey{Ino: n.Rec.Ino, Off: e.Off}, nil, &e)
+	tx.extent(n, &e, true)
 }
 
 // digest returns the digest of the extents of window i, and marks the window as changed. The window

@@ -25,6 +25,11 @@ type fetcher struct {
 
 // get reads rows, and returns them with the moment just before the request.
 func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
+	if settled := f.journal.inherited.settled; settled != nil {
+		if err := await(ctx, settled); err != nil {
+			return nil, 0, err
+		}
+	}
 	f.cache.mu.Lock()
 	at := f.cache.tick()
 	f.cache.mu.Unlock()

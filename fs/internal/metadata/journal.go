@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"lcfs/fs/internal/losses"
+	"lcfs/internal/handover"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -18,7 +20,9 @@ type journal struct {
 	master Master
 	losses *losses.Log
 	log    *slog.Logger
-	wake   chan struct{} // signals that the next batch has a change
+	fault  *fault.Set
+	shared *handover.Memory // nil: no process takes over
+	wake   chan struct{}    // signals that the next batch has a change
 
 	next     *batch              // unsent changes made under write leases; nil: none
 	inFlight map[*batch]struct{} // sent, not answered
@@ -27,6 +31,9 @@ type journal struct {
 	// the masters had no space for the last batch: changes bypass the journal, so that callers get
 	// the error
 	full bool
+
+	draft     draft
+	inherited inheritance
 }
 
 // busy reports whether new changes must wait, because too many are in flight.
@@ -34,15 +41,25 @@ func (j *journal) busy() bool { return len(j.inFlight) >= maxInFlight || j.sent 
 
 // send passes a batch to the session. by is Master.Submit or Master.Queue.
 func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
+	j.track(b)
+	by(func(sid lcfs.SessionID, seq uint64) *wire.Command {
+		cmd := b.commit(j.cache, sid, seq)
+		j.recordCommand(b, seq, cmd)
+		return cmd
+	}, func(r *wire.Result, err error) { j.finish(b, r, err) })
+	b.dropChanges()
+}
+
+// track counts a batch as in flight.
+func (j *journal) track(b *batch) {
 	b.sent = j.cache.tick()
 	j.inFlight[b] = struct{}{}
 	j.sent += len(b.touched)
-	by(func(sid lcfs.SessionID, seq uint64) *wire.Command { return b.commit(j.cache, sid, seq) },
-		func(r *wire.Result, err error) { j.finish(b, r, err) })
 }
 
 // finish handles the masters' answer to a batch.
 func (j *journal) finish(b *batch, r *wire.Result, err error) {
+	_ = j.fault.At("journal.answered")
 	j.conclude(b, r, err)
 	if b.answered != nil {
 		b.answered(err)
@@ -89,6 +106,13 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
 		j.undone.tell(j.inFlight)
 	}
+	if err == nil {
+		made(b.marks)
+	}
+	b.command.Drop() // only now: notes and losses have taken its place
+	if b.inherited {
+		j.settle()
+	}
 	b.err, b.leased = err, r.GetLeased()
 	close(b.done)
 }
@@ -109,12 +133,13 @@ func (j *journal) forget(b *batch, why error) {
 			}
 			delete(j.cache.nodes, n.Rec.Ino)
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
-				delete(j.cache.leases.held, n.Rec.Ino)
+				j.cache.leases.end(n.Rec.Ino)
 			}
 		}
 		if on := j.next; on != nil && n.batch == on {
 			j.next = nil
 			j.lose(on, why)
+			on.dropChanges()
 			j.undone.add(on, why)
 			j.forget(on, why)
 		}
@@ -136,7 +161,7 @@ func (j *journal) sendAlone(ctx context.Context, b *batch) error {
 
 // startAlone queues a change in the session by itself. The caller must then call Master.Send.
 func (j *journal) startAlone(b *batch) {
-	b.alone = true
+	b.alone, b.marks = true, slices.Clone(j.draft.marks)
 	for _, n := range b.touched {
 		n.busy = b.done
 	}
@@ -215,6 +240,7 @@ func (j *journal) reset(cause error) {
 	j.undone.tellAll()
 	if j.next != nil {
 		j.lose(j.next, cause)
+		j.next.dropChanges()
 	}
 	j.next = nil
 }

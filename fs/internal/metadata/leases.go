@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -36,6 +37,9 @@ type leases struct {
 	wanted time.Time           // time of the last recall
 	// leases that have ended here and that the masters still count as held
 	returning map[lcfs.Ino]*Returning
+
+	shared  *handover.Memory
+	records map[lcfs.Ino]handover.Record // see record
 }
 
 // Returning holds recalled leases that the mount returns later. It returns read leases once the
@@ -84,8 +88,7 @@ func (ls *leases) kernelTrust(n *Node) time.Duration {
 // grant records leases that were granted at moment at.
 func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
-		clear(ls.held)
-		clear(ls.returning)
+		ls.endAll()
 	}
 	now := time.Now()
 	for _, ino := range dirs {
@@ -95,10 +98,32 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 			ls.held[ino] = l
 		}
 		l.write = write
+		ls.record(ino)
 		if ino == lcfs.WholeVolume { // the kernel may still cache inodes from the other leases
 			l.kernel = now.Add(2 * dirTrust)
 		}
 	}
+}
+
+// inheritedLease returns a lease of the previous process, under which the kernel may still cache.
+func inheritedLease(ino lcfs.Ino, write bool, at uint64) *lease {
+	l := &lease{write: write, since: at, began: time.Now(), kernel: time.Now().Add(2 * dirTrust)}
+	if ino == lcfs.WholeVolume {
+		l.kernel = l.kernel.Add(volumeTrust)
+	}
+	return l
+}
+
+// end drops the lease on a directory that the masters never had.
+func (ls *leases) end(ino lcfs.Ino) {
+	delete(ls.held, ino)
+	ls.record(ino)
+}
+
+func (ls *leases) endAll() {
+	clear(ls.held)
+	clear(ls.returning)
+	ls.recordEnded()
 }
 
 // recall ends leases. The leases in free can be returned at once.
@@ -125,6 +150,7 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 			r.Read[ino] = struct{}{}
 		default:
 			free[ino] = struct{}{}
+			ls.record(ino)
 			continue
 		}
 		ls.returning[ino] = r
@@ -230,6 +256,7 @@ func (v *DB) Return(r *Returning, dirs map[lcfs.Ino]struct{}, done func(dirs, op
 			continue
 		}
 		delete(v.leases.returning, ino)
+		v.leases.record(ino)
 	}
 	if len(dirs) > 0 {
 		done(list(dirs), v.opens.within(dirs))
@@ -243,6 +270,7 @@ func (v *DB) EndReadLeases() {
 	defer v.mu.Unlock()
 	maps.DeleteFunc(v.leases.held, func(_ lcfs.Ino, l *lease) bool { return !l.write })
 	maps.DeleteFunc(v.leases.returning, func(ino lcfs.Ino, r *Returning) bool { return !r.writes(ino) })
+	v.leases.recordEnded()
 }
 
 func (r *Returning) writes(ino lcfs.Ino) bool {

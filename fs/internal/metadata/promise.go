@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -25,17 +26,20 @@ const (
 // not wait. An operation also waits if it uses the file, looks up the new name or lists the
 // directory.
 type Promise struct {
-	v        *DB
-	dir, ino lcfs.Ino
-	name     string
-	node     *Node           // of the file, as link found it
-	nlink    uint32          // of the file, with the name
-	given    uint64          // moment of the promise
-	before   <-chan struct{} // closed when earlier promises are kept; nil: there are none
-	done     chan struct{}   // closed when the promise is kept or broken
-	err      error           // why the promise was broken; valid after done
-	over     bool
-	last     bool // a change waits for this promise: no new promise until it is over
+	Dir, Ino lcfs.Ino
+	Name     string
+	At       int64 // the time of the link
+
+	record handover.Record
+	v      *DB
+	node   *Node           // of the file, as link found it
+	nlink  uint32          // of the file, with the name
+	given  uint64          // moment of the promise
+	before <-chan struct{} // closed when earlier promises are kept; nil: there are none
+	done   chan struct{}   // closed when the promise is kept or broken
+	err    error           // why the promise was broken; valid after done
+	over   bool
+	last   bool // a change waits for this promise: no new promise until it is over
 }
 
 // promises holds the outstanding promises, in order. Guarded by DB.mu.
@@ -50,7 +54,7 @@ func (ps *promises) about(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
 		return nil
 	}
 	for _, p := range ps.list {
-		if p.ino == ino {
+		if p.Ino == ino {
 			return p
 		}
 	}
@@ -65,7 +69,7 @@ func (ps *promises) about(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
 // of returns the promise of a name, nil if there is none.
 func (ps *promises) of(tx *Tx, dir lcfs.Ino, name string) *Promise {
 	for _, p := range ps.list {
-		if p.dir == dir && p.name == name && p != tx.keeps {
+		if p.Dir == dir && p.Name == name && p != tx.keeps {
 			return p
 		}
 	}
@@ -76,7 +80,7 @@ func (ps *promises) of(tx *Tx, dir lcfs.Ino, name string) *Promise {
 // is none.
 func (ps *promises) in(dir lcfs.Ino, moment uint64) (last *Promise) {
 	for _, p := range ps.list {
-		if p.dir == dir && p.given < moment {
+		if p.Dir == dir && p.given < moment {
 			last = p
 		}
 	}
@@ -103,14 +107,18 @@ func NewPromise(tx *Tx, dir *Node, name string, n *Node) *Promise {
 		len(list) > 0 && list[len(list)-1].last || time.Now().Before(v.promises.pause) {
 		return nil
 	}
-	p := &Promise{v: v, dir: dir.Rec.Ino, ino: n.Rec.Ino, name: name, node: n, nlink: n.Rec.Nlink + 1,
-		given: v.tick(), done: make(chan struct{})}
-	if len(list) > 0 {
-		p.before = list[len(list)-1].done
-	}
-	v.promises.list = append(list, p)
+	p := &Promise{v: v, Dir: dir.Rec.Ino, Ino: n.Rec.Ino, Name: name, node: n, nlink: n.Rec.Nlink + 1}
+	v.promises.add(p)
 	tx.Hold(n)
 	return p
+}
+
+func (ps *promises) add(p *Promise) {
+	p.given, p.done = p.v.tick(), make(chan struct{})
+	if len(ps.list) > 0 {
+		p.before = ps.list[len(ps.list)-1].done
+	}
+	ps.list = append(ps.list, p)
 }
 
 // Keep runs fn to create the name, now that the file's bytes are durable, and releases the handle.
@@ -142,7 +150,7 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 			v.journal.undone.tell(v.journal.inFlight)
 		}
 	}
-	return v.close(p.ino)
+	return v.close(p.Ino)
 }
 
 // Settled waits until an inode has no promised name.
@@ -150,7 +158,7 @@ func Settled(ctx context.Context, v *DB, ino lcfs.Ino) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.promises.list {
-		if p.ino == ino { // an inode has at most one promise: a second link waits for the first
+		if p.Ino == ino { // an inode has at most one promise: a second link waits for the first
 			return v.unlocked(func() error { return await(ctx, p.done) })
 		}
 	}
@@ -160,6 +168,7 @@ func Settled(ctx context.Context, v *DB, ino lcfs.Ino) error {
 // end removes a promise that is kept or broken. DB.mu is held.
 func (p *Promise) end() {
 	p.over = true
+	p.record.Drop()
 	ps := &p.v.promises
 	ps.list = slices.DeleteFunc(ps.list, func(other *Promise) bool { return other == p })
 	if p.last {
@@ -172,13 +181,13 @@ func (p *Promise) end() {
 // the name. undone is the reason that the journal gets. DB.mu is held.
 func (p *Promise) broken(why, undone error) {
 	p.err = why
-	p.end()
 	j := p.v.journal
-	j.log.Error("a file does not get its new name", "err", why, "inode", p.ino)
-	for _, ino := range [...]lcfs.Ino{p.ino, p.dir} {
-		j.losses.Add(ino, &lcfs.Error{Op: "link", Kind: lcfs.KindOf(why), Ino: p.ino, Err: why})
+	j.log.Error("a file does not get its new name", "err", why, "inode", p.Ino)
+	for _, ino := range [...]lcfs.Ino{p.Ino, p.Dir} {
+		j.losses.Add(ino, &lcfs.Error{Op: "link", Kind: lcfs.KindOf(why), Ino: p.Ino, Err: why})
 	}
-	n := p.v.nodes[p.ino]
+	p.end()
+	n := p.v.nodes[p.Ino]
 	if n == nil || n.gone { // dropped, because a commit of its bytes was refused
 		n = p.node
 	}
@@ -187,8 +196,8 @@ func (p *Promise) broken(why, undone error) {
 	b := newBatch()
 	b.sent = math.MaxUint64 // sorts last: seen includes all other changes
 	b.touched = []*Node{&seen}
-	b.names[nameKey{p.dir, p.name}] = change[meta.Dentry]{has: true,
-		after: meta.Dentry{Parent: p.dir, Ino: p.ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
+	b.names[nameKey{p.Dir, p.Name}] = change[meta.Dentry]{has: true,
+		after: meta.Dentry{Parent: p.Dir, Ino: p.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)}}
 	j.undone.add(b, undone)
 }
 

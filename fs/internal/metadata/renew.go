@@ -176,7 +176,7 @@ func (r *renewal) relink(tx *Tx, list []Entry) error {
 		tx.Edit(l.n)
 		dir.sums.Rows.Sub(old.item(dir.Rec.FID))
 		dir.sums.Rows.Add(e.item(dir.Rec.FID))
-		tx.b.name(dir, l.name, old.Dentry, e.Dentry)
+		tx.name(dir, l.name, old.Dentry, e.Dentry)
 		dir.names[l.name] = e
 	}
 	return nil

@@ -16,8 +16,7 @@ func (v *DB) Reset(cause error, renew func()) {
 		p.broken(cause, lcfs.Fenced)
 	}
 	v.journal.reset(cause)
-	clear(v.leases.held)
-	clear(v.leases.returning)
+	v.leases.endAll()
 	v.inos = inoRange{}
 	v.began.Store(v.tick())
 	v.contradicted = false

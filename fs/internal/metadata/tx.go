@@ -44,6 +44,7 @@ func (tx *Tx) start() {
 	if !tx.writes {
 		return
 	}
+	defer func() { v.journal.draft.begin(tx.journaled && v.journal.shared != nil) }()
 	if len(v.leases.held) > 0 && !tx.alone && !v.journal.full {
 		if v.journal.next == nil {
 			v.journal.next = newBatch()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/losses"
+	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -56,7 +57,9 @@ type Config struct {
 	Losses   *losses.Log   // records changes refused after their operations had returned
 	Keep     UndoneHandler // receives undone changes; nil: they are dropped
 	Log      *slog.Logger
-	// nil except in tests; the fault point names.current makes reads trust old cached records
+	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
+	// nil except in tests. The fault point names.current makes reads trust old cached records. A
+	// process can die at journal.recorded, journal.built and journal.answered.
 	Fault *fault.Set
 }
 
@@ -90,8 +93,9 @@ func New(cfg Config, m Master) *DB {
 		cfg.MaxNames = 1 << 17
 	}
 	c := newCache(cfg.Ring, cfg.Root, cfg.MaxNodes, cfg.MaxNames, m.Saw, m.Restart)
-	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, wake: make(chan struct{}, 1),
-		inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
+	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
+	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
+		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
 		soon: make(chan lcfs.Ino, 1)}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, renewed: make(chan struct{}, 1), cache: c,
@@ -220,6 +224,7 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 			// the cached rows may be old: check on current rows that there is nothing to change
 			tx.begin, tx.strict = v.tick(), true
 		case tx.journaled:
+			v.journal.recordChange()
 			v.journal.grew()
 			return nil
 		default:

@@ -24,6 +24,7 @@ const chunkCost = 512
 // compute Nlink themselves, with the same result.
 func (tx *Tx) Edit(n *Node) *meta.Inode {
 	tx.wrote = true
+	tx.v.journal.draft.edit(n)
 	if n.batch != tx.b {
 		n.batch = tx.b
 		tx.b.touched = append(tx.b.touched, n)
@@ -112,6 +113,7 @@ func (tx *Tx) add(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {
 	if up := v.leases.held[parent]; rec.IsDir() && tx.journaled && up != nil {
 		// no other mount can know the new directory yet
 		v.leases.held[rec.Ino] = &lease{write: true, since: v.clock, began: up.began}
+		v.leases.record(rec.Ino)
 	}
 	tx.use(n)
 	tx.Edit(n)
@@ -125,7 +127,7 @@ func (tx *Tx) Link(dir *Node, name string, n *Node) error {
 	}
 	rec := tx.Edit(dir)
 	dir.sums.Rows.Add(e.item(dir.Rec.FID))
-	tx.b.name(dir, name, dir.names[name].Dentry, e.Dentry)
+	tx.name(dir, name, dir.names[name].Dentry, e.Dentry)
 	dir.names[name] = e
 	dir.entries++
 	if dir.sieve != nil {
@@ -158,7 +160,7 @@ func (tx *Tx) Unlink(dir *Node, name string, n *Node) error {
 	old := dir.names[name]
 	rec := tx.Edit(dir)
 	dir.sums.Rows.Sub(old.item(dir.Rec.FID))
-	tx.b.name(dir, name, old.Dentry, meta.Dentry{Name: old.Name})
+	tx.name(dir, name, old.Dentry, meta.Dentry{Name: old.Name})
 	dir.entries--
 	dir.absent(name, old)
 	tx.Edit(n).Nlink--
@@ -191,7 +193,7 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	}
 	if existed && (anew || value == nil) {
 		delete(n.xattrs, name)
-		tx.b.xattr(meta.Xattr{Ino: n.Rec.Ino, Name: old.name}, true)
+		tx.xattr(meta.Xattr{Ino: n.Rec.Ino, Name: old.name}, true)
 	}
 	if value == nil {
 		return nil
@@ -200,7 +202,7 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	item := k.Item(seal.ItemXattr, n.Rec.FID, row.Fields(nil))
 	n.sums.Xattrs.Add(item)
 	n.xattrs[name] = xattr{value: value, name: row.Name, item: item, key: k}
-	tx.b.xattr(row, existed && !anew)
+	tx.xattr(row, existed && !anew)
 	return nil
 }
 

@@ -22,7 +22,11 @@ const Now int64 = -1 << 63
 
 // SetAttr changes attributes. Kinds TooLarge, Invalid.
 func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, err error) {
-	if c.Size != nil {
+	_, done := made(ctx) // with a size, the truncation is the change that counts
+	if done && c.Size == nil {
+		return v.GetAttr(ctx, ino)
+	}
+	if c.Size != nil && !done {
 		if err := v.truncate(ctx, ino, *c.Size); err != nil {
 			return a, err
 		}
@@ -66,24 +70,28 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 		if c.GID != nil {
 			rec.GID = *c.GID
 		}
-		set := func(t *int64, to *int64) {
-			if to != nil && *to == Now {
-				*t = now
-			} else if to != nil {
-				*t = *to
-			}
-		}
 		if c.Mtime != nil {
 			v.data.Dated(ino)
 		}
-		set(&rec.Atime, c.Atime)
-		set(&rec.Mtime, c.Mtime)
+		setTime(&rec.Atime, c.Atime, now)
+		setTime(&rec.Mtime, c.Mtime, now)
 		rec.Ctime = now
+		if c.Size == nil {
+			completes(ctx, tx, n)
+		}
 		a = v.attr(tx, n)
 		a.Holes = was.Holes
 		return nil
 	})
 	return a, err
+}
+
+func setTime(t, to *int64, now int64) {
+	if to != nil && *to == Now {
+		*t = now
+	} else if to != nil {
+		*t = *to
+	}
 }
 
 // plain returns mode without the set-user-ID bit and, if the group may execute, without the

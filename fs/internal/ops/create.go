@@ -20,6 +20,9 @@ const (
 // permissions. Kind Exist.
 func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (a Attr,
 	err error) {
+	if ino, ok := made(ctx); ok {
+		return v.GetAttr(ctx, ino)
+	}
 	err = v.create(ctx, parent, name, mode, rdev, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		a = v.attr(tx, n)
 		return nil
@@ -31,6 +34,9 @@ func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode,
 // mount could remove the file.
 func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (a Attr, f File, err error) {
+	if ino, ok := made(ctx); ok {
+		return v.openMade(ctx, ino, appends)
+	}
 	err = v.create(ctx, parent, name, mode, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Hold(n)
 		a = v.attr(tx, n)
@@ -46,6 +52,9 @@ func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, m
 func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target string, who Caller) (a Attr, err error) {
 	if len(target) > lcfs.MaxSymlink {
 		return a, &lcfs.Error{Op: "symlink", Kind: lcfs.NameTooLong, Ino: parent}
+	}
+	if ino, ok := made(ctx); ok {
+		return v.GetAttr(ctx, ino)
 	}
 	err = v.create(ctx, parent, name, meta.TypeSymlink|0o777, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Edit(n).Size = int64(len(target))
@@ -75,6 +84,7 @@ func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode,
 			return err
 		}
 		Touch(tx, dir, n.Rec.Btime)
+		completes(ctx, tx, n)
 		return finish(tx, n)
 	})
 }
@@ -118,6 +128,9 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller
 // name later.
 func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (a Attr, f File,
 	err error) {
+	if ino, ok := made(ctx); ok {
+		return v.openMade(ctx, ino, appends)
+	}
 	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, err := tx.Dir(parent)
 		if err != nil {
@@ -129,6 +142,7 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 		}
 		tx.Hold(n)
 		tx.Edit(n).Flags |= metadata.FlagUnnamed
+		completes(ctx, tx, n)
 		a = v.attr(tx, n)
 		return nil
 	})

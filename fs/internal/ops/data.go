@@ -7,6 +7,7 @@ import (
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -110,6 +111,7 @@ type piece struct {
 	size    int64
 	mtime   int64
 	appends bool
+	note    *handover.Note // of the request that this piece completes, or nil
 }
 
 // plan reads all rows that the updates need. It returns the pieces that fit into one command, and
@@ -157,7 +159,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 			}
 			c.Extents, c.Size, c.Append = shift(c.Extents, end), c.Size+end, false
 		}
-		p := piece{n: n, size: c.Size, mtime: c.Mtime, appends: cuts[i].Append}
+		p := piece{n: n, size: c.Size, mtime: c.Mtime, appends: cuts[i].Append, note: c.Note}
 		for j, e := range c.Extents {
 			var taken int64 // up to here, this update replaces the cached extents
 			if len(p.extents) > 0 {
@@ -168,7 +170,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 				return nil, nil, err
 			}
 			if room -= len(old) + 1; room < 0 && (len(p.extents) > 0 || len(plan) > 0) {
-				p.size = 0
+				p.size, p.note = 0, nil
 				c.Extents = c.Extents[j:]
 				return append(plan, p), append([]filedata.FileUpdate{c}, cuts[i+1:]...), nil
 			}
@@ -228,6 +230,7 @@ func (s ExtentStore) apply(tx *metadata.Tx, p piece) error {
 		return err
 	}
 	s.Fragmented.note(p, before)
+	metadata.Completes(tx, p.note, p.n.Rec.Ino)
 	rec := tx.Edit(p.n)
 	dense := rec.Size // how far the file would reach without new holes
 	rec.Size = max(rec.Size, p.size)

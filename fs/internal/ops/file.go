@@ -162,6 +162,9 @@ func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) erro
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
+	if _, ok := made(ctx); ok {
+		return nil
+	}
 	done := o.appends.begin()
 	if !o.names.Owns(f.Ino) {
 		done()
@@ -172,7 +175,7 @@ func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
 	if err != nil {
 		return err
 	}
-	return o.data.Write(ctx, f.Ino, f.FID, a.Size, p, o.names.Now())
+	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, a.Size, p, o.names.Now())
 }
 
 // appends tracks the appends in progress under a lease. An append first finds the end of the file,

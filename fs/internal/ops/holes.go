@@ -48,7 +48,9 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 			if err != nil {
 				return err
 			}
-			done = to == size
+			if done = to == size; done {
+				completes(ctx, tx, n)
+			}
 			now := tx.Now(n)
 			rec := tx.Edit(n)
 			if to > rec.Size {

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -14,6 +15,9 @@ const soonDurable = 1 << 20
 // Link gives an inode another name. After a crash, the name either does not exist or has at least
 // the data written before Link. Kinds Exist, NotPermitted (directories).
 func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, err error) {
+	if _, ok := made(ctx); ok {
+		return v.GetAttr(ctx, ino)
+	}
 	if v.isSoonDurable(ino) {
 		a, promised, err := v.promise(ctx, ino, parent, name)
 		if promised || err != nil {
@@ -33,6 +37,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 		if err := addName(tx, dir, name, n, now); err != nil {
 			return err
 		}
+		completes(ctx, tx, n)
 		a = v.attr(tx, n)
 		return nil
 	})
@@ -93,23 +98,30 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 		a = v.attr(tx, n)
 		a.Nlink++
 		a.Ctime = now
+		p.Completes(handover.NoteOf(ctx), now)
 		return nil
 	})
 	if err != nil || p == nil {
 		return a, false, err
 	}
-	go func() {
-		err := v.data.Flush(v.running, ino)
-		gone := p.Keep(v.running, err, func(tx *metadata.Tx) error {
-			dir, n, err := linkable(tx, ino, parent, name)
-			if err != nil {
-				return err
-			}
-			return addName(tx, dir, name, n, a.Ctime)
-		})
-		if gone {
-			v.data.Forget(ino)
-		}
-	}()
+	go v.keep(p)
 	return a, true, nil
+}
+
+// keep creates a promised name once the file's bytes are durable.
+func (v *Volume) keep(p *metadata.Promise) {
+	err := v.data.Flush(v.running, p.Ino)
+	gone := p.Keep(v.running, err, func(tx *metadata.Tx) error {
+		if _, n, err := tx.Resolve(p.Dir, p.Name); err != nil || n != nil && n.Rec.Ino == p.Ino {
+			return err // nil: the previous process has created the name
+		}
+		dir, n, err := linkable(tx, p.Ino, p.Dir, p.Name)
+		if err != nil {
+			return err
+		}
+		return addName(tx, dir, p.Name, n, p.At)
+	})
+	if gone {
+		v.data.Forget(p.Ino)
+	}
 }

@@ -34,7 +34,7 @@ type heldLocks struct {
 	files  *openFiles
 
 	mu    sync.Mutex // guards the fields below; not held during a request to the masters
-	table *locks.Table
+	table lockTable
 	// unanswered requests; the answer to an interrupted request may come late, or never
 	asked map[*request]struct{}
 	// each channel is closed once the locks of a closed file have been released
@@ -50,7 +50,7 @@ type request struct {
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
-	return &heldLocks{master: m, files: files, table: locks.New(), asked: map[*request]struct{}{},
+	return &heldLocks{master: m, files: files, table: lockTable{Table: locks.New()}, asked: map[*request]struct{}{},
 		dropping: map[lcfs.Ino][]<-chan struct{}{}, uses: map[locks.File]*lockUse{},
 		unlocking: map[locks.File]int{}}
 }
@@ -264,7 +264,7 @@ func (h *heldLocks) Locks() []locks.Lock {
 func (h *heldLocks) LoseLocks() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.table = locks.New()
+	h.table.clear()
 	for _, use := range h.uses {
 		use.leased = false
 	}

@@ -62,7 +62,7 @@ func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 
 // decide answers a request under a lease. mu is held.
 func (h *heldLocks) decide(l locks.Lock) error {
-	if kind := h.table.Ask(locks.Request{Lock: l})[0].Kind; kind != 0 {
+	if kind := h.table.Ask(l); kind != 0 {
 		return lcfs.E("lock", kind, nil)
 	}
 	return nil

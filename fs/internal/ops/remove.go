@@ -38,6 +38,9 @@ func removable(n *metadata.Node) error {
 
 func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name string,
 	may func(*metadata.Node) error) error {
+	if _, ok := made(ctx); ok {
+		return nil
+	}
 	var gone lcfs.Ino
 	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := existing(tx, op, parent, name)
@@ -53,6 +56,7 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 		}
 		Touch(tx, dir, now)
 		tx.Edit(n).Ctime = now
+		completes(ctx, tx, dir)
 		gone = unused(tx, n)
 		return nil
 	})
@@ -106,15 +110,21 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	if flags > RenameExchange && flags&^RenameNoReplace != RenameWhiteout {
 		return &lcfs.Error{Op: "rename", Kind: lcfs.Invalid, Ino: from}
 	}
+	if _, ok := made(ctx); ok {
+		return nil
+	}
 	if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {
 		return err
 	}
 	var gone, replaced lcfs.Ino
 	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		gone, replaced = 0, 0
-		_, old, err := Move(tx, from, name, to, newName, flags)
-		if err != nil || old == nil {
+		n, old, err := Move(tx, from, name, to, newName, flags)
+		if err != nil {
 			return err
+		}
+		if completes(ctx, tx, n); old == nil {
+			return nil
 		}
 		if gone = unused(tx, old); gone != 0 && old.Rec.IsFile() {
 			gone, replaced = 0, gone

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
 )
@@ -73,6 +74,15 @@ const (
 // SetXattr sets an extended attribute, or removes it if value is nil. Kinds Exist, NoAttr,
 // TooLarge; NoSpace if the inode has too many attributes; Unsupported or Invalid for a bad name.
 func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
+	if _, ok := made(ctx); ok {
+		return nil
+	}
+	return x.set(ctx, ino, name, value, flags, handover.NoteOf(ctx))
+}
+
+// set is SetXattr. note is nil if the change is only a step of its request.
+func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32,
+	note *handover.Note) error {
 	fail := func(k lcfs.Kind) error { return &lcfs.Error{Op: "set attribute", Kind: k, Ino: ino} }
 	if isACL(name) {
 		return x.SetACL(ctx, ino, name, value, false)
@@ -105,6 +115,7 @@ func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value 
 			return err
 		}
 		tx.Edit(n).Ctime = now
+		metadata.Completes(tx, note, ino)
 		return nil
 	})
 }
@@ -150,7 +161,7 @@ func (x *xattrs) DropCapability(ctx context.Context, ino lcfs.Ino) error {
 		return err
 	})
 	if err == nil {
-		err = x.SetXattr(ctx, ino, capability, nil, 0)
+		err = x.set(ctx, ino, capability, nil, 0, nil)
 	}
 	if lcfs.KindOf(err) == lcfs.NoAttr {
 		return nil

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -44,6 +45,7 @@ type calls struct {
 	barred error                    // why the masters no longer serve this mount; nil: they do
 	fenced bool                     // the session is over, the next has not begun
 	closed bool
+	record handover.Record // see inherit.go
 }
 
 // Submit queues a command behind all earlier ones, has it sent, and returns at once. build gets the
@@ -74,10 +76,16 @@ func (cs *calls) submit(build func(lcfs.SessionID, uint64) *wire.Command, done f
 		return
 	}
 	cs.seq++
+	cs.record.Set(recordSeq, cs.seq)
 	cmd := build(cs.sid, cs.seq)
 	cmd.Seq = cs.seq
-	cs.open[cs.seq] = cs.clock()
-	cs.queue = append(cs.queue, &call{up: &wire.Up{Body: &wire.Up_Command{Command: cmd}}, seq: cs.seq,
+	cs.enqueue(cmd, done)
+}
+
+// enqueue queues a command that has its number. mu is held.
+func (cs *calls) enqueue(cmd *wire.Command, done func(*wire.Result, error)) {
+	cs.open[cmd.Seq] = cs.clock()
+	cs.queue = append(cs.queue, &call{up: &wire.Up{Body: &wire.Up_Command{Command: cmd}}, seq: cmd.Seq,
 		done: func(d *wire.Down, err error) { done(d.GetResult(), err) }})
 }
 
@@ -214,10 +222,21 @@ func (cs *calls) newID() uint64 {
 	return cs.lastID
 }
 
-// answered removes a call that has got its answer. mu is held.
-func (cs *calls) answered(c *call) {
+// deliver passes an answer to its call. mu is held, and deliver releases it. A command stays open
+// until its callback has returned: if this process dies before, the next one sends the command
+// again, and the masters must still have the result.
+func (cs *calls) deliver(c *call, d *wire.Down, err error) {
 	delete(cs.asked, c.up.Id)
-	delete(cs.open, c.seq)
+	sid := cs.sid
+	cs.mu.Unlock()
+	if c.done(d, err); c.seq == 0 {
+		return
+	}
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if cs.sid == sid {
+		delete(cs.open, c.seq)
+	}
 	if cs.full {
 		go cs.flush()
 	}

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -22,10 +23,23 @@ const maxDead = 64 // sessions that one hello reports
 // seconds. A directory that other users can change is not used, because they could report living
 // sessions as dead. Only Session.run uses lockFiles, and Close after run has ended.
 type lockFiles struct {
-	dir  string // "" = none
-	sid  lcfs.SessionID
-	own  *os.File // the file of sid
-	dead []*os.File
+	dir    string // "" = none
+	sid    lcfs.SessionID
+	own    *os.File // the file of sid
+	dead   []*os.File
+	holder handover.Holder // keeps own locked until the next process has it; nil: there is none
+}
+
+// inherit takes over the file that the previous process has locked for sid.
+func (r *lockFiles) inherit(sid lcfs.SessionID) {
+	f := r.holder.Take(handover.Session)
+	is, err := f.Stat()
+	want, missing := os.Stat(r.path(sid))
+	if err != nil || missing != nil || !os.SameFile(is, want) { // the file of an earlier session
+		f.Close()
+		return
+	}
+	r.sid, r.own = sid, f
 }
 
 // report creates the file of sid if needed, and lists the dead sessions.
@@ -36,6 +50,9 @@ func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
 	if r.own == nil || r.sid != sid {
 		r.close(true)
 		r.sid, r.own = sid, r.create(sid)
+		if r.own != nil && r.holder != nil {
+			_ = r.holder.Keep(handover.Session, int(r.own.Fd()))
+		}
 	}
 	r.release()
 	names, _ := filepath.Glob(filepath.Join(r.dir, "*")) // the pattern is well-formed
@@ -127,4 +144,7 @@ func (r *lockFiles) close(known bool) {
 	}
 	_ = disk.Unlock(r.own)
 	r.own = nil
+	if r.holder != nil {
+		r.holder.Drop(handover.Session)
+	}
 }

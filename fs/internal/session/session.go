@@ -105,6 +105,9 @@ type Config struct {
 	// LockDir is a directory through which the sessions of this machine detect one another's death;
 	// "" = none. It must vanish at a reboot.
 	LockDir string
+	// With these two, the session outlives the process; see Inherit. Both or none may be nil.
+	Holder handover.Holder
+	Shared *handover.Memory
 	// Clock runs even while the machine is suspended; nil = the kernel's.
 	Clock func() time.Duration
 	// nil except in tests; the points session.send and session.receive break the connection
@@ -157,17 +160,8 @@ type Session struct {
 // master accepted the session. A permanent error (Unauthenticated, VersionMismatch, Invalid) is
 // returned at once.
 func Open(ctx context.Context, cfg Config) (*Session, error) {
-	if cfg.Clock == nil {
-		cfg.Clock = new(bootClock).now
-	}
-	run, cancel := context.WithCancel(context.Background())
-	s := &Session{cfg: cfg, cancel: cancel, ended: make(chan struct{}), ready: make(chan struct{}),
-		calls: calls{clock: cfg.Clock, log: cfg.Log, sid: lcfs.NewSessionID(), open: map[uint64]time.Duration{},
-			asked: map[uint64]*call{}},
-		servers: &wire.KnownServers{}, masters: client.NewMasters(cfg.Masters, cfg.Dial),
-		lockFiles: lockFiles{dir: cfg.LockDir}}
-	s.flush = s.Send
-	go s.run(run)
+	s := newSession(cfg)
+	s.Start()
 	var err error
 	select {
 	case <-s.ready:
@@ -183,6 +177,26 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 		err = s.failure
 	}
 	return nil, lcfs.E("open session", lcfs.KindOf(err), err)
+}
+
+func newSession(cfg Config) *Session {
+	if cfg.Clock == nil {
+		cfg.Clock = new(bootClock).now
+	}
+	s := &Session{cfg: cfg, ended: make(chan struct{}), ready: make(chan struct{}),
+		calls: calls{clock: cfg.Clock, log: cfg.Log, sid: lcfs.NewSessionID(), open: map[uint64]time.Duration{},
+			asked: map[uint64]*call{}},
+		servers: &wire.KnownServers{}, masters: client.NewMasters(cfg.Masters, cfg.Dial),
+		lockFiles: lockFiles{dir: cfg.LockDir, holder: cfg.Holder}}
+	s.flush = s.Send
+	return s
+}
+
+// Start begins to look for the leader. Call it once, and only after Inherit.
+func (s *Session) Start() {
+	var run context.Context
+	run, s.cancel = context.WithCancel(context.Background())
+	go s.run(run)
 }
 
 // Close ends the session at the master, waits for the confirmation until ctx ends, and stops all

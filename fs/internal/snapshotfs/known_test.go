@@ -43,7 +43,7 @@ func newTree(t *testing.T, m *masters) *Tree {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewTree(New(Config{Master: m, Ring: ring, Root: k.RootFID()}), nil)
+	return NewTree(New(Config{Master: m, Ring: ring, Root: k.RootFID()}), nil, nil)
 }
 
 // TestDeleted has a snapshot go while programs use it, and another come.

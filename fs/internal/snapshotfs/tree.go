@@ -6,6 +6,7 @@ import (
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -33,9 +34,12 @@ type Tree struct {
 	views views
 }
 
-// NewTree returns the snapshots of a volume as a tree.
-func NewTree(all *Snapshots, now Present) *Tree {
-	return &Tree{all: all, now: now, views: views{all: map[uint64]*view{}, ids: map[entry]uint64{}}}
+// NewTree returns the snapshots of a volume as a tree. With shared, which may be nil, the nodes
+// outlive the process.
+func NewTree(all *Snapshots, now Present, shared *handover.Memory) *Tree {
+	t := &Tree{all: all, now: now, views: views{shared: shared, all: map[uint64]*view{}, ids: map[entry]uint64{}}}
+	t.views.inherit()
+	return t
 }
 
 // Hidden reports whether name is the hidden name under which directories show their snapshots.

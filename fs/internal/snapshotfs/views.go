@@ -3,6 +3,7 @@ package snapshotfs
 import (
 	"sync"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -11,6 +12,8 @@ import (
 // that move sometimes fails while programs use the directory. So each entry point gets a view with
 // nodes of its own. A view ends when the kernel has forgotten all its nodes.
 type views struct {
+	shared *handover.Memory
+
 	mu   sync.Mutex
 	all  map[uint64]*view // by the upper bits of their nodes
 	ids  map[entry]uint64
@@ -26,7 +29,31 @@ type entry struct {
 
 type view struct {
 	entry
-	told uint64 // lookups of its nodes that the kernel has not forgotten
+	told   uint64 // lookups of its nodes that the kernel has not forgotten
+	record handover.Record
+}
+
+// The words of a handover.View.
+const (
+	viewID = iota
+	viewNumber
+	viewDir
+	viewBackup
+	viewTold
+)
+
+// inherit takes over the views of the previous process, whose nodes the kernel still has. If that
+// process did not finish a FORGET, a view stays until the mount ends.
+func (v *views) inherit() {
+	for _, r := range v.shared.Inherited(handover.View) {
+		e := entry{r.Word(viewNumber), lcfs.Ino(r.Word(viewDir)), r.Word(viewBackup) != 0}
+		v.all[r.Word(viewID)], v.ids[e] = &view{e, r.Word(viewTold), r}, r.Word(viewID)
+	}
+}
+
+func (v *view) setTold(told uint64) {
+	v.told = told
+	v.record.Set(viewTold, told)
 }
 
 // enter returns the view that begins at a directory, and counts one lookup. If all ids are taken,
@@ -40,7 +67,8 @@ func (v *views) enter(e entry) (id uint64, err error) {
 		for v.last = v.last%slots + 1; v.all[v.last] != nil; v.last = v.last%slots + 1 {
 		}
 		id, ok = v.last, true
-		v.all[id], v.ids[e] = &view{entry: e}, id
+		record := v.shared.Put(handover.View, nil, id, e.number, uint64(e.dir), handover.Flag(e.backup))
+		v.all[id], v.ids[e] = &view{entry: e, record: record}, id
 	}
 	for other, at := range v.all {
 		if ok {
@@ -51,7 +79,7 @@ func (v *views) enter(e entry) (id uint64, err error) {
 	if !ok {
 		return 0, lcfs.Errorf("find snapshot", lcfs.Limit, "programs look at too many")
 	}
-	v.all[id].told++
+	v.all[id].setTold(v.all[id].told + 1)
 	return id, nil
 }
 
@@ -70,7 +98,7 @@ func (v *views) tell(id uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if at := v.all[id]; at != nil {
-		at.told++
+		at.setTold(at.told + 1)
 	}
 }
 
@@ -81,7 +109,8 @@ func (v *views) forget(id, times uint64) {
 	if at == nil {
 		return
 	}
-	if at.told -= min(times, at.told); at.told == 0 {
+	if at.setTold(at.told - min(times, at.told)); at.told == 0 {
+		at.record.Drop()
 		delete(v.all, id)
 		delete(v.ids, at.entry)
 	}

@@ -1,0 +1,169 @@
+package filedata
+
+import (
+	"fmt"
+	"slices"
+
+	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ranges"
+)
+
+// With Config.Shared, each buffer is the body of a record, so the next process finds the
+// uncommitted bytes where Write has put them. A buffer holds one range of its file. Where buffers
+// overlap, the later record has the newer bytes (isLatest).
+
+// The words of a handover.File. Its body is the FID.
+const (
+	fileIno     = iota
+	fileMtime   // file.mtime
+	fileRequest // the request that is appending; 0: none
+	fileEnd     // the end of the file before that request
+)
+
+// The words of a handover.Buffer, and of a handover.Cut.
+const (
+	partOf  = iota // the order of the buffer's File, or of the cut's Buffer
+	partOff        // in the file
+	partLen
+)
+
+// newBuffer returns an empty buffer for size bytes from offset off of the file on.
+func (f *file) newBuffer(off int64, size int) *buffer {
+	shared := f.d.cfg.Shared
+	if shared == nil {
+		return &buffer{b: f.d.pool.Get(size)[:0], size: size}
+	}
+	r := shared.Alloc(max(size, minBuffer))
+	r.Init(partOf, f.record.Order())
+	r.Init(partOff, uint64(off))
+	r.Show(handover.Buffer)
+	return &buffer{b: r.Body()[:0:min(cap(r.Body()), maxBuffer)], size: size, record: r}
+}
+
+// append adds bytes to the end of a buffer that has room for them.
+func (b *buffer) append(p []byte) {
+	b.b = append(b.b, p...)
+	b.live += int64(len(p))
+	b.record.Set(partLen, uint64(len(b.b)))
+}
+
+// isLatest reports whether no buffer in flight is later than b and has bytes of r.
+func (f *file) isLatest(b *buffer, r lcfs.Range) bool {
+	return !slices.ContainsFunc(f.flushing.Touching(r), func(it ranges.Item[piece]) bool {
+		return it.Value.buf.record.Order() > b.record.Order()
+	})
+}
+
+// cut records that a range of a buffer no longer counts, while other ranges still do.
+func (b *buffer) cut(shared *handover.Memory, r lcfs.Range) {
+	if order := b.record.Order(); order != 0 {
+		b.cuts = append(b.cuts, shared.Put(handover.Cut, nil, order, uint64(r.Off), uint64(r.Len)))
+	}
+}
+
+// free gives the memory of a buffer back.
+func (d *Data) free(b *buffer) {
+	if !b.record.Exists() {
+		d.pool.Put(b.b)
+	}
+	b.record.Drop()
+	for i := range b.cuts {
+		b.cuts[i].Drop()
+	}
+	b.b, b.cuts = nil, nil
+}
+
+// wrote records the time of a write before its bytes. The caller holds mu.
+func (f *file) wrote(fid lcfs.FID, mtime int64) {
+	if f.fid = fid; !f.record.Exists() {
+		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
+	}
+	f.setMtime(max(f.mtime, mtime))
+}
+
+// setMtime sets file.mtime. The caller holds mu.
+func (f *file) setMtime(mtime int64) {
+	f.mtime = mtime
+	f.record.Set(fileMtime, uint64(mtime))
+}
+
+// writeOnce is like write, but with a note the request must not run twice, and off is the end of
+// the file. The next process either finds the note, or drops the bytes.
+func (f *file) writeOnce(note *handover.Note, off int64, p []byte) (took int64) {
+	if note == nil {
+		return f.write(off, p)
+	}
+	f.record.Set(fileEnd, uint64(off))
+	f.record.Set(fileRequest, note.Request())
+	took = f.write(off, p)
+	note.Made(f.ino)
+	f.record.Set(fileRequest, 0)
+	return took
+}
+
+// Inherit makes the uncommitted bytes of the previous process dirty. Call it before any other use
+// of d. Bytes that were committed just before that process ended are committed once more.
+func (d *Data) Inherit() error {
+	shared := d.cfg.Shared
+	files := map[uint64]*file{}
+	for _, r := range shared.Inherited(handover.File) {
+		f := d.get(lcfs.Ino(r.Word(fileIno)), true)
+		defer d.put(f)
+		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
+		copy(f.fid[:], r.Body())
+		files[r.Order()] = f
+	}
+	cuts := map[uint64][]handover.Record{}
+	for _, r := range shared.Inherited(handover.Cut) {
+		cuts[r.Word(partOf)] = append(cuts[r.Word(partOf)], r)
+	}
+	for _, r := range shared.Inherited(handover.Buffer) {
+		f, n := files[r.Word(partOf)], r.Word(partLen)
+		if f == nil || n > uint64(min(len(r.Body()), maxBuffer)) {
+			return fmt.Errorf("a buffer of %d bytes fits no file", n)
+		}
+		b := &buffer{b: r.Body()[:n:min(cap(r.Body()), maxBuffer)], size: int(n), record: r, cuts: cuts[r.Order()]}
+		delete(cuts, r.Order())
+		f.inherit(b)
+	}
+	for _, list := range cuts { // of buffers that were being freed
+		for _, r := range list {
+			r.Drop()
+		}
+	}
+	for _, f := range files {
+		if request := f.record.Word(fileRequest); request != 0 {
+			if _, made := shared.Note(request).Change(); !made {
+				end := int64(f.record.Word(fileEnd))
+				f.drop(lcfs.Range{Off: end, Len: lcfs.MaxFileSize - end})
+			}
+			f.record.Set(fileRequest, 0)
+		}
+	}
+	return nil
+}
+
+func partRange(r handover.Record) lcfs.Range {
+	return lcfs.Range{Off: int64(r.Word(partOff)), Len: int64(r.Word(partLen))}
+}
+
+// inherit makes the bytes of a buffer dirty, in place of those of earlier buffers.
+func (f *file) inherit(b *buffer) {
+	var left ranges.Map[piece]
+	left.Put(partRange(b.record), piece{buf: b})
+	for _, c := range b.cuts {
+		left.Cut(partRange(c))
+	}
+	for _, it := range left.All() {
+		f.drop(it.Range)
+		f.dirty.Put(it.Range, it.Value)
+		b.live += it.Len
+	}
+	if b.live == 0 {
+		f.d.free(b)
+		return
+	}
+	f.d.dirty.Add(b.live)
+	f.d.mem.add(int64(cap(b.b)))
+}

@@ -1,0 +1,236 @@
+package metadata
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+
+	"lcfs/internal/handover"
+	"lcfs/pkg/fields"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// inheritance tracks the pending changes of the previous process. The cache knows nothing of them,
+// so no row may be read before the masters have answered them all.
+type inheritance struct {
+	left    int           // batches without an answer; guarded by DB.mu
+	settled chan struct{} // closed when left is 0; nil: nothing was inherited
+	// The batches' inodes count as open until then. The previous process may have closed a file
+	// without a name while the change that names it was pending; see DB.close.
+	held []lcfs.Ino
+}
+
+// Resend sends a command again under its own number; see session.Session.Resend.
+type Resend func(*wire.Command, func(*wire.Result, error))
+
+var errRecord = errors.New("the record of a pending change is damaged")
+
+// Inherit takes over the leases, the pending changes and the promises of the previous process. Call
+// it before any other use of v, and before the session says hello. The caller must keep the
+// promises.
+func Inherit(v *DB, resend Resend) ([]*Promise, error) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	j := v.journal
+	v.leases.inherit(v.tick())
+	var last uint64 // order of the last command
+	for _, r := range j.shared.Inherited(handover.Command) {
+		b, cmd, err := j.readCommand(r)
+		if err != nil {
+			return nil, err
+		}
+		last = r.Order()
+		j.adopt(b)
+		j.track(b)
+		resend(cmd, func(r *wire.Result, err error) { j.finish(b, r, err) })
+	}
+	next, nodes := newBatch(), map[lcfs.Ino]*Node{}
+	for _, r := range j.shared.Inherited(handover.Change) {
+		if r.Order() < last {
+			r.Drop()
+		} else if err := j.readChange(next, nodes, r); err != nil {
+			return nil, err
+		}
+	}
+	if !next.empty() {
+		j.adopt(next)
+		j.send(next, j.master.Queue)
+	}
+	return v.inheritPromises(), nil
+}
+
+// Inherited returns a channel that is closed once the masters have answered the pending changes of
+// the previous process. It is nil if there were none.
+func Inherited(v *DB) <-chan struct{} { return v.journal.inherited.settled }
+
+// Reopen counts a handle that the previous process had on an inode. fid may be zero. Call it before
+// the session says hello, which reports the handle to the masters. DB.Close releases it.
+func Reopen(v *DB, ino lcfs.Ino, fid lcfs.FID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.opens.reopen(ino, fid)
+}
+
+func (s opens) reopen(ino lcfs.Ino, fid lcfs.FID) *open {
+	o := s.hold(ino, nil)
+	o.told, o.firm = true, true
+	if fid != (lcfs.FID{}) {
+		o.fid = fid
+	}
+	return o
+}
+
+func (ls *leases) inherit(at uint64) {
+	for _, r := range ls.shared.Inherited(handover.Lease) {
+		ino := lcfs.Ino(r.Word(0))
+		ls.records[ino] = r
+		ls.held[ino] = inheritedLease(ino, r.Word(1) != 0, at)
+	}
+}
+
+// adopt makes a batch part of the inheritance. If the masters refuse the batch, its inodes get a
+// loss, but the UndoneHandler gets nothing: the cache has no names to describe it with.
+func (j *journal) adopt(b *batch) {
+	in := &j.inherited
+	if in.left++; in.settled == nil {
+		in.settled = make(chan struct{})
+	}
+	b.inherited, b.undone = true, true
+	for _, n := range b.touched {
+		// The masters cannot tell the directory of an inode that they do not have yet.
+		j.cache.opens.reopen(n.Rec.Ino, n.Rec.FID).dir = n.Rec.Home()
+		in.held = append(in.held, n.Rec.Ino)
+	}
+}
+
+// settle is called when the masters have answered an inherited batch.
+func (j *journal) settle() {
+	in := &j.inherited
+	if in.left--; in.left > 0 {
+		return
+	}
+	var closed []lcfs.Ino
+	for _, ino := range in.held {
+		o := j.cache.opens[ino]
+		if o.handles--; o.handles == 0 {
+			delete(j.cache.opens, ino)
+			closed = append(closed, ino)
+		}
+	}
+	if len(closed) > 0 {
+		j.master.Release(closed...)
+	}
+	in.held = nil
+	close(in.settled)
+}
+
+func (j *journal) readMark(r *fields.Reader) mark {
+	return mark{j.shared.Note(r.U64()), lcfs.Ino(r.U64())}
+}
+
+func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, error) {
+	b, cmd := newBatch(), &wire.Command{Seq: record.Word(commandSeq)}
+	b.command, b.alone = record, record.Word(commandAlone) != 0
+	r := fields.Read(record.Body())
+	for range r.Count(markSize) {
+		m := j.readMark(&r)
+		m.note.Sent(m.ino)
+		b.marks = append(b.marks, m)
+	}
+	for _, list := range [...]*[]uint64{&cmd.Held, &cmd.Keep} {
+		for range r.Count(8) {
+			*list = append(*list, r.U64())
+		}
+	}
+	rows := bytes.Clone(r.Rest())
+	c, err := meta.ParseCommit(rows)
+	if r.Failed() || lcfs.KindOf(err) != lcfs.Limit && err != nil {
+		return nil, nil, errRecord
+	}
+	if err == nil { // otherwise the masters refuse the commit, as they would have before
+		for _, rec := range c.Inodes {
+			b.touched = append(b.touched, &Node{Rec: rec})
+		}
+	}
+	b.held, cmd.Body = cmd.Held, &wire.Command_Commit{Commit: rows}
+	return b, cmd, nil
+}
+
+// readChange adds the change in a record to a batch. nodes has the batch's nodes.
+func (j *journal) readChange(b *batch, nodes map[lcfs.Ino]*Node, record handover.Record) error {
+	b.changes = append(b.changes, record)
+	r := fields.Read(record.Body())
+	for !r.Failed() && !r.Done() {
+		switch r.U8() {
+		case itemNode:
+			n, err := j.readNode(&r)
+			if err != nil {
+				return err
+			}
+			if earlier := nodes[n.Rec.Ino]; earlier != nil {
+				*earlier = *n
+			} else {
+				nodes[n.Rec.Ino], b.touched = n, append(b.touched, n)
+			}
+		case itemName:
+			b.name(lcfs.Ino(r.U64()), string(r.Bytes()), readRow(&r, meta.ParseDentry), readRow(&r, meta.ParseDentry))
+		case itemExtent:
+			add, ino, e := r.U8() != 0, lcfs.Ino(r.U64()), readRow(&r, meta.ParseExtent)
+			b.extent(ino, &e, add)
+		case itemXattr:
+			had, row := r.U8() != 0, readRow(&r, meta.ParseXattr)
+			if len(row.Value) == 0 { // a sealed value is never empty
+				row.Value = nil
+			}
+			b.xattr(row, had)
+		case itemMark:
+			if m := j.readMark(&r); !r.Failed() {
+				m.note.Made(m.ino)
+			}
+		default:
+			r.Fail()
+		}
+	}
+	if r.Failed() {
+		return errRecord
+	}
+	return nil
+}
+
+func (j *journal) readNode(r *fields.Reader) (n *Node, err error) {
+	const windowSize = 4 + 4 + 8 + 32
+	n = &Node{}
+	n.hold(readRow(r, meta.ParseInode))
+	r.Fixed(n.sums.Rows[:])
+	r.Fixed(n.sums.Xattrs[:])
+	windows := r.Count(windowSize)
+	if r.Failed() || windows > 0 && !n.Rec.IsFile() {
+		return nil, errRecord
+	}
+	for range windows {
+		i, w := r.U32(), &window{}
+		if w.key, err = j.cache.ring.Keys(n.Rec.D, r.U32()); err != nil {
+			return nil, err
+		}
+		w.v = r.U64()
+		r.Fixed(w.digest[:])
+		n.windows.of[i], n.resealed = w, append(n.resealed, i)
+	}
+	n.key, err = j.cache.ring.Keys(n.Rec.D, n.Rec.E)
+	return n, err
+}
+
+func (v *DB) inheritPromises() []*Promise {
+	shared := v.journal.shared
+	for _, r := range shared.Inherited(handover.Promise) {
+		p := &Promise{v: v, Dir: lcfs.Ino(r.Word(promiseDir)), Ino: lcfs.Ino(r.Word(promiseIno)),
+			Name: string(r.Body()), At: int64(r.Word(promiseTime)), record: r, nlink: 1}
+		p.node = &Node{Rec: meta.Inode{Ino: p.Ino, Mode: meta.TypeFile}}
+		v.promises.add(p)
+		v.opens.reopen(p.Ino, lcfs.FID{})
+		shared.Note(r.Word(promiseRequest)).Made(p.Ino)
+	}
+	return slices.Clone(v.promises.list)
+}

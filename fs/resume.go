@@ -1,0 +1,162 @@
+package fs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/fs/internal/fusefs"
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/session"
+	"lcfs/fs/internal/snapshotfs"
+	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
+)
+
+// ErrNotMounted is the error of Resume if the previous process had not mounted the volume yet, or
+// had closed it already.
+var ErrNotMounted = errors.New("the previous process has left no mount")
+
+// Resume takes over the mount of a process that has ended, with its session and all that it had not
+// written yet. cfg is as for Open, and cfg.Holder has the files of that process. Resume waits for
+// no master and does not touch the mount point. If the kernel has ended the mount meanwhile,
+// Mount.Wait returns at once.
+//
+// After an error, this process should end. Another one can try again with the same files.
+func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
+	kernel, file := cfg.Holder.Take(handover.Kernel), cfg.Holder.Take(handover.Shared)
+	defer kernel.Close()
+	if kernel == nil {
+		file.Close()
+		return nil, nil, ErrNotMounted
+	}
+	if file == nil {
+		return nil, nil, lcfs.Errorf("take over", lcfs.IO, "the previous process had no shared memory")
+	}
+	shared, err := handover.Inherit(file)
+	if err != nil {
+		return nil, nil, lcfs.E("take over", lcfs.IO, err)
+	}
+	fd, err := unix.FcntlInt(kernel.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		shared.Close()
+		return nil, nil, lcfs.E("take over", lcfs.IO, err)
+	}
+	v := newVolume(cfg, shared)
+	srv, err := v.inherit(fd, why)
+	if err != nil {
+		unix.Close(fd)
+		v.prober.Close()
+		v.servers.Close()
+		shared.Close()
+		return nil, nil, lcfs.E("take over", lcfs.IO, err)
+	}
+	cfg.Log.Info("this process has taken the mount over", "mount", cfg.Name, "why", why.Text)
+	v.run()
+	v.kernel.Store(srv)
+	v.session.Start()
+	srv.Resume(why.Fault)
+	cfg.Metrics.mounted(v)
+	return v, &Mount{srv}, nil
+}
+
+// inherit creates the parts of a volume from the records of the previous process. It sends nothing:
+// the session's hello must claim all leases, locks and open files of that process.
+func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err error) {
+	cfg := v.sessionConfig()
+	cfg.Takeover = why
+	if v.session, err = session.Inherit(cfg); err != nil {
+		return nil, err
+	}
+	if err := v.inheritKeyring(v.join); err != nil {
+		return nil, fmt.Errorf("open the keyring: %w", err)
+	}
+	if err := v.data.Inherit(); err != nil {
+		return nil, err
+	}
+	promises, err := metadata.Inherit(v.names, v.session.Resend)
+	if err != nil {
+		return nil, err
+	}
+	tree := snapshotfs.NewTree(v.past, v.ops, v.shared)
+	srv, err := fusefs.Inherit(v.ops, tree, kernel, v.kernelConfig(MountOptions{}))
+	if err == nil {
+		ops.KeepPromises(v.ops, promises)
+	}
+	return srv, err
+}
+
+// share creates the memory for the next process, or returns nil if there will be none.
+func share(holder handover.Holder) (*handover.Memory, error) {
+	if holder == nil {
+		return nil, nil
+	}
+	shared := handover.New()
+	if err := shared.Share(holder); err != nil {
+		shared.Close()
+		return nil, lcfs.E("open volume", lcfs.IO, err)
+	}
+	return shared, nil
+}
+
+// unshare tells the holder that no process needs to take over any more.
+func (v *Volume) unshare() {
+	if v.shared != nil {
+		v.cfg.Holder.Drop(handover.Kernel)
+		v.cfg.Holder.Drop(handover.Shared)
+		v.shared.Close()
+	}
+}
+
+// watchShared logs an error if the next process could not take over.
+func (v *Volume) watchShared(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for v.shared.Whole() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+	v.cfg.Log.Error("the system refuses shared memory, so the mount will end with this process; " +
+		"raise 'ulimit -f' and 'ulimit -v', and mount again")
+}
+
+// openChunks records the chunks that this process has open. The next process closes them, because
+// it does not know where they end. The word of a handover.OpenChunk is the chunk's id.
+type openChunks struct {
+	shared *handover.Memory
+
+	mu      sync.Mutex
+	records map[lcfs.ChunkID]handover.Record
+}
+
+func (o *openChunks) add(id lcfs.ChunkID, r handover.Record) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.records[id] = r
+}
+
+func (o *openChunks) remove(id lcfs.ChunkID) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	r := o.records[id]
+	r.Drop()
+	delete(o.records, id)
+}
+
+// closeInherited closes the chunks of the previous process. These commands follow the inherited
+// commits, which may lengthen the chunks.
+func (c chunks) closeInherited(ctx context.Context) {
+	for _, r := range c.open.shared.Inherited(handover.OpenChunk) {
+		id := lcfs.ChunkID(r.Word(0))
+		c.open.add(id, r)
+		_ = c.CloseChunk(ctx, id, nil) // the masters close idle chunks, too
+	}
+}
