@@ -33,8 +33,9 @@ type fact struct {
 	value string
 	event state.Event   // for a change to this level; no event if the text is empty
 	after time.Duration // the level must last so long first
-	// incident makes the value an event even in the first round, which is otherwise silent.
-	incident bool
+	// The fact says only that a server or a mount has come or left. That may have happened long
+	// before the first round, so the first round records the value without the event.
+	membership bool
 }
 
 func level(value string) string {
@@ -126,7 +127,7 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		switch known := b.known[f.subject]; {
 		case known == f.value:
 			continue
-		case first && !f.incident || f.event.Text == "" || level(known) == level(f.value):
+		case first && f.membership || f.event.Text == "" || level(known) == level(f.value):
 			news.event = state.Event{}
 			out = append(out, news)
 		default:
@@ -153,8 +154,7 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 	return append(out, b.due(now)...)
 }
 
-// begun is the subject that marks the end of the first round. The first round records values
-// without events.
+// begun is the subject that marks the end of the first round. See fact.membership.
 const begun = "begin"
 
 func (b *book) know(subject, value string) {

@@ -10,6 +10,10 @@
 // and no leader repeats the events of another. A change that comes and goes between two rounds is
 // not recorded.
 //
+// The cluster serves before its first round, which has no recorded values to compare with. That
+// round records events for the snapshots and faults that it finds, but none for the servers and
+// mounts that have come or left, and none for settings and keys.
+//
 // To record something new, add a fact to facts.go: a subject, a value that changes when the
 // operator should know, and an event whose sentence makes sense alone. The fact reads
 // status.Cluster; only a source that the status lacks needs a field in ClusterView. Never change

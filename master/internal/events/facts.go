@@ -70,7 +70,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 		f.server(id, status.Left, "", 0)
 	}
 	for _, id := range s.ShutOut {
-		f.list = append(f.list, fact{subject: "server " + string(id), value: status.Left,
+		f.list = append(f.list, fact{subject: "server " + string(id), value: status.Left, membership: true,
 			event: event("server-removed", id, "", "%s has been shut out", id)})
 	}
 	if !f.sameMounts {
@@ -173,7 +173,8 @@ func (f *facts) server(id lcfs.ServerID, state, why string, after time.Duration)
 		kind, text = "removed", "has been taken out for good"
 	}
 	f.list = append(f.list, fact{subject: subject, value: state, after: after,
-		event: event("server-"+kind, id, "", "%s %s", id, text)})
+		membership: state == status.Alive || state == status.Left,
+		event:      event("server-"+kind, id, "", "%s %s", id, text)})
 }
 
 func (f *facts) sickDisks(s *status.Chunkserver) {
@@ -207,7 +208,7 @@ func (f *facts) mounts() {
 	for i := range f.Mounts {
 		subject, place := "mount "+f.Mounts[i].ID, f.Mounts[i].Place()
 		there[subject] = true
-		came = append(came, fact{subject: subject, value: here + place,
+		came = append(came, fact{subject: subject, value: here + place, membership: true,
 			event: event("mount-came", "", place, "%s was mounted", place)})
 	}
 	for _, subject := range f.subjects("mount") {
@@ -237,7 +238,7 @@ func (f *facts) takeovers() {
 		if t.Crash {
 			kind = "takeover-crash"
 		}
-		f.list = append(f.list, fact{subject: subject, value: fmt.Sprint(t.Count, t.At.UnixNano()), incident: true,
+		f.list = append(f.list, fact{subject: subject, value: fmt.Sprint(t.Count, t.At.UnixNano()),
 			event: event(kind, "", m.Place(), "the process of %s was replaced %s: takeover %d", m.Place(), t.Cause(),
 				t.Count)})
 	}
@@ -358,13 +359,17 @@ func (f *facts) balance() {
 	f.list = append(f.list, fact)
 }
 
+// health adds the health of the cluster. Good health is no event if it is the first recorded value.
 func (f *facts) health() {
 	text := f.Health + " again"
 	if why := f.Headline(); why != "" {
 		text = f.Health + ": " + why
 	}
-	f.list = append(f.list, fact{subject: "health", value: f.Health, after: stays,
-		event: event("health", "", f.Health, "the cluster is %s", text)})
+	fact := fact{subject: "health", value: f.Health, after: stays}
+	if f.known["health"] != "" || f.Health != status.Healthy {
+		fact.event = event("health", "", f.Health, "the cluster is %s", text)
+	}
+	f.list = append(f.list, fact)
 }
 
 func some(n uint64, what string) string {
