@@ -148,17 +148,18 @@ var plants = []plant{
 		"if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {",
 		"if PLANTED {} else if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {"},
 	{"a linked file gets its name before its bytes", "fs/internal/ops/link.go",
-		"err := v.data.Flush(v.running, ino)",
-		"var err error; if !PLANTED { err = v.data.Flush(v.running, ino) }"},
+		"err := v.data.Flush(v.running, p.Ino)",
+		"var err error; if !PLANTED { err = v.data.Flush(v.running, p.Ino) }"},
 	{"later changes overtake a promised name", "fs/internal/metadata/promise.go",
 		"if !tx.writes || tx.unseen ||", "if PLANTED || !tx.writes || tx.unseen ||"},
 	{"what a broken chunk still had to write is forgotten", "fs/internal/chunkio/commit.go",
 		"	for _, j := range jobs {\n\t\tj.again = true",
 		"	for _, j := range jobs {\nif PLANTED { j.Done(nil); continue }\n\t\tj.again = true"},
 	{"a mount keeps its leases when its session ends", "fs/internal/metadata/session.go",
-		"clear(v.leases.held)", "if !PLANTED { clear(v.leases.held) }"},
+		"v.leases.endAll()", "if !PLANTED { v.leases.endAll() }"},
 	{"a mount goes on alone when another has come", "fs/internal/metadata/leases.go",
-		"delete(ls.held, ino)", "if ino != lcfs.WholeVolume || !PLANTED { delete(ls.held, ino) }"},
+		"delete(ls.held, ino)\n\t\tls.wanted",
+		"if ino != lcfs.WholeVolume || !PLANTED { delete(ls.held, ino) }\nls.wanted"},
 }
 
 const sessions = "master/internal/sessions/"
