@@ -1,0 +1,150 @@
+package filedata
+
+import (
+	"context"
+	"sync"
+	"testing"
+
+	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/chunkio/chunktest"
+	"lcfs/internal/handover"
+	"lcfs/internal/handover/handovertest"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// mortal is a Data whose commits a test can hold back, and whose process can die.
+type mortal struct {
+	*chunktest.Cluster
+	d      *Data
+	memory handovertest.Memory
+	gate   sync.RWMutex // commits wait while it is locked
+	dead   bool
+}
+
+func live(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *mortal {
+	p := &mortal{Cluster: c, memory: memory}
+	cfg := config(c, 0)
+	cfg.Meta, cfg.Shared = p, memory.Memory
+	p.d = New(cfg)
+	t.Cleanup(p.d.Close)
+	if err := p.d.Inherit(); err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+func (p *mortal) Commit(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit) error {
+	p.gate.RLock()
+	dead := p.dead
+	if !dead {
+		defer p.gate.RUnlock()
+		return p.Cluster.Commit(ctx, cuts, chunks)
+	}
+	p.gate.RUnlock()
+	<-ctx.Done()
+	return lcfs.E("commit", lcfs.Interrupted, ctx.Err())
+}
+
+// die ends the process, whose gate is locked, and returns the next one.
+func (p *mortal) die(t *testing.T, ino lcfs.Ino) *mortal {
+	var memory handovertest.Memory
+	f := p.d.get(ino, true)
+	f.mu.Lock()
+	memory, p.dead = p.memory.Heir(t), true
+	f.mu.Unlock()
+	p.gate.Unlock()
+	p.d.Close()
+	p.memory.Close()
+	return live(t, p.Cluster, memory)
+}
+
+// TestInherit lets the process die while some bytes are committed, some are in flight, and newer
+// ones are dirty, often in the same buffer.
+func TestInherit(t *testing.T) {
+	const size, ino = 8 << 10, 2
+	c := chunktest.New(t.Errorf)
+	p := live(t, c, handovertest.New(t))
+	m := newModel(t, p.d, c, ino, 1)
+	m.write(0, size)
+	some := func() (off, n int) {
+		off = m.rnd.IntN(size)
+		return off, 1 + m.rnd.IntN(min(size-off, 1<<m.rnd.IntN(12)))
+	}
+	work := func(wait bool) {
+		for range m.rnd.IntN(30) {
+			off, n := some()
+			if m.rnd.IntN(4) > 0 {
+				for i := 0; i < n; i += 1 + n/3 { // in pieces, which extend their buffer
+					m.write(off+i, min(1+n/3, n-i))
+				}
+				continue
+			}
+			var jobs []*job
+			change(p.d, ino, func(f *file) {
+				f.take(lcfs.Range{Off: int64(off), Len: int64(n)}, chunkio.Job{Wait: true})
+				jobs = f.under(nil, 0)
+			})
+			if wait {
+				_ = p.d.await(t.Context(), jobs)
+			}
+		}
+	}
+	for range 300 {
+		work(true)
+		p.gate.Lock()
+		work(false)
+		p = p.die(t, ino)
+		m.d = p.d
+		m.read(0, size)
+	}
+	m.check()
+	left := p.memory.Heir(t)
+	if n := len(left.Inherited(handover.Buffer)) + len(left.Inherited(handover.Cut)); n > 0 {
+		t.Errorf("%d records are left after a flush", n)
+	}
+	if writes, _, _ := p.d.Memory(); writes != 0 {
+		t.Errorf("%d bytes are counted for writes after a flush", writes)
+	}
+}
+
+// TestInheritOlderBuffer extends a buffer over bytes that a later buffer has in flight.
+func TestInheritOlderBuffer(t *testing.T) {
+	c := chunktest.New(t.Errorf)
+	p := live(t, c, handovertest.New(t))
+	m := newModel(t, p.d, c, 2, 1)
+	p.gate.Lock()
+	m.write(0, 100)
+	m.write(100, 10) // this buffer has room
+	m.write(120, 10)
+	change(p.d, 2, func(f *file) { f.take(lcfs.Range{Off: 120, Len: 10}, chunkio.Job{}) })
+	m.write(110, 20)
+	m.d = p.die(t, 2).d
+	m.check()
+}
+
+// TestInheritAppend lets the process die before and after the note of an append.
+func TestInheritAppend(t *testing.T) {
+	for _, noted := range []bool{false, true} {
+		c := chunktest.New(t.Errorf)
+		p := live(t, c, handovertest.New(t))
+		m := newModel(t, p.d, c, 2, 1)
+		m.write(0, 100)
+		var note handover.Note
+		note.Begin(p.memory.Memory, 4)
+		ctx := context.WithValue(t.Context(), handover.NoteKey{}, &note)
+		if err := p.d.WriteAtEnd(ctx, 2, fid, 100, make([]byte, 50), 5); err != nil {
+			t.Fatal(err)
+		}
+		change(p.d, 2, func(f *file) { f.record.Set(fileRequest, 4) })
+		want := int64(150)
+		if !noted {
+			note.End()
+			want = 100
+		}
+		p.gate.Lock()
+		if size, mtime, _ := p.die(t, 2).d.Pending(2); size != want || mtime != 5 {
+			t.Errorf("noted=%v: size %d and time %d, want %d and 5", noted, size, mtime, want)
+		}
+	}
+}
