@@ -56,7 +56,8 @@ func (p *process) Queue(build func(lcfs.SessionID, uint64) *wire.Command, done f
 
 func (w *world) process(t *testing.T, conn *fakemaster.Conn, memory handovertest.Memory) *process {
 	p, lost, log := &process{Conn: conn, memory: memory}, losses.New(), slog.New(slog.DiscardHandler)
-	p.names = metadata.New(metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory, Log: log}, p)
+	p.names = metadata.New(metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory,
+		Log: log}, p)
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	p.data = filedata.New(filedata.Config{Losses: lost,
 		Meta:   ops.ExtentStore{Names: p.names, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented},

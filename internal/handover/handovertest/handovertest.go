@@ -1,4 +1,3 @@
-// Package handovertest shows a test the shared memory that the next process would find.
 package handovertest
 
 import (
