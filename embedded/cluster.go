@@ -41,6 +41,8 @@ type Config struct {
 	// Lives reports whether the process that owns an earlier session still runs; other processes on
 	// this machine may have mounts, too. nil means that none does.
 	Lives func(lcfs.SessionID) bool
+	// Locked says that the caller keeps Dir locked, with the Cluster.Lock of an earlier process.
+	Locked bool
 }
 
 func (c *Config) disk() string { return Disk(c.Dir) }
@@ -79,7 +81,7 @@ func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	c := &Cluster{}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	err := outside(cfg.Dir)
-	if err == nil {
+	if err == nil && !cfg.Locked {
 		err = c.own(cfg.Dir)
 	}
 	if err == nil {
@@ -227,6 +229,10 @@ func (c *Cluster) run(ctx context.Context, part func(ready func()) error) error 
 		return lcfs.E("start cluster", lcfs.Unavailable, ctx.Err())
 	}
 }
+
+// Lock returns the file that locks the data directory, or nil with Config.Locked. A duplicate in
+// another process keeps the directory locked after the death of this process, but not after Stop.
+func (c *Cluster) Lock() *os.File { return c.lock }
 
 // Addr returns HOST:PORT of the master.
 func (c *Cluster) Addr() string { return c.master.Addr() }

@@ -22,7 +22,7 @@ const (
 	failedMark = "\x00failed " // followed by the reason, on the same line
 )
 
-// background starts this program again as a separate process, and returns when that process has
+// background starts this program again as a holder, and returns when its server has
 // mounted. If a process already runs on the same data directory, background asks that process to
 // mount instead.
 func (o *mountOptions) background(cmd *cobra.Command) error {
@@ -54,16 +54,12 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 		return fail("start in the background", err, "")
 	}
 	defer r.Close()
-	flags := len(os.Args) // the added flags go in front of a "--"
-	if i := slices.Index(os.Args, "--"); i > 0 {
-		flags = i
-	}
 	managerOf() // clears NOTIFY_SOCKET: the child is not the service
 	if err := closeCallersFilesOnExec(); err != nil {
 		return fail("start in the background", err, "")
 	}
 	scope, mounted := o.orderShutdown(cmd)
-	args := slices.Concat(scope, []string{self}, os.Args[1:flags], options, os.Args[flags:])
+	args := slices.Concat(scope, []string{self}, withFlags(os.Args, options...)[1:])
 	child := exec.Command(args[0], args[1:]...)
 	child.ExtraFiles, child.Stderr = []*os.File{w}, log
 	if token != "" {
@@ -78,6 +74,15 @@ func (o *mountOptions) background(cmd *cobra.Command) error {
 	}
 	mounted()
 	return nil
+}
+
+// withFlags returns a command line with more flags, which go in front of a "--".
+func withFlags(args []string, flags ...string) []string {
+	end := len(args)
+	if i := slices.Index(args, "--"); i > 0 {
+		end = i
+	}
+	return slices.Concat(args[:end], flags, args[end:])
 }
 
 // closeCallersFilesOnExec keeps child processes from inheriting the files that the caller of this

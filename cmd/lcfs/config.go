@@ -24,7 +24,8 @@ import (
 var notSettings = map[string]bool{"config": true, "help": true, "version": true, "init": true, "foreground": true, "ready-fd": true,
 	"json": true, "bare": true,
 	"role": true, "hand-to": true, "ttl": true, "uses": true, "label": true, "mount": true,
-	"options": true, "source": true, "sloppy": true, "fake": true}
+	"options": true, "source": true, "sloppy": true, "fake": true,
+	"replace": true, "all": true, holderFlag: true, serverFlag: true, probeFlag: true}
 
 // configure sets each flag that is not on the command line from the environment or the
 // configuration file, and resolves the paths among the flags.

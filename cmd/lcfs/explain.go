@@ -39,6 +39,10 @@ func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Fail
 		return fail("flush "+f.At, f.Err, lost)
 	case daemon.EndMounts:
 		return fail("flush the mounts", f.Err, lost)
+	case daemon.Hold:
+		return fail("give the mount to its holder", f.Err, "")
+	case daemon.TakeOver:
+		return fail("take over "+f.At, f.Err, "")
 	case daemon.RunCluster:
 		return fail("run the cluster in "+f.At, f.Err, "check its disk, then mount again")
 	}

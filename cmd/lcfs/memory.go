@@ -25,6 +25,17 @@ func limitMemory() {
 	}
 }
 
+// limitHeap sets Go's memory limit for the server of a mount. limit is --memory-limit, or 0. Dirty
+// data lies in shared memory, which Go does not count.
+func limitHeap(limit int64) {
+	const defaultDirty = 128 << 20 // half of the default of fs.Config.MemoryLimit
+	if limit > 0 {
+		debug.SetMemoryLimit(limit - limit/4)
+	} else if group := debug.SetMemoryLimit(-1); group < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(max(group-defaultDirty, group/2))
+	}
+}
+
 // groupLimit returns the lowest memory limit, in bytes, of the control groups in /proc/PID/cgroup
 // and their ancestors. It returns math.MaxInt64 if there is no limit.
 func groupLimit(root, groups string) int64 {

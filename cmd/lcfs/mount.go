@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 )
@@ -43,7 +44,13 @@ type mountOptions struct {
 	netdev     bool              // -o has _netdev
 	remount    bool              // change the options of an existing mount
 	given      map[string]string // settings that came with -o, as they were written
+	replace    bool              // replace the server of an existing mount
+	all        bool              // of all mounts
+	probe      bool              // only check that this program could replace a server
 	readyFD    int
+	holderFD   int          // a server's socket to its holder
+	serverFD   int          // the socket of a holder that a server has started
+	link       *holder.Link // a server's connection to its holder
 	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
 	blank string
 	// memberDir is set if the masters are those of this machine's cluster, not of an option.
@@ -66,12 +73,21 @@ missing directory in /mnt or /media is created.
 On a machine of a cluster ('lcfs cluster'), this mounts the cluster's volume. Elsewhere, or with --data-dir, the mount
 starts a cluster of its own, and the next mount finds the same files. With --master, the command mounts an existing
 cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
-cluster of its own only if --data-dir is given.`,
+cluster of its own only if --data-dir is given.
+
+A mount is two processes. The server does the work. Its holder, lcfs-holder, starts the next server after a crash, and
+programs only notice a pause. After an upgrade, --replace makes this program the server of an existing mount in the same
+way, with the settings that the mount has. If the new server fails, the old program goes on. With --all, a mount with a
+cluster of its own is only named, as its data cannot go back to an older version.`,
 		Example: `  lcfs mount /mnt/data
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
-  lcfs mount --master host-a:9400,host-b:9400 /mnt/team`,
+  lcfs mount --master host-a:9400,host-b:9400 /mnt/team
+  lcfs mount --replace /mnt/team`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if o.replace || o.all {
+				return o.checkReplace(cmd, args)
+			}
 			for _, name := range []string{"join", "master", "data-dir", "state-dir"} {
 				if f := cmd.Flags().Lookup(name); !f.Changed || strings.Trim(f.Value.String(), "[]") != "" {
 					continue
@@ -82,20 +98,43 @@ cluster of its own only if --data-dir is given.`,
 			}
 			return exactly(1, "one MOUNTPOINT")(cmd, args)
 		},
+		// only start reads the configuration
+		PersistentPreRunE: func(*cobra.Command, []string) error { return nil },
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if o.readyFD > 0 {
-				o.starter = os.NewFile(uintptr(o.readyFD), "ready")
-				unix.CloseOnExec(o.readyFD)
+			switch {
+			case o.all:
+				return replaceAll(cmd)
+			case o.replace:
+				return replaceOne(cmd, args[0])
+			case o.probe:
+				return answerProbe(cmd)
+			case o.holderFD > 0:
+				return o.runServer(cmd, args[0])
+			case o.foreground && !o.remount && !o.fake:
+				return o.runHolder(cmd)
 			}
-			err := o.run(cmd, args[0])
-			if err != nil && o.starter != nil {
-				fmt.Fprintln(o.starter, failedMark+oneLine(err))
-			}
-			return err
+			return o.start(cmd, args[0])
 		},
 	}
 	o.flags(cmd)
 	return cmd
+}
+
+// start does what the command line and the configuration ask for. It runs in the command that a
+// person has typed, and in the first server.
+func (o *mountOptions) start(cmd *cobra.Command, point string) error {
+	if o.readyFD > 0 {
+		o.starter = os.NewFile(uintptr(o.readyFD), "ready")
+		unix.CloseOnExec(o.readyFD)
+	}
+	err := configure(cmd)
+	if err == nil {
+		err = o.run(cmd, point)
+	}
+	if err != nil && o.starter != nil {
+		fmt.Fprintln(o.starter, failedMark+oneLine(err))
+	}
+	return err
 }
 
 func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {

@@ -29,12 +29,18 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	f.StringVar(&o.metrics, "metrics", "", "HOST:PORT to serve /metrics of this mount at, for Prometheus")
 	f.StringVar(&o.pprof, "pprof", "", "HOST:PORT to serve profiles of the process at, for developers")
 	f.BoolVarP(&o.foreground, "foreground", "f", false, "stay in the foreground and log to stderr")
+	f.BoolVar(&o.replace, "replace", false, "let this program take over an existing mount, without unmounting")
+	f.BoolVar(&o.all, "all", false, "with --replace, in place of MOUNTPOINT: all your mounts of other clusters")
+	// hidden flags for the processes behind a mount; see holder.go
 	f.IntVar(&o.readyFD, "ready-fd", 0, "")
+	f.IntVar(&o.holderFD, holderFlag, 0, "")
+	f.IntVar(&o.serverFD, serverFlag, 0, "")
+	f.BoolVar(&o.probe, probeFlag, false, "")
 	// hidden flags for mount(8); see helper.go
 	f.StringVar(&o.show.Source, "source", "", "")
 	f.BoolVar(&o.sloppy, "sloppy", false, "")
 	f.BoolVar(&o.fake, "fake", false, "")
-	for _, name := range []string{"ready-fd", "source", "sloppy", "fake"} {
+	for _, name := range []string{"ready-fd", holderFlag, serverFlag, probeFlag, "source", "sloppy", "fake"} {
 		_ = f.MarkHidden(name)
 	}
 	f.VarP(&tableOptions{o, cmd}, "options", "o",

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -20,10 +21,11 @@ const bootLimit = 30 * time.Second
 
 // serviceManager reports the state of a service to systemd (Type=notify), in the protocol of
 // sd_notify(3). For a process that is no such service it is nil, and its methods do nothing.
-type serviceManager struct{ conn net.Conn }
+type serviceManager struct{ conn io.Writer }
 
 // managerOf returns the service manager that started this process. It removes the address from the
-// environment, because child processes are not the service.
+// environment, because child processes are not the service. The server of a mount reaches the
+// manager through its holder instead (connectHolder).
 var managerOf = sync.OnceValue(func() *serviceManager {
 	const variable = "NOTIFY_SOCKET"
 	addr := os.Getenv(variable)

@@ -110,14 +110,14 @@ func (b *preflight) taken(what string, err *net.OpError) error {
 		}
 	}
 	if errors.Is(err, unix.EADDRINUSE) {
-		return fail(what, fmt.Errorf("port %s is taken%s", port, holder(port)),
+		return fail(what, fmt.Errorf("port %s is taken%s", port, portOwner(port)),
 			"stop the process that has it, or choose another port"+option)
 	}
 	return fail(what, fmt.Errorf("listen at %s: %w", err.Addr, innermost(err)), "choose another address"+option)
 }
 
-// holder names the process that listens on a TCP port, if this user may see it in proc(5).
-func holder(port string) string {
+// portOwner names the process that listens on a TCP port, if this user may see it in proc(5).
+func portOwner(port string) string {
 	var n uint16
 	_, _ = fmt.Sscan(port, &n)
 	local, socket := fmt.Sprintf(":%04X", n), ""

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -23,6 +22,9 @@ import (
 	"lcfs/pkg/pki"
 )
 
+// stoppingStatus is the status line of a mount that was told to stop.
+const stoppingStatus = "flushing written data to the servers"
+
 // serve mounts in this process, and returns when the last mount has ended.
 func (o *mountOptions) serve(cmd *cobra.Command) error {
 	manager := managerOf()
@@ -30,14 +32,8 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	if o.starter != nil {
 		say = func(format string, args ...any) { fmt.Fprintf(o.starter, format+"\n", args...) }
 	}
-	manager.endsWith(cmd.Context(), "flushing written data to the servers")
-	if o.limit > 0 {
-		debug.SetMemoryLimit(o.limit)
-	}
-	if os.Getenv("GOMAXPROCS") == "" {
-		// a kernel request must get a processor at once, even while other goroutines seal data
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2)
-	}
+	manager.endsWith(cmd.Context(), stoppingStatus)
+	o.tuneRuntime()
 	log := newLog(cmd)
 	if o.pprof != "" {
 		if err := serveProfiles(o.pprof, log); err != nil {
@@ -71,6 +67,15 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 		manager.ready("mounted at " + o.point)
 	}
 	return s.Wait(cmd.Context())
+}
+
+// tuneRuntime sets Go's limits for a server.
+func (o *mountOptions) tuneRuntime() {
+	limitHeap(o.limit)
+	if os.Getenv("GOMAXPROCS") == "" {
+		// a kernel request must get a processor at once, even while other goroutines seal data
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2)
+	}
 }
 
 // leave detaches this process from its starter. Until the filesystem is mounted, the process must
@@ -120,7 +125,14 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 	if err != nil {
 		return nil, err
 	}
-	s, err := daemon.Start(ctx, o.config(cluster, m, log, points, say))
+	cfg := o.config(cluster, m, log, points, say)
+	if err := o.keepSettings(ctx, m, log); err != nil {
+		if cluster != nil {
+			err = errors.Join(err, cluster.Stop())
+		}
+		return nil, fail("give the mount to its holder", err, "")
+	}
+	s, err := daemon.Start(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -144,7 +156,7 @@ func (o *mountOptions) config(cluster *embedded.Cluster, m *membership, log *slo
 	say func(string, ...any)) daemon.Config {
 	host, _ := os.Hostname()
 	c := daemon.Config{IdentityDir: m.dir, SaveKeys: m.saveKeys, Cluster: cluster, DataDir: o.dataDir,
-		Show: o.show, Given: o.given,
+		Show: o.show, Given: o.given, Holder: o.link, Version: buildVersion(), Probe: o.probeBinary,
 		Volume: fs.Config{Masters: o.masters, Identity: m.identity, Keys: m.keys,
 			LastKeyring: filepath.Join(m.dir, keyringFile), Host: host, Zone: o.zone, MemoryLimit: o.limit / 2,
 			TarRuns: filepath.Join(m.dir, "tar-runs"), LookFor: patience, Metrics: o.shown, Log: log, Fault: points},

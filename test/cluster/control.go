@@ -76,6 +76,11 @@ func (c *Cluster) faults(point string) string { return filepath.Join(c.Dir, "fau
 // Config.Faults.
 func (c *Cluster) Arm(t testing.TB, point string) {
 	t.Helper()
+	c.servers = map[int]string{}
+	for i := range c.Mounts {
+		name := fmt.Sprint("mount-", i+1)
+		c.servers[c.Worker(t, name)] = name
+	}
 	if err := os.WriteFile(c.faults(point), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -88,6 +93,7 @@ func (c *Cluster) Passed(point string) bool {
 }
 
 // Victim waits for a process to die at an armed fault point, and returns the name of the process.
+// If that was the server of a mount, the mount goes on with the next server.
 func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	t.Helper()
 	var pid int
@@ -104,6 +110,9 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 		}
 		return os.Remove(found[0])
 	})
+	if name = c.servers[pid]; name != "" {
+		return name
+	}
 	files, _ := filepath.Glob(filepath.Join(c.Dir, "run", "*.pid"))
 	for _, file := range files {
 		if name = strings.TrimSuffix(filepath.Base(file), ".pid"); c.pid(t, name) == pid {
@@ -125,12 +134,17 @@ func (c *Cluster) Mount(t testing.TB, fault string) {
 	c.Up(t, "--mount", c.Mounts[len(c.Mounts)-1])
 }
 
-// Signal sends a signal to the named process, such as chunkserver-1. For SIGSTOP, use Stop.
+// Signal sends a signal to the named process, such as chunkserver-1. For a mount, SIGSTOP and
+// SIGCONT go to the server, and all others to the holder.
 func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	t.Helper()
+	pid := c.pid(t, name)
+	if signal == syscall.SIGSTOP || signal == syscall.SIGCONT {
+		pid = worker(pid)
+	}
 	if signal == syscall.SIGSTOP {
-		Stop(t, c.pid(t, name))
-	} else if err := syscall.Kill(c.pid(t, name), signal); err != nil {
+		Stop(t, pid)
+	} else if err := syscall.Kill(pid, signal); err != nil {
 		t.Fatalf("signal %s: %v", name, err)
 	}
 }
@@ -156,12 +170,12 @@ func stopped(pid int) error {
 	return errors.New("all of its threads go on")
 }
 
-// Kill sends SIGKILL to the named process and waits until the process is gone.
+// Kill sends SIGKILL to the named process and waits until the process is gone. A mount loses its
+// holder and its server.
 func (c *Cluster) Kill(t testing.TB, name string) {
 	t.Helper()
-	pid := c.pid(t, name)
-	c.Signal(t, name, syscall.SIGKILL)
-	Wait(t, name+" to end", func() error { return ended(pid) })
+	c.Signal(t, name, 0) // it must be there
+	KillProcess(c.pid(t, name))(t)
 }
 
 // KillAll sends SIGKILL to every process, one right after the other, and waits for none.
@@ -172,10 +186,7 @@ func (c *Cluster) KillAll(t testing.TB) {
 		t.Fatalf("no processes, %v", err)
 	}
 	for _, name := range files {
-		if err := syscall.Kill(c.pid(t, strings.TrimSuffix(filepath.Base(name), ".pid")),
-			syscall.SIGKILL); err != nil && !errors.Is(err, syscall.ESRCH) {
-			t.Fatal(err)
-		}
+		KillProcess(c.pid(t, strings.TrimSuffix(filepath.Base(name), ".pid")))
 	}
 }
 

@@ -1,15 +1,11 @@
 package person
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
-	"syscall"
 	"testing"
-
-	"lcfs/test/cluster"
 )
 
 // TestUmountBesideContainer unmounts while another mount namespace has a copy of the mount. The
@@ -39,10 +35,7 @@ func TestUmountBesideContainer(t *testing.T) {
 		t.Errorf("the container reads %q, %v", got, err)
 	}
 
-	for _, pid := range processes(t, h) {
-		must(t, syscall.Kill(pid, syscall.SIGKILL))
-	}
-	cluster.Wait(t, "the death of the mount's process", func() error { return errors.Join(busy(processes(t, h))...) })
+	killMounts(t, h)
 	end.Close()
 	_ = container.Wait() // read fails at the end of its input
 	h.mount(t, "mnt")

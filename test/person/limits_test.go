@@ -235,9 +235,7 @@ func TestMemoryLimit(t *testing.T) {
 	must(t, f.Close())
 	c.Signal(t, "chunkserver-1", syscall.SIGCONT)
 
-	pid, err := os.ReadFile(c.Dir + "/run/mount-1.pid")
-	must(t, err)
-	status, err := os.ReadFile("/proc/" + strings.TrimSpace(string(pid)) + "/status")
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.Worker(t, "mount-1")))
 	must(t, err)
 	_, rest, _ := strings.Cut(string(status), "VmHWM:")
 	var peak int

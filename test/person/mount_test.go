@@ -25,7 +25,7 @@ func TestComeAndGo(t *testing.T) {
 	must(t, os.WriteFile(first+"/a", []byte("a"), 0o600))
 	second := h.mount(t, "second")
 	wantContent(t, second+"/a", "a")
-	if n := len(processes(t, h)); n != 1 {
+	if n := len(processes(t, h)); n != 2 { // a holder and its server
 		t.Errorf("two mounts of one data directory have %d processes", n)
 	}
 	h.run(t, "umount", first)
@@ -115,17 +115,14 @@ func TestTogether(t *testing.T) {
 	}
 }
 
-// TestDeadProcess kills the process behind a mount. Mounting again and unmounting work as if
+// TestDeadProcess kills both processes behind a mount. Mounting again and unmounting work as if
 // nothing were there, and for root without the program fusermount3.
 func TestDeadProcess(t *testing.T) {
 	h := newHome(t)
 	point := h.mount(t, "first")
 	kill := func() {
 		h.run(t, "sync", point)
-		for _, pid := range processes(t, h) {
-			must(t, syscall.Kill(pid, syscall.SIGKILL))
-		}
-		cluster.Wait(t, "its death", func() error { return errors.Join(busy(processes(t, h))...) })
+		killMounts(t, h)
 	}
 	h.write(t, "first/a", "a")
 	h.env = append(h.env, "PATH="+h.dir)
@@ -243,7 +240,19 @@ func mounted(t *testing.T, point string) bool {
 	return strings.Contains(string(b), " "+point+" fuse.lcfs ")
 }
 
-// processes lists the processes with mounts in this home.
+// killMounts kills all holders and servers of this home, as the death of the machine would.
+func killMounts(t *testing.T, h *home) {
+	t.Helper()
+	cluster.Wait(t, "the death of the mounts' processes", func() error {
+		left := processes(t, h)
+		for _, pid := range left {
+			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+		}
+		return errors.Join(busy(left)...)
+	})
+}
+
+// processes lists the holders and servers of the mounts in this home.
 func processes(t *testing.T, h *home) []int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -61,7 +62,7 @@ func startMount(t *testing.T, disk *lossfs.Disk, env ...string) *lcfs {
 		defer close(l.ended)
 		_ = l.cmd.Wait() // killed
 	}()
-	t.Cleanup(l.kill)
+	t.Cleanup(func() { l.kill()(t) })
 	return l
 }
 
@@ -97,9 +98,28 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-func (l *lcfs) kill() {
-	_ = l.cmd.Process.Kill()
-	<-l.ended
+// serverDeath returns a channel that is closed when the first server has died.
+func (l *lcfs) serverDeath() <-chan struct{} {
+	died := make(chan struct{})
+	go func() {
+		defer close(died)
+		for !closed(l.ended) && !strings.Contains(l.said(), "server has ended") {
+			time.Sleep(10 * time.Millisecond)
+		}
+	}()
+	return died
+}
+
+// kill kills the holder and its server. wait returns when both have ended.
+func (l *lcfs) kill() (wait func(testing.TB)) {
+	if closed(l.ended) {
+		return func(testing.TB) {}
+	}
+	both := cluster.KillProcess(l.cmd.Process.Pid)
+	return func(t testing.TB) {
+		both(t)
+		<-l.ended
+	}
 }
 
 // life starts a mount, looks whether everything is there, and lets the programs work until
@@ -107,9 +127,9 @@ func (l *lcfs) kill() {
 func (r *rig) life(l *lcfs, over <-chan struct{}, why string) {
 	r.Helper()
 	kill := func() {
-		_ = l.cmd.Process.Kill()
+		wait := l.kill()
 		r.disk.Lose(r.loss())
-		<-l.ended
+		wait(r)
 	}
 	unmount := func() {
 		_ = unix.Unmount(r.disk.Guest, unix.MNT_DETACH) // if it was mounted
@@ -194,13 +214,14 @@ func TestPoints(t *testing.T) {
 	if out, err := command(disk, "set", "erase-after=0s").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	l.kill()
+	l.kill()(t)
 	_ = unix.Unmount(disk.Guest, unix.MNT_DETACH)
 	passed := slices.DeleteFunc(r.shuffled(points), func(p point) bool { return p.hits == 0 })
 	for _, p := range passed[:min(few(), len(passed))] {
 		fault := fmt.Sprintf("%s=kill@%d", p.name, 1+r.rnd.IntN(p.hits))
-		l := startMount(t, disk, "LCFS_FAULT="+fault)
-		r.life(l, l.ended, fault)
+		// no successor may touch the disk before the power is cut
+		l := startMount(t, disk, "LCFS_FAULT="+fault+",takeover.start=fail")
+		r.life(l, l.serverDeath(), fault)
 	}
 	r.end()
 }

@@ -26,7 +26,7 @@ type point struct {
 	provoke func(r *rig, c *cluster.Cluster, up func() error)
 }
 
-// points are all that there are, but for lonePoints.
+// points are all that there are, but for lonePoints and takeoverPoints.
 var points = []point{
 	{"consensus.vote", 2, killLeader}, {"consensus.propose", 50, nil}, {"consensus.apply", 50, nil},
 	{"consensus.log.write", 50, nil}, {"consensus.log.sync", 50, nil}, {"consensus.log.extend", 0, nil},
@@ -48,6 +48,10 @@ var points = []point{
 // lonePoints are passed only by a master that is the only one; see TestSecondMaster.
 var lonePoints = []string{"consensus.lone.begin", "consensus.lone.catchup", "consensus.lone.end"}
 
+// takeoverPoints are for the tests of mounts that outlive their server; see test/handover.
+var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.built", "journal.recorded",
+	"takeover.probe", "takeover.start"}
+
 // few is how many points a test tries: all for a long one.
 func few() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
@@ -65,7 +69,7 @@ func (r *rig) shuffled(points []point) []point {
 // TestAllPoints looks for fault points in the sources: the list has them all.
 func TestAllPoints(t *testing.T) {
 	var found []string
-	call := regexp.MustCompile(`[fF]ault\.At\("([^"]*)"\)`)
+	call := regexp.MustCompile(`(?:[fF]ault|points)\.At\("([^"]*)"\)`)
 	err := filepath.WalkDir("../..", func(path string, e fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") ||
 			e.Name() == "doc.go" {
@@ -80,7 +84,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Clone(lonePoints)
+	listed := slices.Concat(lonePoints, takeoverPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}
@@ -120,6 +124,9 @@ func (r *rig) strike(c *cluster.Cluster, p point) {
 	}
 	victim := c.Victim(r, p.name)
 	mount, power := strings.HasPrefix(victim, "mount"), "kept"
+	if mount { // its whole machine dies
+		c.Kill(r, victim)
+	}
 	switch n := r.rnd.IntN(3); {
 	case n == 0:
 		power = "lost by all"

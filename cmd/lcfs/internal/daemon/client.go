@@ -17,8 +17,9 @@ import (
 )
 
 // Client sends requests to another process that serves mounts. State is that process's first
-// answer.
+// answer. Only one goroutine may use a Client at a time.
 type Client struct {
+	path string // of the socket
 	http *http.Client
 	State
 }
@@ -108,40 +109,93 @@ func (c *Client) has(at place) bool {
 // without waiting for the rest, which may hang.
 func processes(ctx context.Context, key string, want func(*Client) bool) []*Client {
 	const limit = 5 * time.Second
-	paths := sockets(key)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	answers := make(chan *Client, len(paths))
-	for _, path := range paths {
-		c := &Client{http: &http.Client{Transport: &http.Transport{
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
-		go func() {
-			err := c.call(ctx, http.MethodGet, "", nil, &c.State)
-			if errors.Is(err, unix.ECONNREFUSED) {
-				removeSocket(path)
-			}
-			if err != nil {
-				c = nil
-			}
-			answers <- c
-		}()
-	}
 	var list []*Client
-	for range paths {
-		if c := <-answers; c != nil && want != nil && want(c) {
-			return []*Client{c}
-		} else if c != nil && want == nil {
-			list = append(list, c)
+	answers, asked := make(chan *Client), map[string]bool{}
+	// The end of a socket may mean that a successor has a new one, so each answer leads to a new
+	// look.
+	for answered := 0; ; answered++ {
+		for _, path := range sockets(key) {
+			if !asked[path] && ctx.Err() == nil {
+				asked[path] = true
+				go func() {
+					select {
+					case answers <- connect(ctx, path):
+					case <-ctx.Done():
+					}
+				}()
+			}
+		}
+		if answered == len(asked) {
+			return list
+		}
+		select {
+		case c := <-answers:
+			if c != nil && want != nil && want(c) {
+				return []*Client{c}
+			} else if c != nil && want == nil {
+				list = append(list, c)
+			}
+		case <-ctx.Done():
+			return list
 		}
 	}
-	return list
+}
+
+// connect returns the process that answers at a socket, or nil. If the process has died, connect
+// waits until its holder has another server, or has ended.
+func connect(ctx context.Context, path string) *Client {
+	c := &Client{path: path, http: &http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
+	err := c.call(ctx, http.MethodGet, "", nil, &c.State)
+	if errors.Is(err, ErrNoAnswer) { // the process may have died after it accepted the connection
+		err = c.call(ctx, http.MethodGet, "", nil, &c.State)
+	}
+	if errors.Is(err, unix.ECONNREFUSED) {
+		removeSocket(path)
+	}
+	if err != nil {
+		return nil
+	}
+	return c
 }
 
 // Call sends the named request to the process; control.go lists the names. The answer is decoded
-// into result, which may be nil. Errors: ErrNoAnswer, ErrOlder, or the process's error with its
-// kind.
+// into result, which may be nil. If the process dies or is replaced, Call asks its successor, and c
+// stands for the successor from then on. Errors: ErrNoAnswer, ErrOlder, or the process's error with
+// its kind.
 func (c *Client) Call(ctx context.Context, name string, q Request, result any) error {
-	return c.call(ctx, http.MethodPost, name, &q, result)
+	const mostServers = 10 // the request itself may be what makes them fail
+	for try := 1; ; try++ {
+		err := c.call(ctx, http.MethodPost, name, &q, result)
+		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) || try == mostServers ||
+			!c.followSuccessor(ctx) {
+			if errors.Is(err, ErrNoAnswer) && errors.Is(ctx.Err(), context.Canceled) {
+				return ctx.Err()
+			}
+			return err
+		}
+		if q.Again = true; name == "hold" { // it lasts as long as the mount
+			try = 0
+		}
+	}
+}
+
+// keyChanges lists the requests that only a person may repeat.
+var keyChanges = []string{"key-rotate", "key-add", "key-add-reader"}
+
+// followSuccessor waits for the end of a pause, and points c at the server that has taken over. It
+// reports false if there is none.
+func (c *Client) followSuccessor(ctx context.Context) bool {
+	if c.Lineage == "" || connect(ctx, c.path) != nil {
+		return false
+	}
+	next := one(processes(ctx, "*", func(p *Client) bool { return p.Lineage == c.Lineage }))
+	if next != nil {
+		*c = *next
+	}
+	return next != nil
 }
 
 func (c *Client) call(ctx context.Context, method, name string, q *Request, result any) error {

@@ -4,13 +4,16 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"strings"
 	"time"
 
+	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 )
@@ -18,8 +21,9 @@ import (
 // control serves the control sockets of a process with mounts, to this user only. A key in the
 // sockets' names identifies the data directory. Requests and answers are JSON over HTTP.
 type control struct {
-	srv  *http.Server
-	file string // path of the socket that is a file
+	srv   *http.Server
+	file  string // path of the socket that is a file
+	shelf holder.Shelf
 }
 
 // State describes the process and its mounts. It is the answer to GET /.
@@ -36,6 +40,12 @@ type State struct {
 	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
 	IdentityDir string   `json:"identity_dir,omitempty"`
 	Masters     []string `json:"masters,omitempty"`
+	// Lineage is the same for a server and all its successors. Processes of releases without a
+	// holder send neither this field nor the next ones.
+	Lineage   string `json:"lineage,omitempty"`
+	PID       int    `json:"pid,omitempty"`
+	HolderPID int    `json:"holder_pid,omitempty"` // 0 while a holder that has died is not replaced yet
+	Version   string `json:"version,omitempty"`
 }
 
 // Request is the body of all other calls.
@@ -44,6 +54,11 @@ type Request struct {
 	Path  string `json:"path,omitempty"` // relative to the mount point
 
 	Show *Showing `json:"show,omitempty"` // for mount-as
+	// Again says that the previous server has died over this request, and may have done it.
+	Again bool `json:"again,omitempty"`
+
+	ID     string  `json:"id,omitempty"` // ID and Binary are for replace
+	Binary *Binary `json:"binary,omitempty"`
 
 	Chunks     []lcfs.ChunkID `json:"chunks,omitempty"`
 	Recipients []string       `json:"recipients,omitempty"`
@@ -77,16 +92,17 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 			answer(w, result, err)
 		})
 	}
-	on("mount", func(ctx context.Context, q Request) (any, error) { return nil, s.attach(ctx, q.Mount, s.cfg.Show) })
+	on("mount", func(ctx context.Context, q Request) (any, error) { return nil, s.attach(ctx, q, s.cfg.Show) })
 	// a call of its own, because older processes would ignore q.Show in "mount"
 	on("mount-as", func(ctx context.Context, q Request) (any, error) {
 		if q.Show == nil {
 			return nil, lcfs.Errorf("mount", lcfs.Invalid, "the request has no mount options")
 		}
-		return nil, s.attach(ctx, q.Mount, *q.Show)
+		return nil, s.attach(ctx, q, *q.Show)
 	})
-	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q.Mount) })
-	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q.Mount) })
+	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
+	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
+	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q) })
 	on("release", func(_ context.Context, q Request) (any, error) { return nil, s.release(q.Mount) })
 	for name, call := range calls {
 		on(name, func(ctx context.Context, q Request) (any, error) {
@@ -97,11 +113,38 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 			return call(ctx, m.volume, q)
 		})
 	}
-	c := &control{srv: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, file: file}
+	c := &control{srv: &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, file: file,
+		shelf: s.cfg.Holder.Process()}
+	if err := c.keep(listeners); err != nil {
+		s.log.Warn("commands will not wait for a successor of this process", "err", err)
+	}
 	for _, l := range listeners {
 		go func() { _ = c.srv.Serve(l) }()
 	}
 	return c, nil
+}
+
+// listenerNames are the holder's names for the control sockets.
+var listenerNames = [...]string{"control-1", "control-2"}
+
+// keep gives the holder the sockets, in place of those of the previous server. During a pause they
+// accept connections and do not answer, so commands wait. When keep closes them, the commands look
+// again, and find the new ones.
+func (c *control) keep(listeners []net.Listener) (err error) {
+	for i, name := range listenerNames {
+		if old := c.shelf.Take(name); old != nil {
+			if path := socketFile(old); path != "" && path != c.file {
+				_ = os.Remove(path)
+			}
+			old.Close()
+		}
+		if i >= len(listeners) {
+			c.shelf.Drop(name)
+			continue
+		}
+		err = errors.Join(err, withDescriptor(listeners[i], func(fd int) error { return c.shelf.Keep(name, fd) }))
+	}
+	return err
 }
 
 // calls lists the requests about the volume behind a mount.
@@ -145,6 +188,9 @@ func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member
 func (c *control) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
+	for _, name := range listenerNames {
+		c.shelf.Drop(name)
+	}
 	// Finish the answers in progress, including that to umount. The rest ends with the process.
 	_ = c.srv.Shutdown(ctx)
 	_ = os.Remove(c.file)
@@ -172,7 +218,8 @@ func (s *Server) state() State {
 	masters := s.Masters()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters}
+	is := State{Ending: s.life.ending, Given: s.cfg.Given, IdentityDir: s.cfg.IdentityDir, Masters: masters,
+		Lineage: s.lineage, PID: os.Getpid(), HolderPID: s.cfg.Holder.HolderPID(), Version: s.cfg.Version}
 	if s.cfg.Cluster != nil {
 		is.DataDir = s.cfg.DataDir
 	}

@@ -1,4 +1,4 @@
-// Package daemon is the process behind mounts. The process mounts the volume at one or more places,
+// Package daemon is the server behind mounts. The process mounts the volume at one or more places,
 // adds mounts on request, and ends with its last mount. Other commands reach it through a Client.
 //
 // The package owns the mounts of this process, the control socket, and the embedded cluster if
@@ -19,12 +19,22 @@
 //   - Requests and answers only gain fields, because processes of different releases talk to each
 //     other.
 //
-// Goroutines: one for each mount, which flushes pending changes once the kernel has released the
-// mount (follow); those of the control socket, until Stop; one that renews this machine's
-// certificate, until the context of Start ends. Locks: attaching before mu; neither is held while a
-// mount is flushed.
+// # Takeovers
 //
-// If the process dies, its mounts return errors until a command mounts there again or unmounts
-// (RemoveDead). The kernel releases the lock on the data directory. The next command that finds a
-// dead socket removes it. Data that programs wrote in the last seconds and did not sync is lost.
+// The process is the child of a holder (package holder), which keeps the files of each mount, a
+// description of it, the lock on the data directory and the control sockets. After a death, the
+// next server goes on from these (resume.go). A replacement is a death that the server has prepared
+// (replace.go). No other command can take the data directory during the pause. Commands wait at the
+// dead server's socket, and repeat their request to the successor (Client.Call).
+//
+// If the holder dies too, or gives up, the mounts return errors until a command mounts there again
+// or unmounts (RemoveDead). The next command that finds a dead socket removes it. Data that
+// programs wrote in the last seconds and did not sync is then lost.
+//
+// # Goroutines
+//
+// One for each mount, which flushes pending changes once the kernel has released the
+// mount (follow); those of the control socket, until Stop; one that renews this machine's
+// certificate, and one that notes the masters' addresses, until the context of Start ends. Locks:
+// attaching before mu; neither is held during the final flush of a mount.
 package daemon

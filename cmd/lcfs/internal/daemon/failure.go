@@ -25,6 +25,8 @@ const (
 	Flush                      // flush pending changes after an unmount
 	EndMounts                  // end all mounts, because the process must stop
 	RunCluster                 // run the embedded cluster
+	Hold                       // give the holder what a successor needs
+	TakeOver                   // take a mount over from the previous server
 )
 
 // errRequest means that a mount did not end in time.

@@ -2,11 +2,14 @@ package daemon
 
 import "context"
 
-// hold ties the mount at point to a request of the service that has asked for the mount. It returns
+// hold ties a mount to a request of the service that has asked for the mount. It returns
 // when the mount is over, and reports whether this process was told to stop. If the request ends
 // first, the service has stopped or died, and hold removes the mount.
-func (s *Server) hold(ctx context.Context, point string) (stopped bool, err error) {
-	m, err := s.at(point)
+func (s *Server) hold(ctx context.Context, q Request) (stopped bool, err error) {
+	m, err := s.at(q.Mount)
+	if err != nil && q.Again { // unmounted during the takeover
+		return s.told.Err() != nil, nil
+	}
 	if err != nil {
 		return false, err
 	}

@@ -26,8 +26,9 @@ import "slices"
 //     there.
 //   - The process is told to stop twice, or while it is ending anyway. The second time changes
 //     nothing.
-//   - The process dies. The kernel unlocks the data directory, and the mounts return errors. The
-//     next process removes the dead mount at its own mount point.
+//   - The process dies. Its successor has a new life, in which all mounts that go on are shown.
+//   - The process dies with its holder. The kernel unlocks the data directory, and the mounts
+//     return errors. The next process removes the dead mount at its own mount point.
 type life struct {
 	mounts map[int]phase // the mounts that are not over, by number
 	last   int

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/fs"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -19,21 +20,25 @@ import (
 // mount is one kernel mount of the volume.
 type mount struct {
 	point  string
-	how    Showing
 	volume *fs.Volume
 	kernel *fs.Mount
+	shelf  holder.Shelf
 	seized sync.Once
 	gone   chan struct{} // closed when the final flush has ended
 	err    error         // valid once gone is closed
 }
 
 // attach adds a mount at the request of another process.
-func (s *Server) attach(ctx context.Context, point string, how Showing) error {
+func (s *Server) attach(ctx context.Context, q Request, how Showing) error {
+	point := q.Mount
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.told, cancel)()
 	s.attaching.Lock()
 	defer s.attaching.Unlock()
+	if _, err := s.at(point); err == nil && q.Again {
+		return nil // the previous server has died before its answer
+	}
 	if Mounted(point) {
 		return lcfs.E("mount", lcfs.Exist, errTaken)
 	}
@@ -54,8 +59,10 @@ func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 	if !taken {
 		return ending
 	}
-	m, err := s.show(ctx, point, how)
+	shelf := s.cfg.Holder.NewMount()
+	m, err := s.show(ctx, shelf, point, how)
 	if err != nil {
+		shelf.Clear()
 		s.decide(func(l *life) { l.over(n) })
 		if s.told.Err() != nil {
 			return ending
@@ -76,8 +83,12 @@ func (s *Server) mount(ctx context.Context, point string, how Showing) error {
 }
 
 // show opens another instance of the volume and mounts it at point.
-func (s *Server) show(ctx context.Context, point string, how Showing) (*mount, error) {
-	volume, err := s.open(ctx, point, how.ReadOnly)
+func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*mount, error) {
+	d := description{Point: []byte(point), Show: how}
+	if err := shelf.KeepNote(mountNote, d); err != nil {
+		return nil, s.failed(ctx, Hold, point, err)
+	}
+	volume, err := s.open(ctx, shelf, point, how.ReadOnly)
 	if err != nil {
 		return nil, s.failed(ctx, OpenVolume, point, err)
 	}
@@ -90,18 +101,28 @@ func (s *Server) show(ctx context.Context, point string, how Showing) (*mount, e
 	if err != nil {
 		return nil, s.failed(ctx, Mount, point, errors.Join(err, volume.Close(ctx)))
 	}
-	return &mount{point: point, how: how, volume: volume, kernel: kernel, gone: make(chan struct{})}, nil
+	m := &mount{point: point, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
+	s.describe(m, d)
+	return m, nil
 }
 
-// open opens the volume, and creates it first if the cluster is new.
-func (s *Server) open(ctx context.Context, point string, readOnly bool) (*fs.Volume, error) {
-	const limit = time.Minute // the other mounts may have died together with all masters
-	ctx, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+// volumeConfig returns the settings of the volume behind one mount.
+func (s *Server) volumeConfig(point string, readOnly bool) fs.Config {
 	cfg := s.cfg.Volume
 	cfg.Masters, cfg.Name, cfg.ReadOnly = s.Masters(), point, readOnly
 	cfg.Remains = filepath.Join(sessionsDir(), cfg.Identity.CID.String())
-	volume, err := fs.Open(ctx, cfg)
+	return cfg
+}
+
+// open opens the volume, and creates it first if the cluster is new.
+func (s *Server) open(ctx context.Context, shelf holder.Shelf, point string, readOnly bool) (*fs.Volume, error) {
+	const limit = time.Minute // the other mounts may have died together with all masters
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cfg := s.volumeConfig(point, readOnly)
+	held := cfg
+	held.Holder = shelf
+	volume, err := fs.Open(ctx, held)
 	if err == nil && volume.OnlyReads() && !readOnly {
 		s.cfg.OnlyReads()
 	}
@@ -112,7 +133,7 @@ func (s *Server) open(ctx context.Context, point string, readOnly bool) (*fs.Vol
 		return nil, err
 	}
 	s.cfg.Made()
-	return fs.Open(ctx, cfg)
+	return fs.Open(ctx, held)
 }
 
 var errTaken = errors.New("something is mounted there already")
@@ -146,9 +167,11 @@ func (s *Server) follow(n int, m *mount) {
 	defer cancel()
 	defer context.AfterFunc(s.told, func() { time.AfterFunc(stopLimit, cancel) })()
 	m.err = m.volume.Close(ctx)
+	m.shelf.Clear()
 	err := s.failed(ctx, Flush, m.point, m.err)
 	s.decide(func(l *life) {
 		delete(s.mounts, n)
+		s.flushed[m.point] = m.err
 		if s.err == nil {
 			s.err = err
 		}
@@ -178,18 +201,41 @@ func (s *Server) at(point string) (*mount, error) {
 	return nil, lcfs.Errorf("find mount", lcfs.NotFound, "nothing mounted at %s", point)
 }
 
+// newest returns the newest mount at point in any phase, or else the result of its final flush.
+func (s *Server) newest(point string) (*mount, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for n := s.life.last; n > 0; n-- {
+		if m := s.mounts[n]; m != nil && m.point == point {
+			return m, nil
+		}
+	}
+	return nil, s.flushed[point]
+}
+
+// visible reports whether the mount is at its mount point.
+func (m *mount) visible() bool {
+	return slices.ContainsFunc(places("fuse.lcfs"),
+		func(p place) bool { return p.point == m.point && p.device == m.kernel.Device() })
+}
+
 // unmount returns when everything is flushed, or when the servers have been unreachable for
 // silenceLimit. In that case the process keeps trying.
 //
 // The kernel releases a filesystem only with its last mount. If copies of the mount remain, unmount
 // syncs the volume and returns them. The process goes on serving the copies.
-func (s *Server) unmount(ctx context.Context, point string) ([]Copy, error) {
-	m, err := s.at(point)
-	if err != nil {
+func (s *Server) unmount(ctx context.Context, q Request) ([]Copy, error) {
+	m, err := s.at(q.Mount)
+	if q.Again && (err != nil || !m.visible()) { // the previous server has unmounted, and then died
+		m, err = s.newest(q.Mount)
+	}
+	if m == nil {
 		return nil, err
 	}
 	unmounted, synced := make(chan error, 1), make(chan error, 1)
-	go func() { unmounted <- m.kernel.Unmount() }()
+	if !q.Again || m.visible() {
+		go func() { unmounted <- m.kernel.Unmount() }()
+	}
 	var copies []Copy
 	began := time.Now()
 	answered := began

@@ -2,16 +2,11 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-
-	"golang.org/x/sys/unix"
-
-	"lcfs/fs"
 )
 
 // place is an entry of the kernel's mount table. The device distinguishes successive mounts at the
@@ -148,6 +143,5 @@ func RemoveDead(ctx context.Context, path string) bool {
 		// a live mount may be waiting for its masters, and then statfs would hang
 		return false
 	}
-	var st unix.Statfs_t
-	return errors.Is(unix.Statfs(at.point, &st), unix.ENOTCONN) && fs.Detach(at.point) == nil
+	return detachIfDead(at.point)
 }

@@ -3,10 +3,12 @@ package daemon
 import (
 	"context"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"sync"
 	"time"
 
+	"lcfs/cmd/lcfs/internal/holder"
 	"lcfs/embedded"
 	"lcfs/fs"
 	"lcfs/pkg/client"
@@ -32,8 +34,8 @@ const (
 
 // Config configures the process.
 type Config struct {
-	// Volume holds the settings that all mounts share. The process fills in Name and Remains, and
-	// keeps Masters up to date.
+	// Volume holds the settings that all mounts share. The process fills in Name, Remains and
+	// Holder, and keeps Masters up to date.
 	Volume fs.Config
 	// IdentityDir holds the machine's identity. A renewed certificate is written there.
 	IdentityDir string
@@ -49,6 +51,11 @@ type Config struct {
 
 	Show  Showing           // for the first mount, and for mounts that older releases request
 	Given map[string]string // the settings among the first mount's -o options, for a remount
+
+	Holder  *holder.Link // keeps the mounts for this process's successor
+	Version string       // of this program
+	// Probe checks that a binary could take this process's place, and returns its version.
+	Probe func(ctx context.Context, binary *os.File) (version string, err error)
 
 	// Explain turns a failure into the error that a person sees, in this process or in another.
 	Explain func(context.Context, Failure) error
@@ -66,10 +73,13 @@ type Server struct {
 	cfg     Config
 	log     *slog.Logger
 	told    context.Context // ends when the process is told to stop
-	control *control
+	control *control        // nil if a successor cannot listen
+	lineage string          // see State
+	// Until then the process answers commands, even if it has ended.
+	lingerUntil time.Time
 
 	// attaching serialises mounting. Otherwise two mounts could both find a mount point free, or
-	// both create the volume.
+	// both create the volume. A replacement holds it, too.
 	attaching sync.Mutex
 
 	mu     sync.Mutex
@@ -77,28 +87,50 @@ type Server struct {
 	mounts map[int]*mount // the mounts that were shown and are not over, by life's number
 	ended  chan struct{}  // closed when life has finished
 	err    error          // the first error of a mount that ended
+	// flushed holds the result of the last final flush at each mount point.
+	flushed map[string]error
+}
+
+func newServer(ctx context.Context, cfg Config) *Server {
+	return &Server{cfg: cfg, log: cfg.Volume.Log, told: ctx, mounts: map[int]*mount{}, ended: make(chan struct{}),
+		flushed: map[string]error{}}
 }
 
 // Start creates the control socket. Other processes can request mounts from now on, but their
 // requests wait for First. The end of ctx tells the process to stop. Start takes over cfg.Cluster,
 // and stops the cluster if Start fails. A caller that does not reach Wait must call Stop.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	s := &Server{cfg: cfg, log: cfg.Volume.Log, told: ctx, mounts: map[int]*mount{}, ended: make(chan struct{})}
+	s := newServer(ctx, cfg)
 	s.attaching.Lock() // until First
-	var err error
-	if s.control, err = s.listen(ctx); err != nil {
+	err := s.failed(ctx, Hold, "", s.keepProcess())
+	if err == nil {
+		s.control, err = s.listen(ctx)
+	}
+	if err != nil {
 		s.stopCluster()
 		return nil, err
 	}
-	go client.Network{}.KeepRenewed(ctx, cfg.Volume.Identity, cfg.IdentityDir, s.Masters, s.log)
+	s.maintain(ctx)
 	return s, nil
+}
+
+// maintain starts the work in the background, which lasts until ctx ends.
+func (s *Server) maintain(ctx context.Context) {
+	go client.Network{}.KeepRenewed(ctx, s.cfg.Volume.Identity, s.cfg.IdentityDir, s.Masters, s.log)
+	if s.cfg.Cluster == nil {
+		go s.trackMasters(ctx)
+	}
 }
 
 // First makes the mount that the process was started for. Requests for other mounts wait until
 // First returns. If First fails, the requesting commands must start a process of their own.
 func (s *Server) First(ctx context.Context, point string) error {
 	defer s.attaching.Unlock()
-	return s.mount(ctx, point, s.cfg.Show)
+	err := s.mount(ctx, point, s.cfg.Show)
+	if err == nil {
+		s.cfg.Holder.Serving()
+	}
+	return err
 }
 
 // Wait returns when the last mount has ended. If ctx ends first, Wait removes and flushes all
@@ -116,7 +148,8 @@ func (s *Server) Wait(ctx context.Context) error {
 		}
 	case <-failed:
 		// Leave the mounts in place, returning errors. Otherwise programs would carry on in the
-		// bare directories.
+		// bare directories. No successor tries again: a server ends by itself only if it cannot
+		// trust its disk.
 		return s.failed(ctx, RunCluster, s.cfg.DataDir, s.cfg.Cluster.Err())
 	}
 	s.Stop()
@@ -145,7 +178,10 @@ func (s *Server) end() error {
 // Stop stops the cluster and closes the control socket. It leaves mounts alone.
 func (s *Server) Stop() {
 	s.stopCluster()
-	s.control.close()
+	time.Sleep(time.Until(s.lingerUntil))
+	if s.control != nil {
+		s.control.close()
+	}
 }
 
 func (s *Server) stopCluster() {
@@ -155,6 +191,7 @@ func (s *Server) stopCluster() {
 	if err := s.cfg.Cluster.Stop(); err != nil {
 		s.log.Error("the cluster ended badly", "err", err)
 	}
+	s.cfg.Holder.Process().Drop(dataLock)
 }
 
 // decide applies an event to life, and ends the process if life has finished.

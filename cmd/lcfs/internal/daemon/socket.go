@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -53,7 +54,7 @@ func listenSockets(name string) (all []net.Listener, file string, err error) {
 	}
 	if os.Geteuid() != 0 {
 		if l, abstractErr := net.Listen("unix", abstractDir()+name); abstractErr == nil {
-			all, err = append(all, ownOnly{l}), nil
+			all, err = append(all, ownOnly{l.(*net.UnixListener)}), nil
 		}
 	}
 	return all, file, err
@@ -72,6 +73,25 @@ func listenFile(path string) (net.Listener, error) {
 		err = os.Chmod(path, 0o600)
 	}
 	return l, err
+}
+
+// withDescriptor calls use with the descriptor of a listener from listenSockets.
+func withDescriptor(l net.Listener, use func(fd int) error) error {
+	raw, err := l.(syscall.Conn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	controlErr := raw.Control(func(fd uintptr) { err = use(int(fd)) })
+	return errors.Join(controlErr, err)
+}
+
+// socketFile returns the path at which a socket listens, or "" for an abstract address.
+func socketFile(f *os.File) string {
+	addr, _ := unix.Getsockname(int(f.Fd()))
+	if named, ok := addr.(*unix.SockaddrUnix); ok && !strings.HasPrefix(named.Name, "@") {
+		return named.Name
+	}
+	return ""
 }
 
 func abstractDir() string { return fmt.Sprintf("@lcfs-%d/", os.Geteuid()) }
@@ -119,11 +139,11 @@ func removeSocket(path string) {
 }
 
 // ownOnly is a listener that accepts only connections of this user.
-type ownOnly struct{ net.Listener }
+type ownOnly struct{ *net.UnixListener }
 
 func (l ownOnly) Accept() (net.Conn, error) {
 	for {
-		c, err := l.Listener.Accept()
+		c, err := l.UnixListener.Accept()
 		if err != nil || ofThisUser(c) {
 			return c, err
 		}

@@ -1,0 +1,260 @@
+package holder
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/signal"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// startLimit is how long a server may take to start if the holder has something else to do: to go
+// back to the previous binary, or to end.
+const startLimit = 30 * time.Second
+
+// abortNote names the note with the file that aborts a mount's kernel connection.
+const abortNote = "abort"
+
+// Config configures a holder.
+type Config struct {
+	// Command returns the command line of a server that finds its socket at a descriptor.
+	Command func(fd int) []string
+	// Background says that the holder leaves its caller's session once the first server serves, and
+	// that servers outlive the holder.
+	Background bool
+	Manager    io.Writer // the service manager; nil = none
+	// Started is called once the first server has inherited this process's files and directory.
+	Started func()
+	Log     *slog.Logger
+
+	startLimit time.Duration // 0 = startLimit
+}
+
+// holder is the state of Run. The goroutine that reads a server's requests owns the fields while
+// that server runs.
+type holder struct {
+	cfg      Config
+	items    store
+	binary   int       // of the last server that has served
+	trial    int       // the binary to try next, or noFile
+	takeover *Takeover // for the next server
+	served   bool      // some server has served
+	stop     func()    // has the same effect as the end of Run's context
+	dumps    chan os.Signal
+
+	mu      sync.Mutex
+	writing map[int]int // notifications under way, by mount
+}
+
+// Run starts this program as a server, and further servers as needed. It returns the status of the
+// last one, or an error if it has given up. The end of ctx tells the server to stop. The process
+// must exit when Run returns, because that releases the files.
+func Run(ctx context.Context, cfg Config) (syscall.WaitStatus, error) {
+	return run(ctx, cfg, func(ctx context.Context, h *holder) *server {
+		defer cfg.Started()
+		return h.start(ctx)
+	})
+}
+
+// Adopt is Run for a process that a server has started, after the death of its holder. The socket
+// is at descriptor fd.
+func Adopt(ctx context.Context, cfg Config, fd int) (syscall.WaitStatus, error) {
+	return run(ctx, cfg, func(ctx context.Context, h *holder) *server { return h.adopt(ctx, fd) })
+}
+
+func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *server) (syscall.WaitStatus, error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	binary, err := unix.Open("/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, fmt.Errorf("open /proc/self/exe: %w", err)
+	}
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	h := &holder{cfg: cfg, binary: binary, trial: noFile, stop: stop, dumps: make(chan os.Signal, 1),
+		writing: map[int]int{}}
+	signal.Notify(h.dumps, syscall.SIGQUIT, syscall.SIGABRT)
+	defer signal.Stop(h.dumps)
+	defer h.abortWrites()
+	var p pace
+	for s := first(ctx, h); ; s = h.start(ctx) {
+		dumped := h.watch(ctx, s)
+		if s.process == nil && !h.served {
+			return 0, fmt.Errorf("start the server: %s", s.failure)
+		}
+		if s.final || dumped || !h.served {
+			return s.status, nil
+		}
+		h.record(s)
+		wait, again := p.next(time.Now(), s.served, s.fault(), ctx.Err() != nil)
+		if !again {
+			return 0, fmt.Errorf("its server keeps failing: %s", s.outcome())
+		}
+		if !s.replaced {
+			cfg.Log.Warn("the mount's server has ended; starting the next one", "why", s.outcome(), "wait", wait)
+		}
+		select {
+		case <-time.After(wait):
+		case <-ctx.Done():
+		}
+	}
+}
+
+// watch passes signals on to a server until the server is gone and all its requests are done. It
+// reports whether somebody has ended the holder with a signal that asks for a stack dump.
+func (h *holder) watch(ctx context.Context, s *server) (dumped bool) {
+	limit := cmp.Or(h.cfg.startLimit, startLimit)
+	var late <-chan time.Time
+	if s.onTrial {
+		late = time.After(limit)
+	}
+	for stop, serving, slow := ctx.Done(), s.serving, false; ; {
+		select {
+		case <-s.gone:
+			if slow && s.served.IsZero() {
+				s.failure = fmt.Sprintf("it did not start within %v", limit)
+			}
+			return dumped
+		case <-serving:
+			serving, late = nil, nil
+		case <-stop:
+			if stop = nil; !s.toldToStop {
+				s.signal(syscall.SIGTERM)
+			}
+			if serving != nil && late == nil && s.successor {
+				late = time.After(limit)
+			}
+		case <-late:
+			slow = true
+			s.signal(syscall.SIGKILL)
+		case dump := <-h.dumps:
+			dumped = true
+			s.signal(dump)
+		}
+	}
+}
+
+// record notes for the next server how a server has ended.
+func (h *holder) record(s *server) {
+	if s.served.IsZero() {
+		h.takeover.FailedStarts++
+	} else if h.takeover = (&Takeover{At: time.Now(), Request: s.request}); !s.replaced {
+		h.takeover.Death = s.outcome()
+	}
+	if s.failure == "" { // a start that fails in good order says nothing about the open requests
+		h.takeover.Fault = s.fault()
+	}
+	if s.onTrial && s.served.IsZero() {
+		h.takeover.Rejection = s.outcome()
+		closeFile(h.trial)
+		h.trial = noFile
+	}
+}
+
+// serve does a server's requests until its socket ends.
+func (h *holder) serve(s *server) {
+	for {
+		m, fd, err := s.socket.receive()
+		if err != nil {
+			return
+		}
+		done := message{Kind: kindDone, ID: m.ID, Error: m.Error}
+		switch {
+		case m.Error != "":
+			closeFile(fd)
+		case m.Kind == kindNotify:
+			closeFile(fd)
+			h.countWrite(m.Mount, 1)
+			go func() {
+				h.items.notify(m.Mount, m.Data, m.Missing)
+				h.countWrite(m.Mount, -1)
+				_ = s.socket.send(done, noFile)
+			}()
+			continue
+		default:
+			done.Error = h.do(s, m, fd)
+		}
+		_ = s.socket.send(done, noFile) // fails only if the server has gone
+	}
+}
+
+// do does one request, and takes over its descriptor. It returns the text of an error, or "".
+func (h *holder) do(s *server, m message, fd int) string {
+	switch m.Kind {
+	case kindKeep:
+		h.items.put(key{m.Mount, m.Name}, item{fd, m.Data})
+		return ""
+	case kindReplace:
+		if fd != noFile && !s.served.IsZero() {
+			closeFile(h.trial)
+			h.trial, s.replaced, s.request = fd, true, m.Data
+			return ""
+		}
+	}
+	closeFile(fd)
+	switch m.Kind {
+	case kindDrop:
+		h.items.drop(key{m.Mount, m.Name})
+	case kindStatus:
+		if h.cfg.Manager != nil {
+			_, _ = h.cfg.Manager.Write(m.Data) // fails only if the manager has gone
+		}
+	case kindServing:
+		h.accept(s)
+	case kindStop:
+		h.stop()
+	case kindFailed:
+		s.failure = string(m.Data)
+	case kindEnd:
+		s.final = true
+	default:
+		return fmt.Sprintf("the holder cannot do %q", m.Kind)
+	}
+	return ""
+}
+
+// accept records that a server serves.
+func (h *holder) accept(s *server) {
+	if !s.served.IsZero() {
+		return
+	}
+	if s.onTrial {
+		closeFile(h.binary)
+		h.binary, h.trial = h.trial, noFile
+	}
+	if h.cfg.Background && !h.served {
+		// Until now Ctrl-C had to reach this process. The call fails for the leader of a group.
+		_, _ = unix.Setsid()
+	}
+	h.served, s.served = true, time.Now()
+	close(s.serving)
+}
+
+func (h *holder) countWrite(mount, n int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.writing[mount] += n; h.writing[mount] == 0 {
+		delete(h.writing, mount)
+	}
+}
+
+// abortWrites aborts each kernel connection on which a notification waits. No server will answer
+// the request that it waits for, so it would keep this process and the connection for ever.
+func (h *holder) abortWrites() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for mount := range h.writing {
+		if f, err := os.OpenFile(string(h.items.note(key{mount, abortNote})), os.O_WRONLY, 0); err == nil {
+			_, _ = f.WriteString("1")
+			f.Close()
+		}
+	}
+}

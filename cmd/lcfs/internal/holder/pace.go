@@ -1,0 +1,47 @@
+package holder
+
+import "time"
+
+const (
+	// A fault counts as a failure if the server has served for less than steadyAfter.
+	steadyAfter = 2 * time.Second
+	// The first failures cost no wait: a request that makes servers fail takes two of them.
+	freeFailures = 3
+	firstWait    = 100 * time.Millisecond
+	// how long the holder waits at most, and how long it goes on, while no server comes to serve
+	longestWait, startPatience = 5 * time.Second, time.Minute
+	// The same while servers serve and fail at once. Programs may still make progress then.
+	longestFaultWait, faultPatience = time.Second, 5 * time.Minute
+)
+
+// pace decides when the next server starts, and when the holder gives up.
+type pace struct {
+	failures  int       // in a row
+	since     time.Time // of the first of these failures
+	unserved  time.Time // since when no server has served
+	lastTries int       // servers that have ended since the holder was told to stop
+}
+
+// next takes note of a server that has ended now. served is zero if the server never served.
+func (p *pace) next(now, served time.Time, fault, stopping bool) (wait time.Duration, again bool) {
+	if stopping {
+		p.lastTries++
+		return 0, p.lastTries <= freeFailures
+	}
+	longest := longestWait
+	if !served.IsZero() {
+		p.unserved, longest = now, longestFaultWait
+		if !fault || now.Sub(served) >= steadyAfter {
+			p.failures = 0
+			return 0, true
+		}
+	}
+	if p.failures++; p.failures == 1 {
+		p.since = now
+	}
+	if p.failures <= freeFailures {
+		return 0, true
+	}
+	wait = min(firstWait<<min(p.failures-freeFailures-1, 10), longest)
+	return wait, now.Sub(p.unserved) < startPatience && now.Sub(p.since) < faultPatience
+}

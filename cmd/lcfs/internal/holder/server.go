@@ -1,0 +1,194 @@
+package holder
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// server is the holder's record of one server.
+type server struct {
+	process    *os.Process // nil if it could not be started
+	socket     *socket
+	successor  bool // a server has served before
+	onTrial    bool // it runs the binary of a replacement
+	toldToStop bool // by the greeting
+	adopted    bool // it is this process's parent, so its status stays unknown
+
+	serving chan struct{} // closed when it serves
+	gone    chan struct{} // closed when it has ended; the fields below are valid from then on
+
+	served   time.Time // since when; zero = never
+	failure  string    // why its start has failed
+	replaced bool      // it has asked for another binary, with the note in request
+	request  []byte
+	final    bool // it needs no successor
+	status   syscall.WaitStatus
+}
+
+func (h *holder) newServer(ctx context.Context) *server {
+	return &server{successor: h.served, onTrial: h.trial != noFile, toldToStop: h.served && ctx.Err() != nil,
+		serving: make(chan struct{}), gone: make(chan struct{})}
+}
+
+// start starts the next server.
+func (h *holder) start(ctx context.Context) *server {
+	s := h.newServer(ctx)
+	if err := h.spawn(s); err != nil {
+		s.failure = err.Error()
+		close(s.gone)
+		return s
+	}
+	exited := make(chan struct{})
+	go func() {
+		defer close(exited)
+		if state, err := s.process.Wait(); err == nil {
+			s.status = state.Sys().(syscall.WaitStatus)
+		}
+		// A child of the server may still have the other end. Messages that were sent stay
+		// readable.
+		_ = s.socket.CloseWrite()
+		_ = s.socket.CloseRead()
+	}()
+	go h.attend(s, func() { <-exited })
+	return s
+}
+
+func (h *holder) spawn(s *server) error {
+	ours, theirs, err := socketPair()
+	if err != nil {
+		return err
+	}
+	defer theirs.Close()
+	// The socket keeps its number, so that it displaces none of the files that the caller of this
+	// program has passed on. Only this goroutine starts processes.
+	if _, err = unix.FcntlInt(theirs.Fd(), unix.F_SETFD, 0); err == nil {
+		s.process, err = h.execute(s, int(theirs.Fd()))
+	}
+	if err != nil {
+		ours.Close()
+		return err
+	}
+	s.socket = ours
+	preferAsVictim(s.process.Pid)
+	return nil
+}
+
+func (h *holder) execute(s *server, fd int) (*os.Process, error) {
+	binary, input := h.binary, os.Stdin
+	if s.onTrial {
+		binary = h.trial
+	}
+	if s.successor {
+		input = nil // the Go runtime opens /dev/null in its place
+	}
+	attr := &os.ProcAttr{Files: []*os.File{input, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{}}
+	if !h.cfg.Background {
+		attr.Sys.Pdeathsig = syscall.SIGKILL
+	}
+	return os.StartProcess(fmt.Sprint("/proc/self/fd/", binary), h.cfg.Command(fd), attr)
+}
+
+// preferAsVictim makes the OOM killer choose a process before this one, even while both are equally
+// small. A process that is exempt stays so.
+func preferAsVictim(pid int) {
+	const exempt, highest = -1000, 1000
+	ours, _ := os.ReadFile("/proc/self/oom_score_adj")
+	if n, err := strconv.Atoi(strings.TrimSpace(string(ours))); err == nil && n > exempt && n < highest {
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(n+1)), 0)
+	}
+}
+
+// adopt takes the parent of this process for the present server.
+func (h *holder) adopt(ctx context.Context, fd int) *server {
+	s, parent := h.newServer(ctx), os.Getppid()
+	var err error
+	if s.socket, err = openSocket(fd); err == nil {
+		s.process, err = os.FindProcess(parent)
+	}
+	if s.adopted = true; err != nil {
+		s.failure = err.Error()
+		close(s.gone)
+		return s
+	}
+	go h.attend(s, func() {
+		// This process gets another parent when the server's last thread has ended.
+		for h.served && os.Getppid() == parent {
+			time.Sleep(2 * time.Millisecond)
+		}
+	})
+	return s
+}
+
+// attend greets a server and does its requests. awaitExit returns when the process is wholly gone.
+func (h *holder) attend(s *server, awaitExit func()) {
+	defer close(s.gone)
+	defer s.socket.Close()
+	var err error
+	for k, it := range h.items.snapshot() {
+		if err == nil {
+			err = s.socket.send(message{Kind: kindKeep, Mount: k.mount, Name: k.name, Data: it.note}, it.fd)
+		}
+	}
+	if err == nil {
+		err = s.socket.send(message{Kind: kindHello, Greeting: &Greeting{Protocol: protocol, PID: os.Getpid(),
+			Background: h.cfg.Background, Service: h.cfg.Manager != nil, Stop: s.toldToStop, Takeover: h.takeover}},
+			noFile)
+	}
+	if err != nil { // the server must not wait for the rest
+		_ = s.socket.CloseWrite()
+	}
+	h.serve(s)
+	awaitExit()
+}
+
+func (s *server) signal(sig os.Signal) {
+	if s.process != nil {
+		_ = s.process.Signal(sig) // fails if the server has just ended
+	}
+}
+
+// fault reports whether the server has failed by itself. Go ends a process with status 2 after a
+// panic or a fatal error, or with SIGABRT if GOTRACEBACK says so.
+func (s *server) fault() bool {
+	if s.failure != "" || s.replaced {
+		return false
+	}
+	switch s.status.Signal() {
+	case syscall.SIGABRT, syscall.SIGSEGV, syscall.SIGBUS, syscall.SIGILL, syscall.SIGFPE, syscall.SIGSYS:
+		return true
+	}
+	return s.status.ExitStatus() > 0
+}
+
+// outcome says for people how the server has ended.
+func (s *server) outcome() string {
+	const goCrash = 2
+	switch {
+	case s.failure != "":
+		return s.failure
+	case s.adopted:
+		return "died"
+	case s.status.Signaled():
+		return "killed by " + unix.SignalName(s.status.Signal())
+	case s.status.ExitStatus() == goCrash:
+		return "crashed with a panic or a fatal error"
+	}
+	return fmt.Sprint("ended with status ", s.status.ExitStatus())
+}
+
+// SetName sets the name that ps and top show for this process. A process that was started through a
+// descriptor has the descriptor's number as its name.
+func SetName(name string) {
+	threads, _ := filepath.Glob("/proc/self/task/*/comm") // the pattern is well-formed
+	for _, thread := range threads {
+		_ = os.WriteFile(thread, []byte(name), 0)
+	}
+}

@@ -1,0 +1,163 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+)
+
+// probeLimit is how long a new binary may take to show that it starts.
+const probeLimit = 30 * time.Second
+
+// checkReplace checks the command line of --replace.
+func (o *mountOptions) checkReplace(cmd *cobra.Command, args []string) (err error) {
+	if !o.replace {
+		return misused(cmd, "--all needs --replace")
+	}
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if !slices.Contains([]string{"replace", "all", "verbose", "config"}, f.Name) {
+			err = misused(cmd, "--replace keeps the settings of the mount, so it takes no --%s", f.Name)
+		}
+	})
+	if o.all {
+		return cmp.Or(err, exactly(0, "either --all or a MOUNTPOINT")(cmd, args))
+	}
+	return cmp.Or(err, exactly(1, "one MOUNTPOINT, or --all")(cmd, args))
+}
+
+// replaceOne makes this program the server of the mount at path.
+func replaceOne(cmd *cobra.Command, path string) error {
+	p, q, err := serving(cmd.Context(), path)
+	if err != nil {
+		return err
+	}
+	if q.Path != "" {
+		return fail("replace the server of "+path, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
+	}
+	return replaceServer(cmd, p)
+}
+
+// replaceServer makes this program the server of all mounts of a process.
+func replaceServer(cmd *cobra.Command, p *daemon.Client) error {
+	points := strings.Join(slices.Sorted(slices.Values(p.Mounts)), ", ")
+	what := "replace the server of " + points
+	r, err := p.Replace(cmd.Context())
+	switch {
+	case errors.Is(err, daemon.ErrNoHolder):
+		return fail(what, err, "unmount, and mount again")
+	case errors.Is(err, daemon.ErrInside):
+		return fail(what, err, "copy the program elsewhere, and run the copy")
+	case interrupted(err):
+		return fail(what, errors.New("interrupted; the mount goes on, with the old or the new server"), "")
+	case errors.Is(err, daemon.ErrNoAnswer):
+		return fail(what, daemon.ErrNoAnswer, "see the log of the mount")
+	case err != nil:
+		return &failure{what: what, why: reason(err), remedy: "the mount goes on with version " + p.Version,
+			status: exitFailure, cause: err}
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "replaced the server of %s: %s by %s\n", points, r.From, r.To)
+	return err
+}
+
+// replaceAll replaces the servers of this user's mounts of other clusters, and says what to do for
+// all other mounts. It fails only if a replacement has failed.
+func replaceAll(cmd *cobra.Command) error {
+	all := slices.DeleteFunc(daemon.Processes(cmd.Context()), func(p *daemon.Client) bool { return len(p.Mounts) == 0 })
+	for _, p := range all {
+		slices.Sort(p.Devices) // the same for both sockets of a process
+	}
+	slices.SortFunc(all, func(a, b *daemon.Client) int {
+		return cmp.Or(cmp.Compare(slices.Min(a.Mounts), slices.Min(b.Mounts)), slices.Compare(a.Devices, b.Devices))
+	})
+	all = slices.CompactFunc(all, func(a, b *daemon.Client) bool { return slices.Equal(a.Devices, b.Devices) })
+	hint := func(format string, args ...any) { fmt.Fprintf(cmd.OutOrStdout(), format+"\n", args...) }
+	owners, failed := daemon.Points(), false
+	for _, p := range all {
+		switch point := slices.Min(p.Mounts); {
+		case p.Lineage == "":
+			hint("%s runs an earlier release, which cannot hand a mount over: unmount it, and mount it again", point)
+		case p.DataDir != "":
+			hint("%s has a cluster of its own, which cannot go back to an older version; to upgrade it, run: %s", point,
+				upgradeCommand(point))
+		default:
+			failed = report(cmd.ErrOrStderr(), replaceServer(cmd, p)) != 0 || failed
+		}
+	}
+	for _, point := range slices.Sorted(maps.Keys(owners)) {
+		if owner := owners[point]; owner != os.Geteuid() && isRoot() {
+			hint("%q belongs to %s; to upgrade it, that user runs: %s", point, nameOf(owner), upgradeCommand(point))
+		}
+	}
+	if failed {
+		return &failure{status: exitFailure} // the reasons are printed
+	}
+	return nil
+}
+
+// upgradeCommand returns the command that replaces the server of a mount, for a shell.
+func upgradeCommand(point string) string {
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-"
+	if strings.ContainsFunc(point, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		point = "MOUNTPOINT" // another user may have chosen the name, to control the terminal
+	} else if strings.Trim(point, plain) != "" {
+		point = "'" + strings.ReplaceAll(point, "'", `'\''`) + "'"
+	}
+	return "lcfs mount --replace " + point
+}
+
+// probeBinary runs a binary with --probe, while this server goes on serving. It returns the
+// binary's version.
+func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File) (version string, err error) {
+	var settings json.RawMessage
+	if err := o.link.Process().ReadNote(settingsNote, &settings); err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeLimit)
+	defer cancel()
+	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), "mount", "--"+probeFlag, "--", o.point)
+	var said bytes.Buffer
+	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(settings), &said
+	out, err := probe.Output()
+	if ctx.Err() != nil {
+		return "", fmt.Errorf("it did not start within %v", probeLimit)
+	}
+	if why, _, _ := strings.Cut(said.String(), "\n"); err != nil && why != "" {
+		return "", errors.New(strings.TrimPrefix(why, "lcfs: "))
+	}
+	return strings.TrimSpace(string(out)), withoutPath(err)
+}
+
+// answerProbe shows that this program could take over a mount with the settings on its standard
+// input. It changes nothing, and prints its version.
+func answerProbe(cmd *cobra.Command) error {
+	var settings mountSettings
+	if err := json.NewDecoder(cmd.InOrStdin()).Decode(&settings); err != nil {
+		return fail("read the settings of the mount", err, "")
+	}
+	points, err := faults()
+	if err == nil {
+		err = fail("start", points.At("takeover.probe"), "")
+	}
+	if err == nil {
+		_, err = current(settings.load())
+	}
+	if err == nil {
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), buildVersion())
+	}
+	return err
+}

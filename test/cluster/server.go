@@ -1,0 +1,59 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// worker returns the process that does the work of the process with this id: the server if that is
+// the holder of a mount, and otherwise the process itself.
+func worker(pid int) int {
+	if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); string(name) != "lcfs-holder\n" {
+		return pid
+	}
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
+	for _, list := range lists {
+		children, _ := os.ReadFile(list)
+		if _, err := fmt.Sscan(string(children), &pid); err == nil {
+			break
+		}
+	}
+	return pid
+}
+
+// Worker returns the id of the named process; for a mount, that of its server.
+func (c *Cluster) Worker(t testing.TB, name string) int {
+	t.Helper()
+	return worker(c.pid(t, name))
+}
+
+// KillProcess sends SIGKILL to a process of lcfs. If that is the holder of a mount, its server gets
+// the signal too, as when their machine dies. wait returns when both have closed their files.
+func KillProcess(pid int) (wait func(testing.TB)) {
+	both := []int{pid, worker(pid)}
+	for _, pid := range both {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+	}
+	return func(t testing.TB) {
+		t.Helper()
+		Wait(t, fmt.Sprint("processes ", both, " to end"), func() error {
+			return errors.Join(whollyEnded(both[0]), whollyEnded(both[1]))
+		})
+	}
+}
+
+// whollyEnded fails until all threads of a process have ended.
+func whollyEnded(pid int) error {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
+	for _, thread := range threads {
+		if stat, err := os.ReadFile(thread); err == nil && !strings.Contains(string(stat), ") Z ") {
+			return errors.New("it is still there")
+		}
+	}
+	return nil
+}
