@@ -51,10 +51,15 @@ exit $status`
 // cluster.
 func New(t testing.TB, config Config) *Cluster {
 	t.Helper()
+	return forTest(t, func() (*Cluster, error) { return Start(config) })
+}
+
+func forTest(t testing.TB, start func() (*Cluster, error)) *Cluster {
+	t.Helper()
 	if why := Unavailable(); why != "" {
 		t.Skip(why)
 	}
-	c, err := Start(config)
+	c, err := start()
 	if c != nil {
 		t.Cleanup(func() {
 			if t.Failed() {
@@ -113,22 +118,11 @@ func Unavailable() string {
 // Start starts a cluster. The caller must close a returned cluster even if Start also returns an
 // error.
 func Start(config Config) (*Cluster, error) {
-	root, err := sourceTree()
+	c, err := prepare()
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "lcfs-test-")
-	if err != nil {
-		return nil, err
-	}
-	c := &Cluster{Dir: dir, root: root}
-	err = os.Chmod(dir, 0o711) // so that tests can act as other users in the mounts
-	if err == nil {
-		err = c.startGuard()
-	}
-	if err != nil {
-		return nil, errors.Join(err, os.RemoveAll(dir))
-	}
+	dir := c.Dir
 	for _, name := range []string{"data", "state"} {
 		if config.Data != "" {
 			at := filepath.Join(config.Data, name)
@@ -162,6 +156,27 @@ func Start(config Config) (*Cluster, error) {
 		args = append(args, "--set", s)
 	}
 	return c, c.up(args...)
+}
+
+// prepare makes a cluster's directory and starts its guard.
+func prepare() (*Cluster, error) {
+	root, err := sourceTree()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "lcfs-test-")
+	if err != nil {
+		return nil, err
+	}
+	c := &Cluster{Dir: dir, root: root}
+	err = os.Chmod(dir, 0o711) // so that tests can act as other users in the mounts
+	if err == nil {
+		err = c.startGuard()
+	}
+	if err != nil {
+		return nil, errors.Join(err, os.RemoveAll(dir))
+	}
+	return c, nil
 }
 
 func sourceTree() (string, error) {

@@ -16,7 +16,7 @@ func (w *worker) record(n int) []byte {
 	return append(bytes.Repeat(head, 1+int(checksum(head)%100)), '\n')
 }
 
-const recordsPerRound = 4
+const recordsPerRound = 2
 
 // appendRecords appends to a file together with other workers, of which the last uses the second
 // mount.
@@ -24,7 +24,7 @@ func appendRecords(w *worker) {
 	w.enter(w.group(), w.number() == 2)
 	const how = unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	fd := w.open("log", how)
-	rounds := w.repeat(30*time.Millisecond, func(round int) {
+	rounds := w.repeat(15*time.Millisecond, func(round int) {
 		for i := range recordsPerRound {
 			b := w.record(round*recordsPerRound + i)
 			w.call(fmt.Sprintf("append %.14s", b), func() error {

@@ -59,8 +59,8 @@ func changeData(w *worker) {
 		f.ino = w.stat(f.fd, "").Ino
 		w.truncate(f, 0)
 	}
-	w.repeat(20*time.Millisecond, func(int) {
-		for range 8 {
+	w.repeat(10*time.Millisecond, func(int) {
+		for range 4 {
 			w.changeFile(files[w.IntN(len(files))], files[w.IntN(len(files))])
 		}
 		f := files[w.IntN(len(files))]

@@ -240,7 +240,7 @@ func (n *namer) changeXattr() {
 // listSlowly lists a directory over many rounds, while other names there come and go. Each listing
 // must have each lasting name once.
 func listSlowly(w *worker) {
-	const lasting = 400
+	const lasting = 200
 	w.enter(w.name, false)
 	for i := range lasting {
 		w.close(w.create(fmt.Sprint("lasting-", i)))
@@ -309,10 +309,9 @@ func disturb(w *worker) {
 	w.enter(".", true)
 	dirs := slices.DeleteFunc(w.list("."),
 		func(dir string) bool { return !slices.Contains([]string{"data", "names", "mapping", "listing"}, dir) })
-	w.repeat(50*time.Millisecond, func(int) {
-		for _, dir := range dirs {
-			w.close(w.create(filepath.Join(dir, neighbourFile)))
-			w.unlink(filepath.Join(dir, neighbourFile))
-		}
+	w.repeat(20*time.Millisecond, func(round int) {
+		path := filepath.Join(dirs[round%len(dirs)], neighbourFile)
+		w.close(w.create(path))
+		w.unlink(path)
 	})
 }

@@ -1,0 +1,88 @@
+package handover
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func expectFile(t *testing.T, path, want string) {
+	t.Helper()
+	if got := describe(path); got != want {
+		t.Errorf("%s is %.80q, want %.80q", path, got, want)
+	}
+}
+
+// TestSessionEnds has a pause so long that the masters end the session, because another mount wants
+// a file. Programs must hear of their lost writes, and must not overwrite the other mount's.
+func TestSessionEnds(t *testing.T) {
+	if delegated(t) {
+		return
+	}
+	r := newCluster(t, 2)
+	m, other := r.mount(0), r.Mounts[1]
+	must(t, os.Mkdir(m.point+"/work", 0o755))
+	var fds []int
+	for _, name := range []string{"wanted", "beside"} {
+		fd, err := unix.Open(m.point+"/work/"+name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC, 0o644)
+		must(t, err)
+		_, err = unix.Write(fd, []byte("synced"))
+		must(t, errors.Join(err, unix.Fsync(fd), waitForLock(fd)))
+		fds = append(fds, fd)
+	}
+	for _, fd := range fds { // the mount would send these bytes after some seconds
+		must(t, writeNew(fd))
+	}
+	resume := m.pause()
+	synced := make(chan error)
+	go func() { synced <- unix.Fsync(fds[0]) }()
+	must(t, withFile(other+"/work/wanted", unix.O_RDWR, func(fd int) error {
+		err := errors.Join(waitForLock(fd), unix.Ftruncate(fd, 0))
+		_, writeErr := unix.Write(fd, []byte("from elsewhere"))
+		return errors.Join(err, writeErr, unix.Fsync(fd))
+	}))
+	resume()
+	if err := <-synced; !errors.Is(err, unix.EIO) {
+		t.Errorf("the fsync that waited in the pause: %v, want EIO", err)
+	}
+	m.kill() // the next server must still know of the loss that no program has heard of
+	if err := unix.Fsync(fds[1]); !errors.Is(err, unix.EIO) {
+		t.Errorf("the fsync after another takeover: %v, want EIO", err)
+	}
+	must(t, errors.Join(writeNew(fds[1]), unix.Fsync(fds[1]), unix.Close(fds[0]), unix.Close(fds[1])))
+	for _, point := range r.Mounts {
+		expectFile(t, point+"/work/wanted", "from elsewhere")
+		expectFile(t, point+"/work/beside", "synced\x00\x00\x00new")
+	}
+}
+
+// TestUnmountInPause unmounts while no server runs. The next server must still send the changes
+// that programs were told are done, and then the holder must end.
+func TestUnmountInPause(t *testing.T) {
+	if delegated(t) {
+		return
+	}
+	r := newCluster(t, 1)
+	for i, unmount := range [][]string{{"umount", "--no-canonicalize"}, {r.binary, "umount"}} {
+		m, dir := r.mount(0), fmt.Sprint("/", i)
+		must(t, errors.Join(os.Mkdir(m.point+dir, 0o755), os.WriteFile(m.point+dir+"/a", []byte("unsynced"), 0o644),
+			os.Rename(m.point+dir+"/a", m.point+dir+"/b")))
+		resume := m.pause()
+		cmd := r.command(append(unmount, m.point)...)
+		cmd.Stderr = os.Stderr
+		must(t, cmd.Start())
+		if i == 0 { // the kernel needs no server to unmount
+			must(t, cmd.Wait())
+			resume()
+		} else {
+			resume()
+			must(t, cmd.Wait())
+		}
+		r.awaitEnd(m.holder)
+		r.Up(t)
+		expectFile(t, m.point+dir+"/b", "unsynced")
+	}
+}
