@@ -11,6 +11,9 @@
 // the code that joins the parts, and the steps that must finish before the mount returns a lease
 // (lease.go).
 //
+// Resume starts all parts from the records that a dead process has left in shared memory
+// (resume.go, and package handover).
+//
 // Volume embeds two types that know nothing of the kernel or of leases: currentKeyring holds the
 // keyring that the mount trusts, and inspector locates and verifies the bytes of files.
 package fs

@@ -29,6 +29,9 @@
 // full. A quarter is for the cache, including prefetched data. An eighth is for free buffers that
 // await reuse. The requests being handled, one or two from the kernel, can exceed each limit.
 //
+// With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
+// (inherit.go).
+//
 // # Goroutines and locks
 //
 // Run flushes in the background. Each segment that is being fetched has a goroutine. Close waits

@@ -78,6 +78,14 @@
 // one another, but the next request is always read. If an operation waits without calling Done, a
 // new reader starts within a second.
 //
+// # The next process
+//
+// With Config.Holder, requests are read into shared memory (buffers.go), and each handle has a
+// record there (records.go). The next process opens the handles again and repeats the open requests
+// (resume.go). So every handler must bear a second run: it either changes nothing twice, or its
+// operation uses the request's handover.Note. The next process does not know what the kernel has
+// cached, and has the kernel drop the pages of each file at its next use.
+//
 // # Interrupts
 //
 // The kernel forwards every signal that arrives while a request waits, even if the program goes on

@@ -111,6 +111,12 @@
 // ResealInode moves a whole inode to a newer key: first its names and other rows, step by step,
 // then its record.
 //
+// # The next process
+//
+// With Config.Shared, leases, promises and pending changes have records (records.go). The next
+// process sends the changes without caching them, and reads no row until the masters have answered
+// them all (inherit.go).
+//
 // # Locks and goroutines
 //
 // All parts share one lock, cache.mu. DB embeds the cache, so the lock is also DB.mu. It guards

@@ -20,6 +20,9 @@
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
 // other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
 //
+// The next process may run an operation again. An operation that must not take effect twice begins
+// with made, and calls completes in its transaction (inherit.go).
+//
 // mtime and ctime follow POSIX. atime changes only when a program sets it, as with the mount option
 // noatime.
 package ops

@@ -10,6 +10,9 @@
 // end it on purpose. The unanswered commands then fail with Kind Fenced, Events.Ended is called,
 // and a new session begins. Pending reads continue in the new session.
 //
+// With Config.Shared, the next process continues the session as if its stream had broken
+// (inherit.go). The owner of a command records it, and the next process calls Resend.
+//
 // # Trust
 //
 // A mount may trust its leases only while the masters cannot have given them to another mount. Its
