@@ -18,7 +18,7 @@ type Note struct {
 	memory  *Memory // nil: the request is over
 	request uint64
 	ino     lcfs.Ino
-	record  Record // words: request, ino
+	record  Record // words: request, ino, whether the outcome is unknown
 }
 
 // NoteKey is the key under which a context has its *Note.
@@ -54,6 +54,21 @@ func (n *Note) Made(ino lcfs.Ino) {
 	}
 }
 
+// Unknown records that nobody can tell any more whether the request's change is made. The request
+// must fail then.
+func (n *Note) Unknown() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.record.Replace(n.memory.Put(madeChange, nil, n.request, uint64(n.ino), 1))
+}
+
+// IsUnknown reports whether Unknown was called, in any process.
+func (n *Note) IsUnknown() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.record.Word(2) != 0
+}
+
 // Sent says of an inherited Note that a command without a result carries the request's change.
 func (n *Note) Sent(ino lcfs.Ino) {
 	n.mu.Lock()
@@ -82,7 +97,8 @@ func (n *Note) End() {
 func (m *Memory) inheritNotes() {
 	for _, r := range m.Inherited(madeChange) {
 		n := m.Note(r.Word(0))
-		n.ino, n.record = lcfs.Ino(r.Word(1)), r
+		n.ino = lcfs.Ino(r.Word(1))
+		n.record.Replace(r)
 	}
 }
 

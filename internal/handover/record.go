@@ -23,11 +23,12 @@ const (
 	Change     Kind = 13 // metadata: the rows of a transaction that no Command has yet
 	Command    Kind = 14 // metadata: a commit without a result
 	Promise    Kind = 15 // metadata: a name that waits for the bytes of its file
-	Loss       Kind = 16 // losses: a loss that no fsync has reported
+	Loss       Kind = 16 // losses: the latest loss of an inode
 	SessionOf  Kind = 17 // session: its id, its last number, and how far the mount trusts it
 	Keyring    Kind = 18 // fs: the keyring as the masters send it, with all keys sealed
 	OpenChunk  Kind = 19 // fs
 	madeChange Kind = 20 // see Note
+	Pages      Kind = 21 // fusefs: a file of which the kernel may have pages
 )
 
 // The words of a slot's head.

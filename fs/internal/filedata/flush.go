@@ -72,10 +72,8 @@ func (d *Data) Lose(err error) {
 	defer putAll(files)
 	for _, f := range files {
 		f.mu.Lock()
-		if f.dirty.Len() > 0 {
+		if f.dirty.Len() > 0 || f.flushing.Len() > 0 {
 			f.lose(err)
-		} else {
-			f.keep(err)
 		}
 		for _, it := range f.flushing.All() { // the next process must not commit them in a later session
 			it.Value.buf.record.Hide()

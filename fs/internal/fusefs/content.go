@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
@@ -20,8 +21,15 @@ const maxContent = 1 << 16
 type content struct {
 	state   uint64 // ops.File.Content when the kernel began to cache
 	told    shown
-	readers []*reader  // threads that have read the file
-	telling sync.Mutex // held while the kernel is notified that another mount has changed the file
+	readers []*reader       // threads that have read the file
+	telling sync.Mutex      // held while the kernel is notified that another mount has changed the file
+	record  handover.Record // zero for a directory. Words: the inode, told.size.
+}
+
+// tell sets told. handles.mu is held.
+func (c *content) tell(now shown) {
+	c.told = now
+	c.record.Set(1, uint64(now.size))
 }
 
 // shown is the version and size of a file as reported to the kernel.
@@ -54,7 +62,12 @@ func (h *handles) forgetClosed() {
 	for _, f := range h.files {
 		open[f.Ino] = true
 	}
-	maps.DeleteFunc(h.content, func(ino lcfs.Ino, _ *content) bool { return !open[ino] })
+	maps.DeleteFunc(h.content, func(ino lcfs.Ino, c *content) bool {
+		if !open[ino] {
+			c.record.Drop()
+		}
+		return !open[ino]
+	})
 }
 
 // refresh makes the kernel drop its pages of a file that another mount has changed, and tells the
@@ -83,7 +96,7 @@ func (h *handles) refresh(r *request, a *ops.Attr) {
 		if old {
 			r.conn.invalidate(a.Ino, 0)
 		}
-		if now.size > before.size && before.read != unknown {
+		if now.size > before.size {
 			h.leavePages(r, a.Ino)
 			r.conn.extend(a.Ino, now.size)
 		}
@@ -91,7 +104,7 @@ func (h *handles) refresh(r *request, a *ops.Attr) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c.told == before { // otherwise another request has told the kernel something else meanwhile
-		c.told = now
+		c.tell(now)
 	}
 }
 
@@ -111,7 +124,7 @@ func (h *handles) cut(ino lcfs.Ino, size int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.content[ino]; c != nil {
-		c.told.size = min(c.told.size, size)
+		c.tell(shown{c.told.read, min(c.told.size, size)})
 	}
 }
 

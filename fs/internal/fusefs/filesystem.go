@@ -90,9 +90,10 @@ var operations = [...]operation{
 }
 
 const (
-	opRead    = 15
-	opWrite   = 16
-	opRelease = 18
+	opRead       = 15
+	opWrite      = 16
+	opRelease    = 18
+	opReleaseDir = 29
 )
 
 // Requests that are not operations.

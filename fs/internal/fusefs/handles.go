@@ -88,6 +88,8 @@ func (h *handles) add(request uint64, file ops.File, flags uint32, seen bool, ou
 	}
 	if h.same(file.Ino, file.Content, shown{file.Read, file.Size}) {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
+	} else if c := h.content[file.Ino]; !c.record.Exists() {
+		c.record = h.shared.Put(handover.Pages, nil, uint64(file.Ino), uint64(c.told.size))
 	}
 }
 

@@ -53,6 +53,7 @@ const unknown = 1<<63 - 1
 // inherit opens the handles of the previous process again. The kernel has never got the handle of a
 // request that is still open, and that request runs again.
 func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
+	opened := map[lcfs.Ino]bool{}
 	for _, r := range h.shared.Inherited(handover.Handle) {
 		fh, ino, flags := r.Word(handleNumber), lcfs.Ino(r.Word(handleIno)), r.Word(handleFlags)
 		h.last = max(h.last, fh)
@@ -68,19 +69,26 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 				f.Heard.Reads()
 			}
 			h.insert(fh, f)
-			if !f.Append {
-				h.content[ino] = &content{state: unknown, told: shown{read: unknown}}
-			}
+			opened[ino] = true
 		case snapshotfs.Is(ino):
 			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, record: r}
 		default:
-			h.dirs[fh] = &dirHandle{File: vol.OpenDir(ino), keeps: flags&isKeeping != 0, record: r}
+			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, record: r}
 			if h.dirs[fh].keeps {
 				h.listed[ino] = unknown
 			}
 		}
 	}
 	h.inheritOwners()
+	// The pages of an open file count as changed by another mount. Those of a closed file go at its
+	// next open.
+	for _, r := range h.shared.Inherited(handover.Pages) {
+		if ino := lcfs.Ino(r.Word(0)); opened[ino] {
+			h.content[ino] = &content{state: unknown, told: shown{unknown, int64(r.Word(1))}, record: r}
+		} else {
+			r.Drop()
+		}
+	}
 }
 
 // The words of a handover.LockOwner. Its body has the numbers of the descriptors in owner.files.

@@ -118,6 +118,7 @@ type call struct {
 	thread uint32 // the calling thread; 0: it is outside this pid namespace
 	eager  bool   // an interrupt ends the request at once
 	brief  bool   // the request does not wait for unreachable masters; see cutOff
+	firm   bool   // the previous process may have made the change, so no interrupt ends the request
 
 	note        *handover.Note // nil: no process takes over
 	ownNote     handover.Note

@@ -57,7 +57,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 		c.told.last[i].Store(several)
 	}
 	s := newServer(c, trees{vol, snapshots}, dir, dev, cfg)
-	open := c.inheritRequests()
+	open, handles := c.inheritRequests(), s.fs.files.handles
 	isOpen := func(unique uint64) bool { return open[unique] != nil }
 	for _, unique := range slices.Sorted(maps.Keys(open)) {
 		in := open[unique]
@@ -65,10 +65,14 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 		if in.held.Ino, _ = in.note.Change(); in.held.Ino != 0 {
 			ops.Reopen(vol, &in.held)
 		}
+		if h := in.header(); h.Opcode == opRelease || h.Opcode == opReleaseDir {
+			// the handle may be gone already, and no other may get its number
+			handles.last = max(handles.last, (*fuse.ReleaseIn)(unsafe.Pointer(h)).Fh)
+		}
 		s.inherited = append(s.inherited, in)
 	}
 	cfg.Shared.EndNotes(isOpen)
-	s.fs.files.handles.inherit(vol, isOpen)
+	handles.inherit(vol, isOpen)
 	s.fs.latest.inherit()
 	return s, nil
 }
@@ -140,7 +144,7 @@ func (s *Server) Resume(fault bool) {
 			if h := in.header(); guilty[h.Unique] {
 				c.log.Error("a request has made the process fail twice, and gets EIO",
 					"opcode", h.Opcode, "ino", h.NodeId, "pid", h.Pid)
-				s.repeat(in, nil, func(r *request) fuse.Status { r.count(h.Opcode, fuse.EIO); return fuse.EIO })
+				s.repeat(in, nil, fail)
 			}
 		}
 		for i := range suspects {
@@ -192,6 +196,11 @@ func (s *Server) start(in *inherited, fault bool) {
 	}
 }
 
+func fail(r *request) fuse.Status {
+	r.count(r.opcode, fuse.EIO)
+	return fuse.EIO
+}
+
 // repeat handles an inherited request with do, and answers it. It closes waits, if that is not nil,
 // when the request begins to wait.
 func (s *Server) repeat(in *inherited, waits chan struct{}, do func(*request) fuse.Status) {
@@ -199,15 +208,17 @@ func (s *Server) repeat(in *inherited, waits chan struct{}, do func(*request) fu
 	r := c.request()
 	r.in, r.spareBuffer = in.in, nil
 	c.identify(r)
-	r.note, r.begunToWait = in.note, waits
+	r.note, r.begunToWait, r.firm = in.note, waits, in.held.Ino != 0
 	c.readers.Add(1) // conn.waits takes the request for a reader's
-	if settled := ops.Settled(s.fs.vol); settled != nil && in.held.Ino != 0 {
-		// Only the masters know whether the change is made, so no interrupt may end this wait.
+	if settled := ops.Settled(s.fs.vol); settled != nil && r.firm {
 		r.Done()
 		select {
 		case <-settled:
 		case <-c.lost:
 		}
+	}
+	if in.note.IsUnknown() {
+		do = fail
 	}
 	r.answer(do(r))
 	in.note.End()

@@ -34,9 +34,19 @@ type inode struct {
 	heard  bool // fsync has reported the loss
 	told   bool // close, rename or link has reported it
 	writer bool // write has reported it
-	// for the next process, until heard is set. Words: the inode, the error's kind. Body: its text.
-	record handover.Record
+
+	record handover.Record // for the next process
 }
+
+// The words of a handover.Loss. Its body is the error's text.
+const (
+	lossIno = iota
+	lossKind
+	lossHeard
+	lossTold
+	lossWriter
+	lossSynced
+)
 
 // unheard reports whether the inode has a loss that no call has reported.
 func (i *inode) unheard() bool { return i.number > 0 && !i.heard && !i.told && !i.writer }
@@ -54,15 +64,22 @@ func New() *Log { return &Log{inodes: map[lcfs.Ino]*inode{}, since: map[lcfs.Kin
 const maxText = 1 << 10
 
 // Shared makes a log that the next process inherits, and that has the losses of the previous
-// process. That process may have reported them to close or write already; they are reported again.
+// process.
 func Shared(shared *handover.Memory) *Log {
 	l := New()
-	l.shared = shared
-	for _, r := range shared.Inherited(handover.Loss) {
-		ino := lcfs.Ino(r.Word(0))
-		l.Add(ino, &lcfs.Error{Op: "previous process", Kind: lcfs.Kind(r.Word(1)), Err: errors.New(string(r.Body()))})
-		r.Drop()
+	for _, r := range shared.Inherited(handover.Loss) { // oldest first
+		ino := lcfs.Ino(r.Word(lossIno))
+		l.Add(ino, &lcfs.Error{Op: "previous process", Kind: lcfs.Kind(r.Word(lossKind)),
+			Err: errors.New(string(r.Body()))})
+		i := l.inodes[ino]
+		i.record.Replace(r)
+		i.heard, i.told, i.writer = r.Word(lossHeard) != 0, r.Word(lossTold) != 0, r.Word(lossWriter) != 0
+		if r.Word(lossSynced) != 0 {
+			clear(l.since)
+			l.synced = i.number
+		}
 	}
+	l.shared = shared
 	return l
 }
 
@@ -111,6 +128,7 @@ func (l *Log) Forget(ino lcfs.Ino) {
 // tidy forgets an inode that is not open and has no loss left to report. The caller holds mu.
 func (l *Log) tidy(ino lcfs.Ino, i *inode) {
 	if i.opens == 0 && (i.number == 0 || i.heard) {
+		i.record.Drop()
 		delete(l.inodes, ino)
 		l.idle--
 	}
@@ -162,6 +180,7 @@ func (l *Log) Told(ino lcfs.Ino) {
 	defer l.mu.Unlock()
 	if i := l.inodes[ino]; i != nil {
 		i.told = true
+		i.record.Set(lossTold, 1)
 	}
 }
 
@@ -179,6 +198,9 @@ func (l *Log) Sync() error {
 		all = append(all, err)
 	}
 	clear(l.since)
+	for _, i := range l.inodes {
+		i.record.Set(lossSynced, 1)
+	}
 	l.synced = l.last.Load()
 	return errors.Join(all...)
 }
@@ -215,6 +237,14 @@ func (l *Log) Open(ino lcfs.Ino) *Handle {
 	return h
 }
 
+// Reopen is like Open, for a handle of the previous process. No record says whether that handle has
+// reported the inode's loss, so the new handle reports it in any case.
+func (l *Log) Reopen(ino lcfs.Ino) *Handle {
+	h := l.Open(ino)
+	h.fsync, h.close = 0, 0
+	return h
+}
+
 // Reads marks the handle as read-only, so that close reports no loss.
 func (h *Handle) Reads() {
 	h.log.mu.Lock()
@@ -242,7 +272,7 @@ func (h *Handle) Fsync() error {
 		return nil
 	}
 	i.heard, h.fsync = true, i.number
-	i.record.Drop()
+	i.record.Set(lossHeard, 1)
 	return i.err
 }
 
@@ -255,6 +285,7 @@ func (h *Handle) Flush() error {
 		return nil
 	}
 	i.told = true
+	i.record.Set(lossTold, 1)
 	return i.err
 }
 
@@ -276,5 +307,6 @@ func (h *Handle) Write() error {
 		return nil
 	}
 	i.writer = true
+	i.record.Set(lossWriter, 1)
 	return i.err
 }

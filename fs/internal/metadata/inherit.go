@@ -88,6 +88,10 @@ func (ls *leases) inherit(at uint64) {
 		ls.records[ino] = r
 		ls.held[ino] = inheritedLease(ino, r.Word(1) != 0, at)
 	}
+	if whole := ls.held[lcfs.WholeVolume]; whole != nil { // the others have ended with its grant
+		ls.held = map[lcfs.Ino]*lease{lcfs.WholeVolume: whole}
+		ls.recordEnded()
+	}
 }
 
 // adopt makes a batch part of the inheritance. If the masters refuse the batch, its inodes get a

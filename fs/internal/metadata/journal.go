@@ -106,8 +106,12 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
 		j.undone.tell(j.inFlight)
 	}
-	if err == nil {
-		made(b.marks)
+	for _, m := range b.marks {
+		if err == nil {
+			m.note.Made(m.ino)
+		} else if r == nil || lcfs.KindOf(err) == lcfs.Fenced { // no refusal: the result is lost
+			m.note.Unknown()
+		}
 	}
 	b.command.Drop() // only now: notes and losses have taken its place
 	if b.inherited {

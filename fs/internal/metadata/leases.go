@@ -88,7 +88,9 @@ func (ls *leases) kernelTrust(n *Node) time.Duration {
 // grant records leases that were granted at moment at.
 func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
-		ls.endAll()
+		clear(ls.held)
+		clear(ls.returning)
+		defer ls.recordEnded() // only once the new lease has its record
 	}
 	now := time.Now()
 	for _, ino := range dirs {

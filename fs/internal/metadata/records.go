@@ -135,11 +135,7 @@ func (j *journal) recordChange() {
 	}
 	j.next.changes = append(j.next.changes, j.shared.Put(handover.Change, d.rows))
 	_ = j.fault.At("journal.recorded")
-	made(d.marks)
-}
-
-func made(marks []mark) {
-	for _, m := range marks {
+	for _, m := range d.marks {
 		m.note.Made(m.ino)
 	}
 }

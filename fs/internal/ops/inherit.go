@@ -29,8 +29,11 @@ func Settled(v *Volume) <-chan struct{} { return metadata.Inherited(v.names) }
 // fills in f.Heard. Call it before the session says hello. The file needs a Release.
 func Reopen(v *Volume, f *File) {
 	metadata.Reopen(v.names, f.Ino, f.FID)
-	f.Heard = v.losses.Open(f.Ino)
+	f.Heard = v.losses.Reopen(f.Ino)
 }
+
+// ReopenDir opens a directory that the previous process had open. It needs a CloseDir.
+func ReopenDir(v *Volume, ino lcfs.Ino) File { return File{Ino: ino, Heard: v.losses.Reopen(ino)} }
 
 // made reports whether the previous process has made the change of this request, and to which
 // inode. The operation then answers from the present state.
