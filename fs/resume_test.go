@@ -190,8 +190,8 @@ func inheritBusy(t *testing.T, id *keys.Identity, image []byte) {
 		t.Cleanup(shared.Close)
 		return shared
 	}
-	v := newVolume(Config{Identity: &pki.Identity{}, Keys: id, Holder: &ownHolder{}, Log: slog.New(slog.DiscardHandler)},
-		inherit())
+	cfg := Config{Identity: &pki.Identity{}, Keys: id, Holder: &ownHolder{}, Log: slog.New(slog.DiscardHandler)}
+	v := newVolume(cfg, inherit())
 	defer v.servers.Close()
 	defer v.prober.Close()
 	_, err := v.inherit(-1, handover.Reason{}) // without a kernel, no request is open

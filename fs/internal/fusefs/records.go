@@ -80,7 +80,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 		}
 	}
 	h.inheritOwners()
-	// The pages of an open file count as changed by another mount. Those of a closed file go at its
+	// The pages of an open file count as changed by another mount. A closed file loses them at its
 	// next open.
 	for _, r := range h.shared.Inherited(handover.Pages) {
 		if ino := lcfs.Ino(r.Word(0)); opened[ino] {
