@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"slices"
@@ -75,7 +74,7 @@ func replaceServer(cmd *cobra.Command, p *daemon.Client) error {
 }
 
 // replaceAll replaces the servers of this user's mounts of other clusters, and says what to do for
-// all other mounts. It fails only if a replacement has failed.
+// the other mounts. Root does so for all users. It fails only if a replacement has failed.
 func replaceAll(cmd *cobra.Command) error {
 	all := slices.DeleteFunc(daemon.Processes(cmd.Context()), func(p *daemon.Client) bool { return len(p.Mounts) == 0 })
 	for _, p := range all {
@@ -86,7 +85,7 @@ func replaceAll(cmd *cobra.Command) error {
 	})
 	all = slices.CompactFunc(all, func(a, b *daemon.Client) bool { return slices.Equal(a.Devices, b.Devices) })
 	hint := func(format string, args ...any) { fmt.Fprintf(cmd.OutOrStdout(), format+"\n", args...) }
-	owners, failed := daemon.Points(), false
+	failed := false
 	for _, p := range all {
 		switch point := slices.Min(p.Mounts); {
 		case p.Lineage == "":
@@ -98,10 +97,8 @@ func replaceAll(cmd *cobra.Command) error {
 			failed = report(cmd.ErrOrStderr(), replaceServer(cmd, p)) != 0 || failed
 		}
 	}
-	for _, point := range slices.Sorted(maps.Keys(owners)) {
-		if owner := owners[point]; owner != os.Geteuid() && isRoot() {
-			hint("%q belongs to %s; to upgrade it, that user runs: %s", point, nameOf(owner), upgradeCommand(point))
-		}
+	if isRoot() {
+		failed = !replaceForUsers(cmd) || failed
 	}
 	if failed {
 		return &failure{status: exitFailure} // the reasons are printed
@@ -113,7 +110,7 @@ func replaceAll(cmd *cobra.Command) error {
 func upgradeCommand(point string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-"
 	if strings.ContainsFunc(point, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		point = "MOUNTPOINT" // another user may have chosen the name, to control the terminal
+		point = "MOUNTPOINT" // the name could control the terminal
 	} else if strings.Trim(point, plain) != "" {
 		point = "'" + strings.ReplaceAll(point, "'", `'\''`) + "'"
 	}

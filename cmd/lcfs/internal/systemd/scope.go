@@ -89,8 +89,11 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 	for _, property := range properties {
 		run = append(run, "--property="+property)
 	}
-	// Since version 254 systemd-run can expand $ in arguments. Earlier versions refuse the option.
-	for _, run := range [][]string{slices.Concat(run, []string{"--expand-environment=no"}), run} {
+	// Newer versions stop a whole scope if the OOM killer ends one process, such as the server.
+	// Version 254 began to expand $ in arguments. Earlier versions refuse these options.
+	newer := []string{"--property=OOMPolicy=continue", "--expand-environment=no"}
+	for n := len(newer); n >= 0; n-- {
+		run := slices.Concat(run, newer[:n])
 		if err = execute(ctx, slices.Concat(run, []string{"--", "true"})...); err == nil {
 			// a process id could come again while the scope lives, and a name must be unique
 			return append(run, fmt.Sprintf("--unit=lcfs-mount-%d.scope", rand.Uint64()), "--"), nil
