@@ -3,6 +3,7 @@ package fusefs
 import (
 	"maps"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -21,6 +22,7 @@ const maxContent = 1 << 16
 type content struct {
 	state   uint64 // ops.File.Content when the kernel began to cache
 	told    shown
+	reach   atomic.Int64    // the kernel has no page of a file from this offset on
 	readers []*reader       // threads that have read the file
 	telling sync.Mutex      // held while the kernel is notified that another mount has changed the file
 	record  handover.Record // zero for a directory. Words: the inode, told.size.
@@ -135,11 +137,15 @@ func (f *files) bypass(r *request, ino lcfs.Ino, off int64, write func() error) 
 	f.handles.bypasses(ino, 1)
 	defer f.handles.bypasses(ino, -1)
 	err := write()
-	if f.handles.keeps(ino) {
-		r.Done() // as in refresh
-		r.conn.invalidate(ino, off)
-		f.handles.leavePages(r, ino)
+	if c := f.handles.contentOf(ino); c == nil {
+		return err
+	} else if !c.dropsFrom(off) { // as in a new file: this saves the way through the holder
+		r.conn.invalidate(ino, -1)
+		return err
 	}
+	r.Done() // as in refresh
+	r.conn.invalidate(ino, off)
+	f.handles.leavePages(r, ino)
 	return err
 }
 
@@ -151,11 +157,33 @@ func (h *handles) bypasses(ino lcfs.Ino, by int) {
 	}
 }
 
-// keeps reports whether the kernel may have pages of a file.
-func (h *handles) keeps(ino lcfs.Ino) bool {
+// contentOf returns nil if the kernel has no pages of a file.
+func (h *handles) contentOf(ino lcfs.Ino) *content {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.content[ino] != nil
+	return h.content[ino]
+}
+
+// largestPage bounds the size of the kernel's pages, and of its folios.
+const largestPage = 2 << 20
+
+// fills is called before a read or write that may put the bytes before end into the kernel's pages.
+func (h *handles) fills(ino lcfs.Ino, end uint64) {
+	c, reach := h.contentOf(ino), int64(min(end, lcfs.MaxFileSize))+largestPage
+	for c != nil {
+		if old := c.reach.Load(); old >= reach || c.reach.CompareAndSwap(old, reach) {
+			return
+		}
+	}
+}
+
+// dropsFrom reports whether the kernel may have pages from off on. If so, the caller drops them.
+func (c *content) dropsFrom(off int64) bool {
+	for {
+		if old := c.reach.Load(); old <= off || c.reach.CompareAndSwap(old, off) {
+			return old > off
+		}
+	}
 }
 
 // extend tells the kernel that a file has at least this size. The notification is one that stores

@@ -7,6 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/internal/handover"
+	"lcfs/internal/handover/handovertest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -58,3 +60,47 @@ func TestForgetClosed(t *testing.T) {
 		t.Errorf("%d are left, the open one among them: %v", n, h.content[1] != nil)
 	}
 }
+
+// TestBypass: an append makes the kernel drop pages only if it may have some there.
+func TestBypass(t *testing.T) {
+	f := &files{handles: newHandles("", nil)}
+	begin, notified := playKernel(t)
+	f.handles.add(0, ops.File{Ino: 7, Content: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	appendAt := func(what string, off, want int64) {
+		_ = f.bypass(begin(1), 7, off, func() error { return nil })
+		if out, _ := notified(); out.Ino != 7 || out.Off != want {
+			t.Errorf("%s: the kernel is told %+v, want offset %d", what, out, want)
+		}
+	}
+	appendAt("a new file", 0, -1)
+	f.handles.fills(7, 10)
+	appendAt("after a read", 10, 10)
+	appendAt("once more", 20, -1)
+	appendAt("after a truncation", 5, 5)
+}
+
+// TestInheritedSize: the next process treats an open file as changed by another mount. The kernel
+// ignores the answer that follows a notification, so a shorter file must cause none.
+func TestInheritedSize(t *testing.T) {
+	memory := handovertest.New(t)
+	h := newHandles("", memory.Memory)
+	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
+	for size, want := range map[int64]int{50: 0, 100: 1, 150: 2} { // to drop the pages; to raise the size
+		next := newHandles("", memory.Heir(t).Memory)
+		next.inheritPages(map[lcfs.Ino]bool{7: true})
+		begin, notified := playKernel(t)
+		r, counter := begin(1), &notifications{}
+		r.conn.holder = counter
+		next.refresh(r, &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size}, Read: 1})
+		if _, direct := notified(); counter.n != want || direct {
+			t.Errorf("size %d: %d notifications, want %d; one bypasses the holder: %v", size, counter.n, want, direct)
+		}
+	}
+}
+
+type notifications struct {
+	handover.Holder
+	n int
+}
+
+func (c *notifications) Notify([]byte, int) { c.n++ }

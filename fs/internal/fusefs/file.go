@@ -84,6 +84,7 @@ func (f *files) open(r *request) error {
 func (f *files) readFile(r *request) (err error) {
 	in := args[fuse.ReadIn](r)
 	f.handles.reader(r.ino(), r.thread)
+	f.handles.fills(r.ino(), in.Offset+uint64(in.Size))
 	r.n, err = f.vol.Read(r.call, f.handles.file(in.Fh), int64(in.Offset), r.payload(in.Size))
 	return err
 }
@@ -116,6 +117,7 @@ func (f *files) write(r *request) error {
 	if direct {
 		err = f.bypass(r, file.Ino, int64(in.Offset), write)
 	} else {
+		f.handles.fills(file.Ino, in.Offset+uint64(in.Size))
 		err = write()
 	}
 	if err != nil {

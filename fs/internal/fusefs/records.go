@@ -80,11 +80,16 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 		}
 	}
 	h.inheritOwners()
-	// The pages of an open file count as changed by another mount. A closed file loses them at its
-	// next open.
+	h.inheritPages(opened)
+}
+
+// inheritPages makes the kernel's pages of each open file count as changed by another mount. A
+// closed file loses its pages at its next open.
+func (h *handles) inheritPages(opened map[lcfs.Ino]bool) {
 	for _, r := range h.shared.Inherited(handover.Pages) {
 		if ino := lcfs.Ino(r.Word(0)); opened[ino] {
 			h.content[ino] = &content{state: unknown, told: shown{unknown, int64(r.Word(1))}, record: r}
+			h.fills(ino, lcfs.MaxFileSize)
 		} else {
 			r.Drop()
 		}
