@@ -50,6 +50,8 @@ func TestPage(t *testing.T) {
 	b.shows("h1", "All is well.")
 	b.shows("#mounts", "/<i>two")
 	b.shows("#chunkservers", "chunkserver-3")
+	run(t, c, "mount", "--replace", c.Mounts[0])
+	b.shows("#mounts", "on request (version")
 
 	c.Kill(t, "chunkserver-2")
 	b.shows("h1", "chunkserver-2 is dead.")

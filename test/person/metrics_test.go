@@ -10,7 +10,7 @@ import (
 	"lcfs/test/cluster"
 )
 
-// TestMountMetrics has two mounts of one process show what programs do there.
+// TestMountMetrics has two mounts of one process show what programs do there, and their takeover.
 func TestMountMetrics(t *testing.T) {
 	h := newHome(t)
 	addr := cluster.FreeAddress()
@@ -26,14 +26,20 @@ func TestMountMetrics(t *testing.T) {
 		must(t, err)
 		return string(b)
 	}
-	for _, want := range []string{`lcfs_mount_written_bytes_total 14`, `lcfs_mount_connected 1`,
-		`lcfs_mount_operation_seconds_count{operation="create"} 2`, `lcfs_build_info{version="[^"]+"} 1`} {
-		line, began := regexp.MustCompile(`(?m)^`+want+`$`), time.Now()
-		for !line.MatchString(shown()) { // what was answered is counted a moment later
-			if time.Since(began) > time.Minute {
-				t.Fatalf("no line is %s in\n%s", want, shown())
+	await := func(lines ...string) {
+		for _, want := range lines {
+			line, began := regexp.MustCompile(`(?m)^`+want+`$`), time.Now()
+			for !line.MatchString(shown()) { // what was answered is counted a moment later
+				if time.Since(began) > time.Minute {
+					t.Fatalf("no line is %s in\n%s", want, shown())
+				}
+				time.Sleep(10 * time.Millisecond)
 			}
-			time.Sleep(10 * time.Millisecond)
 		}
 	}
+	await(`lcfs_mount_written_bytes_total 14`, `lcfs_mount_connected 1`, `lcfs_mount_takeovers_total 0`,
+		`lcfs_mount_operation_seconds_count{operation="create"} 2`, `lcfs_build_info{version="[^"]+"} 1`)
+	h.run(t, "mount", "--replace", "@/first")
+	await(`lcfs_mount_takeovers_total 1`, `lcfs_mount_last_takeover_crashed 0`,
+		`lcfs_mount_last_takeover_timestamp_seconds [1-9].*`)
 }
