@@ -92,7 +92,8 @@ func TestTakeover(t *testing.T) {
 	start := h.command("mount", "--config", "lcfs.toml", "--data-dir", "data", "first")
 	program, err := filepath.Abs(start.Path)
 	must(t, err)
-	start.Path, start.Dir = program, h.dir
+	must(t, os.Mkdir(h.path("@/faults"), 0o700))
+	start.Path, start.Dir, start.Env = program, h.dir, append(start.Env, "LCFS_FAULT="+h.path("@/faults"))
 	if out, err := start.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -188,6 +189,11 @@ func replacements(t *testing.T, h held, first string) {
 	restore()
 	if !slices.Contains(processes(t, h.home), server) {
 		t.Error("the old server has left for a binary that does not start")
+	}
+	old := runs()
+	h.write(t, "faults/takeover.start", "")
+	if replaceWith(next, "the new server has failed: killed by SIGKILL; the mount goes on"); runs() != old {
+		t.Errorf("after a failed replacement the server runs %s", runs())
 	}
 	if replaceWith(next, "replaced the server of "+first); runs() != next {
 		t.Errorf("the server runs %s", runs())
