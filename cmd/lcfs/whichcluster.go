@@ -47,6 +47,7 @@ func (a *admin) chooseCluster(cmd *cobra.Command) error {
 		}
 		return a.useMount(p)
 	}
+	a.awaitTakeover(ctx)
 	if cmd.Flags().Changed("data-dir") || len(a.masters) > 0 {
 		return nil
 	}
@@ -61,6 +62,18 @@ func (a *admin) chooseCluster(cmd *cobra.Command) error {
 		return nil
 	}
 	return a.useOnlyMount(ctx)
+}
+
+// awaitTakeover waits while the mount that runs the cluster in the data directory is between two
+// servers. Its master is away during that pause.
+func (a *admin) awaitTakeover(ctx context.Context) {
+	if len(a.masters) > 0 || !embedded.Exists(a.dataDir) {
+		return
+	}
+	dir, err := filepath.Abs(a.dataDir)
+	if _, runs := a.localCluster(); err == nil && !runs {
+		daemon.Owner(ctx, dir)
+	}
 }
 
 // useWorkingDir chooses the cluster of the mount at point, in which the working directory lies.

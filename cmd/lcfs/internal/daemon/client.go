@@ -108,23 +108,31 @@ func (c *Client) has(at place) bool {
 // sockets of dead processes. With want, it returns only the first process that want accepts,
 // without waiting for the rest, which may hang.
 func processes(ctx context.Context, key string, want func(*Client) bool) []*Client {
-	const limit = 5 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	// how long to wait for a process, and for the successor of one that has died
+	const limit, pauseLimit = 5 * time.Second, 30 * time.Second
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var list []*Client
 	answers, asked := make(chan *Client), map[string]bool{}
+	ask := func(path string) {
+		patience := limit
+		if hasEnded(path) {
+			patience = pauseLimit
+		}
+		waiting, stop := context.WithTimeout(ctx, patience)
+		defer stop()
+		select {
+		case answers <- connect(waiting, path):
+		case <-ctx.Done():
+		}
+	}
 	// The end of a socket may mean that a successor has a new one, so each answer leads to a new
 	// look.
 	for answered := 0; ; answered++ {
 		for _, path := range sockets(key) {
-			if !asked[path] && ctx.Err() == nil {
+			if !asked[path] {
 				asked[path] = true
-				go func() {
-					select {
-					case answers <- connect(ctx, path):
-					case <-ctx.Done():
-					}
-				}()
+				go ask(path)
 			}
 		}
 		if answered == len(asked) {

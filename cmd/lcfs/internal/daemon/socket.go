@@ -132,10 +132,16 @@ func dialControl(ctx context.Context, path string) (net.Conn, error) {
 // removeSocket removes the socket file of a dead process. It checks that the process is gone,
 // because a starting process also refuses connections for a moment.
 func removeSocket(path string) {
-	var pid int
-	if _, err := fmt.Sscanf(filepath.Base(path), "%d-", &pid); err == nil && unix.Kill(pid, 0) == unix.ESRCH {
+	if hasEnded(path) {
 		_ = os.Remove(path)
 	}
+}
+
+// hasEnded reports whether the process that has made a socket is gone.
+func hasEnded(path string) bool {
+	var pid int
+	_, err := fmt.Sscanf(filepath.Base(path), "%d-", &pid)
+	return err == nil && unix.Kill(pid, 0) == unix.ESRCH
 }
 
 // ownOnly is a listener that accepts only connections of this user.
