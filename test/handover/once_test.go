@@ -72,8 +72,22 @@ var requests = []request{
 		map[string]string{"other": "othernew"}},
 	{"open", "open", func(p string) error { return withFile(p+"other", unix.O_RDWR|unix.O_TRUNC, writeNew) },
 		map[string]string{"other": "new"}},
+	// In these two, the server dies after the calls, with their work pending.
+	{"shorten", "statfs", afterWrite(func(p string) error { return unix.Truncate(p+"new", 2) }),
+		map[string]string{"new": "ne"}},
+	{"publish", "statfs", afterWrite(func(p string) error { return unix.Link(p+"new", p+"second") }),
+		map[string]string{"new": "new with 2 names", "second": "new with 2 names"}},
 	{"flock", "setlk", lockTwice, nil},
 	{"release", "release", lockTwice, nil},
+}
+
+// afterWrite returns a request that writes a new file, calls do, and then calls statfs(2).
+func afterWrite(do func(p string) error) func(string) error {
+	return func(p string) error {
+		return withFile(p+"new", unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, func(fd int) error {
+			return errors.Join(writeNew(fd), do(p), unix.Fstatfs(fd, &unix.Statfs_t{}))
+		})
+	}
 }
 
 // lockTwice takes a lock, which only the release of its descriptor ends, and then takes it again.
@@ -141,7 +155,7 @@ func describe(path string) string {
 
 func (q request) expect(t *testing.T, p string) {
 	t.Helper()
-	for _, name := range []string{"file", "other", "dir", "new"} {
+	for _, name := range []string{"file", "other", "dir", "new", "second"} {
 		want, changed := q.want[name]
 		if !changed {
 			want = before[name]

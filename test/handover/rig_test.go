@@ -215,9 +215,15 @@ func (m *mount) kill() {
 // pause kills the server. The holder starts the next one only after resume.
 func (m *mount) pause() (resume func()) {
 	m.t.Helper()
+	resume = m.stopHolder()
+	m.kill()
+	return resume
+}
+
+func (m *mount) stopHolder() (resume func()) {
+	m.t.Helper()
 	m.server()
 	cluster.Stop(m.t, m.holder)
-	m.kill()
 	return func() { must(m.t, syscall.Kill(m.holder, syscall.SIGCONT)) }
 }
 

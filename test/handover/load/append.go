@@ -5,14 +5,15 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// record returns a line that only this worker writes, and only once.
-func (w *worker) record(n int) []byte {
-	head := fmt.Appendf(nil, "%s %d ", w.name, n)
+// record returns a line that only the named worker writes, and only once.
+func record(name string, n int) []byte {
+	head := fmt.Appendf(nil, "%s %d ", name, n)
 	return append(bytes.Repeat(head, 1+int(checksum(head)%100)), '\n')
 }
 
@@ -21,12 +22,12 @@ const recordsPerRound = 2
 // appendRecords appends to a file together with other workers, of which the last uses the second
 // mount.
 func appendRecords(w *worker) {
-	w.enter(w.group(), w.number() == 2)
+	w.enter("append", w.number() == 2)
 	const how = unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	fd := w.open("log", how)
 	rounds := w.repeat(15*time.Millisecond, func(round int) {
 		for i := range recordsPerRound {
-			b := w.record(round*recordsPerRound + i)
+			b := record(w.name, round*recordsPerRound+i)
 			w.call(fmt.Sprintf("append %.14s", b), func() error {
 				n, err := unix.Write(fd, b)
 				if err == nil && n != len(b) {
@@ -44,25 +45,49 @@ func appendRecords(w *worker) {
 	saveState(w.name, rounds*recordsPerRound)
 }
 
-// checkRecords expects each record of a worker once, whole and in order.
+// recordCounts has the number of records of each worker.
+type recordCounts map[string]int
+
+// add expects each whole line of log to be the next record of its worker, and returns the rest.
+func (counts recordCounts) add(log []byte) (rest []byte) {
+	for line := range bytes.Lines(log) {
+		if line[len(line)-1] != '\n' {
+			return line
+		}
+		name, _, _ := strings.Cut(string(line), " ")
+		if !bytes.Equal(line, record(name, counts[name])) {
+			fail("after the records %v, the log has %.60q (%d bytes)", counts, line, len(line))
+		}
+		counts[name]++
+	}
+	return nil
+}
+
+// followRecords reads the growing file through the kernel's cache, as tail -f does.
+func followRecords(w *worker) {
+	w.enter("append", false)
+	fd, counts, b := w.open("log", unix.O_RDONLY), recordCounts{}, make([]byte, pieceSize)
+	var rest []byte
+	w.repeat(5*time.Millisecond, func(int) {
+		var n int
+		w.call("read", func() (err error) { n, err = unix.Read(fd, b); return err })
+		rest = counts.add(append(rest, b[:n]...))
+	})
+}
+
+// checkRecords expects each record once, whole and in order.
 func checkRecords(w *worker) {
-	var want, n int
-	loadState(w.name, &want)
-	w.enter(w.group(), false)
+	w.enter("append", false)
 	log, err := os.ReadFile("log")
 	must(err)
-	for line := range bytes.Lines(log) {
-		if !bytes.HasPrefix(line, []byte(w.group())) {
-			fail("the log has a line that no worker wrote: %.60q", line)
-		}
-		if bytes.HasPrefix(line, []byte(w.name)) {
-			if !bytes.Equal(line, w.record(n)) {
-				fail("the log has %.60q (%d bytes) in place of record %d", line, len(line), n)
-			}
-			n++
-		}
+	counts := recordCounts{}
+	if rest := counts.add(log); len(rest) > 0 {
+		fail("the log ends with %.60q", rest)
 	}
-	if n != want {
-		fail("the log has %d records, want %d", n, want)
+	for _, name := range []string{"append-0", "append-1", "append-2"} {
+		var want int
+		if loadState(name, &want); counts[name] != want {
+			fail("the log has %d records of %s, want %d", counts[name], name, want)
+		}
 	}
 }

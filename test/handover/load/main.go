@@ -30,9 +30,10 @@ var jobs = []job{
 	{"names", "names", changeNames, checkTree},
 	{"mapping", "mapping", useMapping, checkTree},
 	{"listing", "listing", listSlowly, nil},
-	{"append-0", "append", appendRecords, checkRecords},
-	{"append-1", "append", appendRecords, checkRecords},
+	{"append-0", "append", appendRecords, nil},
+	{"append-1", "append", appendRecords, nil},
 	{"append-2", "append", appendRecords, checkRecords},
+	{"follower", "append", followRecords, nil},
 	{"locker", "locks", holdLocks, nil},
 	{"rival", "locks", tryLocks, nil},
 	{"waiter-0", "locks", awaitLock, nil},
@@ -100,7 +101,11 @@ func checkAll() {
 
 func (j job) chosen() bool {
 	in := func(list string) bool { return slices.Contains(strings.Split(list, ","), j.group) }
-	switch j.group {
+	switch j.name {
+	case "follower":
+		if *other != "" { // a user's mount may show zeros for the newest bytes of another mount
+			return false
+		}
 	case "frozen":
 		return *frozen != ""
 	case "neighbour":

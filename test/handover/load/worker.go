@@ -47,9 +47,8 @@ func newWorker(name string) *worker {
 	return &worker{Rand: rand.New(source), name: name, source: source}
 }
 
-// group and number split a name such as append-1.
-func (w *worker) group() string { return strings.Split(w.name, "-")[0] }
-func (w *worker) number() int   { return int(w.name[len(w.name)-1] - '0') }
+// number returns the digit at the end of a name such as append-1.
+func (w *worker) number() int { return int(w.name[len(w.name)-1] - '0') }
 
 // enter makes a directory below DIR the working directory. With far, the path leads through the
 // second mount, if there is one.
