@@ -70,8 +70,7 @@ func (a *admin) awaitTakeover(ctx context.Context) {
 	if len(a.masters) > 0 || !embedded.Exists(a.dataDir) {
 		return
 	}
-	dir, err := filepath.Abs(a.dataDir)
-	if _, runs := a.localCluster(); err == nil && !runs {
+	if dir, err := filepath.Abs(a.dataDir); err == nil {
 		daemon.Owner(ctx, dir)
 	}
 }

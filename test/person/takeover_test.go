@@ -124,7 +124,7 @@ func commandsInPause(t *testing.T, h held, first string) {
 	_, dead := h.pair(t)
 	end := h.pause(t)
 	all := []*exec.Cmd{h.command("sync", first), h.command("umount", second), h.command("mount", third),
-		h.command("info", first+"/a"), h.command("status")}
+		h.command("info", first+"/a"), h.command("events")}
 	said := make([]bytes.Buffer, len(all))
 	for i, cmd := range all {
 		cmd.Stderr = &said[i]

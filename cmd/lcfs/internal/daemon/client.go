@@ -108,42 +108,52 @@ func (c *Client) has(at place) bool {
 // sockets of dead processes. With want, it returns only the first process that want accepts,
 // without waiting for the rest, which may hang.
 func processes(ctx context.Context, key string, want func(*Client) bool) []*Client {
-	// how long to wait for a process, and for the successor of one that has died
-	const limit, pauseLimit = 5 * time.Second, 30 * time.Second
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var list []*Client
-	answers, asked := make(chan *Client), map[string]bool{}
-	ask := func(path string) {
-		patience := limit
-		if hasEnded(path) {
-			patience = pauseLimit
-		}
-		waiting, stop := context.WithTimeout(ctx, patience)
-		defer stop()
-		select {
-		case answers <- connect(waiting, path):
-		case <-ctx.Done():
-		}
+	type answer struct {
+		path string
+		c    *Client
+		err  error
 	}
-	// The end of a socket may mean that a successor has a new one, so each answer leads to a new
-	// look.
-	for answered := 0; ; answered++ {
+	var list []*Client
+	var refused []string
+	answers, tries, open := make(chan answer), map[string]int{}, 0
+	ask := func(path string) {
+		tries[path]++
+		open++
+		go func() {
+			waiting, stop := context.WithTimeout(ctx, patienceFor(path))
+			defer stop()
+			c, err := connect(waiting, path)
+			select {
+			case answers <- answer{path, c, err}:
+			case <-ctx.Done():
+			}
+		}()
+	}
+	for {
+		// The end of a socket may mean that a successor has a new one, so each answer leads to a
+		// new look.
 		for _, path := range sockets(key) {
-			if !asked[path] {
-				asked[path] = true
-				go ask(path)
+			// A new socket refuses for a moment, but no longer once its predecessor has ended.
+			if tries[path] == 0 || open == 0 && tries[path] == 1 && slices.Contains(refused, path) {
+				ask(path)
 			}
 		}
-		if answered == len(asked) {
+		if open == 0 {
 			return list
 		}
 		select {
-		case c := <-answers:
-			if c != nil && want != nil && want(c) {
-				return []*Client{c}
-			} else if c != nil && want == nil {
-				list = append(list, c)
+		case a := <-answers:
+			switch open--; {
+			case errors.Is(a.err, unix.ECONNREFUSED):
+				refused = append(refused, a.path)
+				removeSocket(a.path)
+			case a.err != nil:
+			case want == nil:
+				list = append(list, a.c)
+			case want(a.c):
+				return []*Client{a.c}
 			}
 		case <-ctx.Done():
 			return list
@@ -151,22 +161,25 @@ func processes(ctx context.Context, key string, want func(*Client) bool) []*Clie
 	}
 }
 
-// connect returns the process that answers at a socket, or nil. If the process has died, connect
+// patienceFor returns how long to wait for an answer at a socket. If its process has died, the wait
+// is for a successor.
+func patienceFor(path string) time.Duration {
+	if hasEnded(path) {
+		return 30 * time.Second
+	}
+	return 5 * time.Second
+}
+
+// connect returns the process that answers at a socket. If the process has died, connect
 // waits until its holder has another server, or has ended.
-func connect(ctx context.Context, path string) *Client {
+func connect(ctx context.Context, path string) (*Client, error) {
 	c := &Client{path: path, http: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
 	err := c.call(ctx, http.MethodGet, "", nil, &c.State)
 	if errors.Is(err, ErrNoAnswer) { // the process may have died after it accepted the connection
 		err = c.call(ctx, http.MethodGet, "", nil, &c.State)
 	}
-	if errors.Is(err, unix.ECONNREFUSED) {
-		removeSocket(path)
-	}
-	if err != nil {
-		return nil
-	}
-	return c
+	return c, err
 }
 
 // Call sends the named request to the process; control.go lists the names. The answer is decoded
@@ -177,16 +190,18 @@ func (c *Client) Call(ctx context.Context, name string, q Request, result any) e
 	const mostServers = 10 // the request itself may be what makes them fail
 	for try := 1; ; try++ {
 		err := c.call(ctx, http.MethodPost, name, &q, result)
-		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) || try == mostServers ||
-			!c.followSuccessor(ctx) {
-			if errors.Is(err, ErrNoAnswer) && errors.Is(ctx.Err(), context.Canceled) {
-				return ctx.Err()
-			}
+		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) {
 			return err
 		}
-		if q.Again = true; name == "hold" { // it lasts as long as the mount
-			try = 0
+		if found := c.followSuccessor(ctx); errors.Is(ctx.Err(), context.Canceled) {
+			return ctx.Err()
+		} else if !found {
+			return err
 		}
+		if try == mostServers && name != "hold" { // hold lasts as long as the mount
+			return lcfs.Errorf(name, lcfs.IO, "%d servers in a row have ended before their answer", try)
+		}
+		q.Again = true
 	}
 }
 
@@ -196,7 +211,10 @@ var keyChanges = []string{"key-rotate", "key-add", "key-add-reader"}
 // followSuccessor waits for the end of a pause, and points c at the server that has taken over. It
 // reports false if there is none.
 func (c *Client) followSuccessor(ctx context.Context) bool {
-	if c.Lineage == "" || connect(ctx, c.path) != nil {
+	if c.Lineage == "" {
+		return false
+	}
+	if _, err := connect(ctx, c.path); err == nil { // the process lives
 		return false
 	}
 	next := one(processes(ctx, "*", func(p *Client) bool { return p.Lineage == c.Lineage }))

@@ -132,17 +132,20 @@ var listenerNames = [...]string{"control-1", "control-2"}
 // again, and find the new ones.
 func (c *control) keep(listeners []net.Listener) (err error) {
 	for i, name := range listenerNames {
-		if old := c.shelf.Take(name); old != nil {
-			if path := socketFile(old); path != "" && path != c.file {
-				_ = os.Remove(path)
-			}
-			old.Close()
-		}
-		if i >= len(listeners) {
+		old := c.shelf.Take(name)
+		if i < len(listeners) {
+			err = errors.Join(err, withDescriptor(listeners[i], func(fd int) error { return c.shelf.Keep(name, fd) }))
+		} else {
 			c.shelf.Drop(name)
+		}
+		if old == nil {
 			continue
 		}
-		err = errors.Join(err, withDescriptor(listeners[i], func(fd int) error { return c.shelf.Keep(name, fd) }))
+		// only now: if this process dies too, commands must find the socket that the holder has
+		if path := socketFile(old); path != "" && path != c.file {
+			_ = os.Remove(path)
+		}
+		old.Close()
 	}
 	return err
 }
