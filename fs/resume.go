@@ -36,7 +36,7 @@ func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
 		return nil, nil, ErrNotMounted
 	}
 	if file == nil {
-		return nil, nil, lcfs.Errorf("take over", lcfs.IO, "the previous process had no shared memory")
+		return nil, nil, lcfs.E("take over", lcfs.IO, handover.ErrPartial)
 	}
 	shared, err := handover.Inherit(file)
 	if err != nil {
@@ -113,6 +113,19 @@ func (v *Volume) unshare() {
 	}
 }
 
+// Resumable returns an error, with its remedy, if no process could take over from this one. Resume
+// then fails for ever with handover.ErrPartial.
+func (v *Volume) Resumable() error {
+	if v.shared.Whole() {
+		return nil
+	}
+	return fmt.Errorf("%w; raise 'ulimit -f' and 'ulimit -v', and mount again", handover.ErrPartial)
+}
+
+// Persist makes the changes durable that the volume has accepted so far. Unlike Sync, it leaves
+// losses for the next Sync to report, and leaves dirty mappings with the kernel.
+func (v *Volume) Persist(ctx context.Context) error { return v.ops.Persist(ctx) }
+
 // watchShared logs an error if the next process could not take over.
 func (v *Volume) watchShared(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
@@ -124,8 +137,7 @@ func (v *Volume) watchShared(ctx context.Context) {
 		case <-tick.C:
 		}
 	}
-	v.cfg.Log.Error("the system refuses shared memory, so the mount will end with this process; " +
-		"raise 'ulimit -f' and 'ulimit -v', and mount again")
+	v.cfg.Log.Error("the mount will end with this process", "err", v.Resumable())
 }
 
 // openChunks records the chunks that this process has open. The next process closes them, because

@@ -97,6 +97,10 @@ func replaceAll(cmd *cobra.Command) error {
 			failed = report(cmd.ErrOrStderr(), replaceServer(cmd, p)) != 0 || failed
 		}
 	}
+	for _, point := range daemon.Unserved(all) {
+		failed = true
+		report(cmd.ErrOrStderr(), silent(plain(point), point))
+	}
 	if isRoot() {
 		failed = !replaceForUsers(cmd) || failed
 	}

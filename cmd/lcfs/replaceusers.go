@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -45,11 +46,12 @@ func replaceForUsers(cmd *cobra.Command) (ok bool) {
 }
 
 // replaceAs runs the command as a user, and returns its output. The process gets nothing of root's:
-// no terminal, no groups, and no environment. It finds the mounts by their abstract sockets.
+// no terminal, no open files, no groups and no environment. It finds the mounts by their abstract
+// sockets.
 func replaceAs(ctx context.Context, uid int) (said string, err error) {
 	const noGroup = 65534
 	self, err := os.Executable()
-	if err != nil {
+	if err = errors.Join(err, closeCallersFilesOnExec()); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, userLimit)

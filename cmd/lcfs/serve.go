@@ -55,6 +55,9 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	if err := s.Resumable(); err != nil {
+		say("lcfs: this mount would not survive a crash or an upgrade: %v", err)
+	}
 	o.serveMetrics(log, say)
 	if o.starter != nil {
 		if err := leave(); err != nil {

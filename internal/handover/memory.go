@@ -123,6 +123,9 @@ func Inherit(file *os.File) (*Memory, error) {
 	return m, nil
 }
 
+// ErrPartial means that a Memory is not Whole, so that no process can take its mount over.
+var ErrPartial = errors.New("the system has refused the mount shared memory")
+
 var errDamaged = errors.New("it is damaged")
 
 func (m *Memory) read() error {
@@ -140,7 +143,7 @@ func (m *Memory) read() error {
 		return fmt.Errorf("it has layout %d, and this release of lcfs reads only up to %d", n, layout)
 	}
 	if word(m.header, partialWord).Load() != 0 {
-		return errors.New("it lacks records, because it could not grow; raise 'ulimit -f' and 'ulimit -v'")
+		return ErrPartial
 	}
 	for ; m.end() < info.Size(); m.segments++ {
 		if m.end()+segmentSize > info.Size() {

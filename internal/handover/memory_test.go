@@ -111,7 +111,7 @@ func TestRefused(t *testing.T) {
 	for _, c := range []struct {
 		off  int64
 		want string
-	}{{0, "reads only up to"}, {8, "could not grow"}, {64<<10 + 63*(1<<20+64<<10), "damaged"}} {
+	}{{0, "reads only up to"}, {8, "refused"}, {64<<10 + 63*(1<<20+64<<10), "damaged"}} {
 		m := handovertest.New(t)
 		put(m.Memory, 0, 1)
 		if _, err := m.File.WriteAt([]byte{99, 0, 0, 0, 0, 0, 0, 99}, c.off); err != nil {

@@ -100,6 +100,9 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new server has failed: %w", err)
 	}
 	s.persist(ctx)
+	if err := s.Resumable(); err != nil {
+		return r, lcfs.E(op, lcfs.Unsupported, err)
+	}
 	if ctx.Err() != nil || s.told.Err() != nil || s.state().Ending {
 		return r, lcfs.Errorf(op, lcfs.Busy, "the process is ending")
 	}
@@ -117,6 +120,31 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	// The embedded cluster needs no stop: it has synced all that it has confirmed, as for a crash.
 	os.Exit(0)
 	return r, nil
+}
+
+// Resumable returns an error if one of the mounts would end with this process.
+func (s *Server) Resumable() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.mounts {
+		if err := m.volume.Resumable(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Unserved lists this user's mount points that belong to none of these processes.
+func Unserved(processes []*Client) (points []string) {
+	owners := Points()
+	for _, at := range places("fuse.lcfs") {
+		if owners[at.point] == os.Geteuid() && !slices.ContainsFunc(processes, func(c *Client) bool {
+			return c.has(at) || slices.Contains(c.Devices, at.device)
+		}) {
+			points = append(points, at.point)
+		}
+	}
+	return points
 }
 
 // openBinary opens the very file that the command runs. With O_PATH, the descriptor causes no

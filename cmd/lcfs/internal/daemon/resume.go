@@ -139,6 +139,9 @@ func (s *Server) resumeMounts(ctx context.Context) (mounts []*mount, ended map[h
 			mounts = append(mounts, m)
 		case errors.Is(e, fs.ErrNotMounted):
 			ended[shelf] = d
+		case errors.Is(e, handover.ErrPartial): // no later try would succeed
+			ended[shelf], s.err = d, s.failed(ctx, TakeOver, string(d.Point), e)
+			s.log.Error("giving up a mount; programs there get errors", "err", s.err)
 		default:
 			failed[shelf], err = d, s.failed(ctx, TakeOver, string(d.Point), e)
 		}
@@ -200,29 +203,24 @@ func (s *Server) admit(mounts []*mount) {
 }
 
 // detachHalfMade removes a mount that the previous server died in making. Its connection is closed
-// by now, so the kernel answers statfs at once. Another process's mount at that place may hang.
+// by now.
 func detachHalfMade(d description) {
-	const limit = time.Second
-	point := string(d.Point)
-	if d.Device != "" || !slices.Contains(Places(), point) {
-		return
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	if point := string(d.Point); d.Device == "" && slices.Contains(Places(), point) {
 		detachIfDead(point)
-	}()
-	select {
-	case <-done:
-	case <-time.After(limit):
 	}
 }
 
 // detachIfDead removes the mount at point if its connection has ended, and reports whether it did.
-// While a holder is between two servers, detachIfDead waits.
+// The kernel answers for such a mount at once. Any other mount may hang, as during a takeover.
 func detachIfDead(point string) bool {
-	var st unix.Statfs_t
-	err := unix.Statfs(point, &st)
-	// ECONNABORTED: the connection has ended during the call
-	return (errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)) && fs.Detach(point) == nil
+	const limit = 2 * time.Second
+	answer := make(chan error, 1)
+	go func() { answer <- unix.Statfs(point, &unix.Statfs_t{}) }()
+	select {
+	case err := <-answer:
+		// ECONNABORTED: the connection has ended during the call
+		return (errors.Is(err, unix.ENOTCONN) || errors.Is(err, unix.ECONNABORTED)) && fs.Detach(point) == nil
+	case <-time.After(limit):
+		return false
+	}
 }

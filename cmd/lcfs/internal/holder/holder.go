@@ -90,7 +90,7 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 		if s.process == nil && !h.served {
 			return 0, fmt.Errorf("start the server: %s", s.failure)
 		}
-		if s.final || dumped || !h.served {
+		if s.final || dumped && !cfg.Background || !h.served {
 			return s.status, nil
 		}
 		h.record(s)
