@@ -22,7 +22,7 @@ const (
 	failedMark = "\x00failed " // followed by the reason, on the same line
 )
 
-// background starts this program again as a holder, and returns when its server has
+// background starts this program again as a holder, and returns when its worker has
 // mounted. If a process already runs on the same data directory, background asks that process to
 // mount instead.
 func (o *mountOptions) background(cmd *cobra.Command) error {

@@ -25,7 +25,7 @@ var notSettings = map[string]bool{"config": true, "help": true, "version": true,
 	"json": true, "bare": true,
 	"role": true, "hand-to": true, "ttl": true, "uses": true, "label": true, "mount": true,
 	"options": true, "source": true, "sloppy": true, "fake": true,
-	"replace": true, "all": true, holderFlag: true, serverFlag: true, probeFlag: true}
+	"replace": true, "all": true, holderFlag: true, workerFlag: true, probeFlag: true}
 
 // configure sets each flag that is not on the command line from the environment or the
 // configuration file, and resolves the paths among the flags.

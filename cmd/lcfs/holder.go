@@ -18,23 +18,23 @@ import (
 	"lcfs/cmd/lcfs/internal/holder"
 )
 
-// The hidden flags with which the processes behind a mount start each other. Holders and servers of
+// The hidden flags with which the processes behind a mount start each other. Holders and workers of
 // earlier releases use them, too.
 const (
-	holderFlag = "holder-fd" // be a server, whose holder is at this descriptor
-	serverFlag = "server-fd" // be the next holder of the server at this descriptor
-	probeFlag  = "probe"     // check that this program could replace a server
+	holderFlag = "holder-fd" // be a worker, whose holder is at this descriptor
+	workerFlag = "worker-fd" // be the next holder of the worker at this descriptor
+	probeFlag  = "probe"     // check that this program could replace a worker
 )
 
-// holderName is the name of a holder in ps and top. Its server has the program's name.
+// holderName is the name of a holder in ps and top. Its worker has the program's name.
 const holderName = "lcfs-holder"
 
-// runHolder makes this process the holder of a mount. The server gets the same command line, and
+// runHolder makes this process the holder of a mount. The worker gets the same command line, and
 // does all that the command line asks for. runHolder returns only if it has given up; otherwise the
-// process ends as its last server did.
+// process ends as its last worker did.
 func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	holder.SetName(holderName)
-	liftLimits(io.Discard) // the server warns
+	liftLimits(io.Discard) // the worker warns
 	cfg := holder.Config{Command: commandWith(holderFlag), Background: o.readyFD > 0, Log: newLog(cmd),
 		Started: func() {
 			if o.readyFD > 0 {
@@ -47,8 +47,8 @@ func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	}
 	var status syscall.WaitStatus
 	var err error
-	if o.serverFD > 0 {
-		status, err = holder.Adopt(cmd.Context(), cfg, o.serverFD)
+	if o.workerFD > 0 {
+		status, err = holder.Adopt(cmd.Context(), cfg, o.workerFD)
 	} else {
 		status, err = holder.Run(cmd.Context(), cfg)
 	}
@@ -79,13 +79,13 @@ func exitAs(status syscall.WaitStatus) {
 // commandWith returns a function that makes the command line of this process's counterpart.
 func commandWith(flag string) func(fd int) []string {
 	args := slices.DeleteFunc(slices.Clone(os.Args), func(arg string) bool {
-		return strings.HasPrefix(arg, "--"+holderFlag+"=") || strings.HasPrefix(arg, "--"+serverFlag+"=")
+		return strings.HasPrefix(arg, "--"+holderFlag+"=") || strings.HasPrefix(arg, "--"+workerFlag+"=")
 	})
 	return func(fd int) []string { return withFlags(args, fmt.Sprintf("--%s=%d", flag, fd)) }
 }
 
-// runServer makes this process the first server of its holder, or a successor.
-func (o *mountOptions) runServer(cmd *cobra.Command, point string) error {
+// runWorker makes this process the first worker of its holder, or a successor.
+func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 	holder.SetName(filepath.Base(os.Args[0]))
 	if err := o.connectHolder(); err != nil {
 		return fail("reach the holder of the mount", err, "")
@@ -98,7 +98,7 @@ func (o *mountOptions) runServer(cmd *cobra.Command, point string) error {
 	defer context.AfterFunc(ctx, o.link.Stopping)()
 	cmd.SetContext(ctx)
 	if o.link.Greeting.Background {
-		go o.link.KeepHeld(commandWith(serverFlag), newLog(cmd))
+		go o.link.KeepHeld(commandWith(workerFlag), newLog(cmd))
 	}
 	if o.link.Greeting.Takeover == nil {
 		err := o.start(cmd, point)

@@ -25,7 +25,7 @@ func limitMemory() {
 	}
 }
 
-// limitHeap sets Go's memory limit for the server of a mount. limit is --memory-limit, or 0. Dirty
+// limitHeap sets Go's memory limit for the worker of a mount. limit is --memory-limit, or 0. Dirty
 // data lies in shared memory, which Go does not count.
 func limitHeap(limit int64) {
 	const defaultDirty = 128 << 20 // half of the default of fs.Config.MemoryLimit

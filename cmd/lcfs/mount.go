@@ -44,13 +44,13 @@ type mountOptions struct {
 	netdev     bool              // -o has _netdev
 	remount    bool              // change the options of an existing mount
 	given      map[string]string // settings that came with -o, as they were written
-	replace    bool              // replace the server of an existing mount
+	replace    bool              // replace the worker of an existing mount
 	all        bool              // of all mounts
-	probe      bool              // only check that this program could replace a server
+	probe      bool              // only check that this program could replace a worker
 	readyFD    int
-	holderFD   int          // a server's socket to its holder
-	serverFD   int          // the socket of a holder that a server has started
-	link       *holder.Link // a server's connection to its holder
+	holderFD   int          // a worker's socket to its holder
+	workerFD   int          // the socket of a holder that a worker has started
+	link       *holder.Link // a worker's connection to its holder
 	// blank is "--join" or "--master" if that flag was empty, as with an unset shell variable.
 	blank string
 	// memberDir is set if the masters are those of this machine's cluster, not of an option.
@@ -75,9 +75,9 @@ starts a cluster of its own, and the next mount finds the same files. With --mas
 cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
 cluster of its own only if --data-dir is given.
 
-A mount is two processes. The server does the work. Its holder, lcfs-holder, starts the next server after a crash, and
-programs only notice a pause. After an upgrade, --replace makes this program the server of an existing mount in the same
-way, with the settings that the mount has. If the new server fails, the old program goes on. With --all, a mount with a
+A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
+programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
+way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
 cluster of its own is only named, as its data cannot go back to an older version.`,
 		Example: `  lcfs mount /mnt/data
   lcfs mount --data-dir ~/private ~/files
@@ -109,7 +109,7 @@ cluster of its own is only named, as its data cannot go back to an older version
 			case o.probe:
 				return answerProbe(cmd)
 			case o.holderFD > 0:
-				return o.runServer(cmd, args[0])
+				return o.runWorker(cmd, args[0])
 			case o.foreground && !o.remount && !o.fake:
 				return o.runHolder(cmd)
 			}
@@ -121,7 +121,7 @@ cluster of its own is only named, as its data cannot go back to an older version
 }
 
 // start does what the command line and the configuration ask for. It runs in the command that a
-// person has typed, and in the first server.
+// person has typed, and in the first worker.
 func (o *mountOptions) start(cmd *cobra.Command, point string) error {
 	if o.readyFD > 0 {
 		o.starter = os.NewFile(uintptr(o.readyFD), "ready")

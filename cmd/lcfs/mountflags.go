@@ -34,13 +34,13 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	// hidden flags for the processes behind a mount; see holder.go
 	f.IntVar(&o.readyFD, "ready-fd", 0, "")
 	f.IntVar(&o.holderFD, holderFlag, 0, "")
-	f.IntVar(&o.serverFD, serverFlag, 0, "")
+	f.IntVar(&o.workerFD, workerFlag, 0, "")
 	f.BoolVar(&o.probe, probeFlag, false, "")
 	// hidden flags for mount(8); see helper.go
 	f.StringVar(&o.show.Source, "source", "", "")
 	f.BoolVar(&o.sloppy, "sloppy", false, "")
 	f.BoolVar(&o.fake, "fake", false, "")
-	for _, name := range []string{"ready-fd", holderFlag, serverFlag, probeFlag, "source", "sloppy", "fake"} {
+	for _, name := range []string{"ready-fd", holderFlag, workerFlag, probeFlag, "source", "sloppy", "fake"} {
 		_ = f.MarkHidden(name)
 	}
 	f.VarP(&tableOptions{o, cmd}, "options", "o",

@@ -24,7 +24,7 @@ const bootLimit = 30 * time.Second
 type serviceManager struct{ conn io.Writer }
 
 // managerOf returns the service manager that started this process. It removes the address from the
-// environment, because child processes are not the service. The server of a mount reaches the
+// environment, because child processes are not the service. The worker of a mount reaches the
 // manager through its holder instead (connectHolder).
 var managerOf = sync.OnceValue(func() *serviceManager {
 	const variable = "NOTIFY_SOCKET"

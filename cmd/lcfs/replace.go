@@ -39,22 +39,22 @@ func (o *mountOptions) checkReplace(cmd *cobra.Command, args []string) (err erro
 	return cmp.Or(err, exactly(1, "one MOUNTPOINT, or --all")(cmd, args))
 }
 
-// replaceOne makes this program the server of the mount at path.
+// replaceOne makes this program the worker of the mount at path.
 func replaceOne(cmd *cobra.Command, path string) error {
 	p, q, err := serving(cmd.Context(), path)
 	if err != nil {
 		return err
 	}
 	if q.Path != "" {
-		return fail("replace the server of "+path, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
+		return fail("replace the worker of "+path, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
-	return replaceServer(cmd, p)
+	return replaceWorker(cmd, p)
 }
 
-// replaceServer makes this program the server of all mounts of a process.
-func replaceServer(cmd *cobra.Command, p *daemon.Client) error {
+// replaceWorker makes this program the worker of all mounts of a process.
+func replaceWorker(cmd *cobra.Command, p *daemon.Client) error {
 	points := strings.Join(slices.Sorted(slices.Values(p.Mounts)), ", ")
-	what := "replace the server of " + points
+	what := "replace the worker of " + points
 	r, err := p.Replace(cmd.Context())
 	switch {
 	case errors.Is(err, daemon.ErrNoHolder):
@@ -62,18 +62,18 @@ func replaceServer(cmd *cobra.Command, p *daemon.Client) error {
 	case errors.Is(err, daemon.ErrInside):
 		return fail(what, err, "copy the program elsewhere, and run the copy")
 	case interrupted(err):
-		return fail(what, errors.New("interrupted; the mount goes on, with the old or the new server"), "")
+		return fail(what, errors.New("interrupted; the mount goes on, with the old or the new worker"), "")
 	case errors.Is(err, daemon.ErrNoAnswer):
 		return fail(what, daemon.ErrNoAnswer, "see the log of the mount")
 	case err != nil:
 		return &failure{what: what, why: reason(err), remedy: "the mount goes on with version " + p.Version,
 			status: exitFailure, cause: err}
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "replaced the server of %s: %s by %s\n", points, r.From, r.To)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "replaced the worker of %s: %s by %s\n", points, r.From, r.To)
 	return err
 }
 
-// replaceAll replaces the servers of this user's mounts of other clusters, and says what to do for
+// replaceAll replaces the workers of this user's mounts of other clusters, and says what to do for
 // the other mounts. Root does so for all users. It fails only if a replacement has failed.
 func replaceAll(cmd *cobra.Command) error {
 	all := slices.DeleteFunc(daemon.Processes(cmd.Context()), func(p *daemon.Client) bool { return len(p.Mounts) == 0 })
@@ -94,7 +94,7 @@ func replaceAll(cmd *cobra.Command) error {
 			hint("%s has a cluster of its own, which cannot go back to an older version; to upgrade it, run: %s", point,
 				upgradeCommand(point))
 		default:
-			failed = report(cmd.ErrOrStderr(), replaceServer(cmd, p)) != 0 || failed
+			failed = report(cmd.ErrOrStderr(), replaceWorker(cmd, p)) != 0 || failed
 		}
 	}
 	for _, point := range daemon.Unserved(all) {
@@ -110,7 +110,7 @@ func replaceAll(cmd *cobra.Command) error {
 	return nil
 }
 
-// upgradeCommand returns the command that replaces the server of a mount, for a shell.
+// upgradeCommand returns the command that replaces the worker of a mount, for a shell.
 func upgradeCommand(point string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-"
 	if strings.ContainsFunc(point, func(r rune) bool { return !unicode.IsPrint(r) }) {
@@ -121,7 +121,7 @@ func upgradeCommand(point string) string {
 	return "lcfs mount --replace " + point
 }
 
-// probeBinary runs a binary with --probe, while this server goes on serving. It returns the
+// probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
 func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File) (version string, err error) {
 	var settings json.RawMessage

@@ -38,7 +38,7 @@ func replaceForUsers(cmd *cobra.Command) (ok bool) {
 		}
 		if err != nil {
 			ok = false
-			report(cmd.ErrOrStderr(), fail("replace the servers of the mounts of "+nameOf(uid), withoutPath(err),
+			report(cmd.ErrOrStderr(), fail("replace the workers of the mounts of "+nameOf(uid), withoutPath(err),
 				"that user can run 'lcfs mount --replace --all'"))
 		}
 	}

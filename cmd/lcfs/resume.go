@@ -19,8 +19,8 @@ import (
 // settingsNote is the holder's name for the mountSettings.
 const settingsNote = "settings"
 
-// mountSettings is what the first server has made of its command line, its configuration and its
-// working directory. Successors use only this, as all those may have changed. Servers of later
+// mountSettings is what the first worker has made of its command line, its configuration and its
+// working directory. Successors use only this, as all those may have changed. Workers of later
 // releases read it, so it only gains fields. Paths are bytes, because JSON would change a name that
 // is not UTF-8.
 type mountSettings struct {
@@ -37,7 +37,7 @@ type mountSettings struct {
 	Verbose     bool              `json:"verbose,omitempty"`
 }
 
-// keepSettings gives the holder the settings of the first server.
+// keepSettings gives the holder the settings of the first worker.
 func (o *mountOptions) keepSettings(ctx context.Context, m *membership, log *slog.Logger) error {
 	s := mountSettings{Point: []byte(o.point), IdentityDir: []byte(m.dir), Zone: o.zone, MemoryLimit: o.limit,
 		Show: o.show, Given: o.given, Metrics: o.metrics, Pprof: o.pprof, Verbose: log.Enabled(ctx, slog.LevelDebug)}
@@ -64,15 +64,15 @@ func (s *mountSettings) load() (*membership, error) {
 	return m, fail("start the cluster in "+dir, err, "put the directory back")
 }
 
-// options returns the options of a first server with these settings.
+// options returns the options of a first worker with these settings.
 func (s *mountSettings) options() mountOptions {
 	return mountOptions{point: string(s.Point), dataDir: string(s.DataDir), masters: s.Masters,
 		stateDir: filepath.Dir(string(s.IdentityDir)), zone: s.Zone, limit: s.MemoryLimit, show: s.Show, given: s.Given,
 		metrics: s.Metrics, pprof: s.Pprof}
 }
 
-// resume takes over the mounts of the previous server. It reads no configuration, asks nothing and
-// never touches a mount point. It goes on when it is told to stop, because only a server that
+// resume takes over the mounts of the previous worker. It reads no configuration, asks nothing and
+// never touches a mount point. It goes on when it is told to stop, because only a worker that
 // serves can flush and unmount.
 func (o *mountOptions) resume(cmd *cobra.Command) (*daemon.Server, error) {
 	var settings mountSettings

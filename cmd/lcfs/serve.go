@@ -72,7 +72,7 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	return s.Wait(cmd.Context())
 }
 
-// tuneRuntime sets Go's limits for a server.
+// tuneRuntime sets Go's limits for a worker.
 func (o *mountOptions) tuneRuntime() {
 	limitHeap(o.limit)
 	if os.Getenv("GOMAXPROCS") == "" {

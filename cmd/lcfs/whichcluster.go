@@ -65,7 +65,7 @@ func (a *admin) chooseCluster(cmd *cobra.Command) error {
 }
 
 // awaitTakeover waits while the mount that runs the cluster in the data directory is between two
-// servers. Its master is away during that pause.
+// workers. Its master is away during that pause.
 func (a *admin) awaitTakeover(ctx context.Context) {
 	if len(a.masters) > 0 || !embedded.Exists(a.dataDir) {
 		return

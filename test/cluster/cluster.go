@@ -31,7 +31,7 @@ type Cluster struct {
 	Dir    string   // see scripts/cluster-up -h for its content
 	Mounts []string // mount points of the processes mount-1, mount-2 …
 
-	servers map[int]string // the names of the mounts by their servers' ids, at the last Arm
+	workers map[int]string // the names of the mounts by their workers' ids, at the last Arm
 
 	root     string // of the source tree
 	guard    *exec.Cmd

@@ -76,10 +76,10 @@ func (c *Cluster) faults(point string) string { return filepath.Join(c.Dir, "fau
 // Config.Faults.
 func (c *Cluster) Arm(t testing.TB, point string) {
 	t.Helper()
-	c.servers = map[int]string{}
+	c.workers = map[int]string{}
 	for i := range c.Mounts {
 		name := fmt.Sprint("mount-", i+1)
-		c.servers[c.Worker(t, name)] = name
+		c.workers[c.Worker(t, name)] = name
 	}
 	if err := os.WriteFile(c.faults(point), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func (c *Cluster) Passed(point string) bool {
 }
 
 // Victim waits for a process to die at an armed fault point, and returns the name of the process.
-// If that was the server of a mount, the mount goes on with the next server.
+// If that was the worker of a mount, the mount goes on with the next worker.
 func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	t.Helper()
 	var pid int
@@ -110,7 +110,7 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 		}
 		return os.Remove(found[0])
 	})
-	if name = c.servers[pid]; name != "" {
+	if name = c.workers[pid]; name != "" {
 		return name
 	}
 	files, _ := filepath.Glob(filepath.Join(c.Dir, "run", "*.pid"))
@@ -135,7 +135,7 @@ func (c *Cluster) Mount(t testing.TB, fault string) {
 }
 
 // Signal sends a signal to the named process, such as chunkserver-1. For a mount, SIGSTOP and
-// SIGCONT go to the server, and all others to the holder.
+// SIGCONT go to the worker, and all others to the holder.
 func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	t.Helper()
 	pid := c.pid(t, name)
@@ -171,7 +171,7 @@ func stopped(pid int) error {
 }
 
 // Kill sends SIGKILL to the named process and waits until the process is gone. A mount loses its
-// holder and its server.
+// holder and its worker.
 func (c *Cluster) Kill(t testing.TB, name string) {
 	t.Helper()
 	c.Signal(t, name, 0) // it must be there

@@ -16,7 +16,7 @@ import (
 
 const noPrograms = "-without=git,compile,sqlite"
 
-// ordeal replaces and kills the servers of mounts while loads work.
+// ordeal replaces and kills the workers of mounts while loads work.
 type ordeal struct {
 	*rig
 	mounts []*mount
@@ -84,19 +84,19 @@ func (o *ordeal) finish() {
 
 func (m *mount) replace() {
 	m.t.Helper()
-	old := m.server()
+	old := m.worker()
 	m.lcfs("mount", "--replace", m.point)
-	if m.server() == old {
+	if m.worker() == old {
 		m.t.Fatalf("process %d still serves %s", old, m.point)
 	}
 }
 
-// killTakeovers kills the server, and then its successors while they take over.
+// killTakeovers kills the worker, and then its successors while they take over.
 func (m *mount) killTakeovers() {
 	m.t.Helper()
 	m.kill()
 	for range 3 {
-		m.server()
+		m.worker()
 		time.Sleep(time.Duration(m.IntN(120)) * time.Millisecond)
 		m.kill()
 	}
@@ -112,7 +112,7 @@ func (m *mount) failReplacement(point string) {
 	}
 }
 
-// killWithoutMaster has two servers die while the master does not answer.
+// killWithoutMaster has two workers die while the master does not answer.
 func (m *mount) killWithoutMaster() {
 	m.t.Helper()
 	m.Signal(m.t, "master-1", syscall.SIGSTOP)
@@ -123,7 +123,7 @@ func (m *mount) killWithoutMaster() {
 	m.Signal(m.t, "master-1", syscall.SIGCONT)
 }
 
-// killWithMaster has the server and the master die together.
+// killWithMaster has the worker and the master die together.
 func (m *mount) killWithMaster() {
 	m.t.Helper()
 	m.Kill(m.t, "master-1")
@@ -224,7 +224,7 @@ func TestAlone(t *testing.T) {
 	m.expectNoLeaks(files)
 }
 
-// TestTwoMounts has a load in each of two mounts, whose servers die in turn. The first mount gets
+// TestTwoMounts has a load in each of two mounts, whose workers die in turn. The first mount gets
 // leases on its directories. It also works in the directories of the second, which so gets none.
 func TestTwoMounts(t *testing.T) {
 	if delegated(t) {
@@ -275,7 +275,7 @@ mknod -m 666 "$0/dev/fuse" c 10 229; mount --bind "$0/dev/fuse" /dev/fuse; echo;
 		"--regid", id, "--clear-groups", "env", "HOME=" + home, "TMPDIR=" + home, "XDG_STATE_HOME=", "XDG_RUNTIME_DIR="}
 }
 
-// mountBehind mounts in the background. A second mount of the volume joins the first one's server.
+// mountBehind mounts in the background. A second mount of the volume joins the first one's worker.
 func (r *rig) mountBehind(name string) *mount {
 	r.t.Helper()
 	m := &mount{rig: r, point: r.Dir + "/home/" + name}

@@ -56,7 +56,7 @@ func (m *mount) expectNoLeaks(files int) {
 		})
 	}
 	cluster.Wait(m.t, "the records to go", func() error { return m.checkRecords(idleRecords) })
-	m.kill() // a server keeps some chunks open, and the next one closes them
+	m.kill() // a worker keeps some chunks open, and the next one closes them
 	cluster.Wait(m.t, "the chunks to be closed", func() error {
 		return m.checkRecords(map[handover.Kind]int{handover.OpenChunk: 0})
 	})

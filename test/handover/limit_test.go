@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestNoSharedMemory has a server whose shared memory cannot grow. The mount works on, and refuses
+// TestNoSharedMemory has a worker whose shared memory cannot grow. The mount works on, and refuses
 // a replacement that would end it. After a crash, programs get errors and do not wait.
 func TestNoSharedMemory(t *testing.T) {
 	if delegated(t) {
@@ -18,7 +18,7 @@ func TestNoSharedMemory(t *testing.T) {
 	}
 	r := newCluster(t, 1)
 	m := r.mount(0)
-	must(t, unix.Prlimit(m.server(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 50 << 20, Max: 50 << 20}, nil))
+	must(t, unix.Prlimit(m.worker(), unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: 50 << 20, Max: 50 << 20}, nil))
 	r.Signal(t, "chunkserver-1", syscall.SIGSTOP) // so that all bytes are in memory at once
 	err := os.WriteFile(m.point+"/large", make([]byte, 90<<20), 0o644)
 	r.Signal(t, "chunkserver-1", syscall.SIGCONT)

@@ -13,7 +13,7 @@ import (
 	"lcfs/test/cluster"
 )
 
-// request is a system call during which the server dies. It works on paths that begin with p.
+// request is a system call during which the worker dies. It works on paths that begin with p.
 type request struct {
 	name string
 	op   string // as in the fault point fuse.answer.OP
@@ -72,7 +72,7 @@ var requests = []request{
 		map[string]string{"other": "othernew"}},
 	{"open", "open", func(p string) error { return withFile(p+"other", unix.O_RDWR|unix.O_TRUNC, writeNew) },
 		map[string]string{"other": "new"}},
-	// In these two, the server dies after the calls, with their work pending.
+	// In these two, the worker dies after the calls, with their work pending.
 	{"shorten", "statfs", afterWrite(func(p string) error { return unix.Truncate(p+"new", 2) }),
 		map[string]string{"new": "ne"}},
 	{"publish", "statfs", afterWrite(func(p string) error { return unix.Link(p+"new", p+"second") }),
@@ -104,7 +104,7 @@ func waitForLock(fd int) error {
 	}
 }
 
-// points returns the places where the server may die in a request. A quick run takes the moment
+// points returns the places where the worker may die in a request. A quick run takes the moment
 // before the answer, and one more by chance.
 func (q request) points(r *rig, leased bool) []string {
 	points := []string{"fuse.answer." + q.op}
@@ -180,7 +180,7 @@ func TestOnceWithoutLease(t *testing.T) {
 	}
 }
 
-// dieInRequests has the server of the first mount die in each request. The request must succeed,
+// dieInRequests has the worker of the first mount die in each request. The request must succeed,
 // and take effect once.
 func dieInRequests(r *rig) {
 	t, m, last := r.t, r.mount(0), r.Mounts[len(r.Mounts)-1]
@@ -235,7 +235,7 @@ func (r *rig) awaitDeath(point string) {
 	})
 }
 
-// TestPoison has a lookup at which every server panics. Only that lookup fails, while a load works
+// TestPoison has a lookup at which every worker panics. Only that lookup fails, while a load works
 // and one of its workers waits for a lock.
 func TestPoison(t *testing.T) {
 	if delegated(t) {
@@ -253,7 +253,7 @@ func TestPoison(t *testing.T) {
 		log, err := os.ReadFile(r.Dir + "/log/mount-1.log")
 		must(t, err)
 		if panics := strings.Count(string(log), "\npanic: "); panics != 2*round {
-			t.Errorf("%d lookups have made %d servers panic, want %d", round, panics, 2*round)
+			t.Errorf("%d lookups have made %d workers panic, want %d", round, panics, 2*round)
 		}
 	}
 	l.finish()

@@ -60,7 +60,7 @@ func TestSessionEnds(t *testing.T) {
 		t.Errorf("the append that the masters had applied: %v, want success or EIO", err)
 	}
 	must(t, unix.Close(fds[0]))
-	m.kill() // the next server must still know of the loss that no program has heard of
+	m.kill() // the next worker must still know of the loss that no program has heard of
 	if err := unix.Fsync(fds[1]); !errors.Is(err, unix.EIO) {
 		t.Errorf("the fsync after another takeover: %v, want EIO", err)
 	}
@@ -72,7 +72,7 @@ func TestSessionEnds(t *testing.T) {
 	}
 }
 
-// TestOldSize has another mount change the size of an open file before a takeover. The next server
+// TestOldSize has another mount change the size of an open file before a takeover. The next worker
 // does not know which size the kernel has, and must not leave it there.
 func TestOldSize(t *testing.T) {
 	if delegated(t) {
@@ -102,7 +102,7 @@ func TestOldSize(t *testing.T) {
 	}))
 }
 
-// TestUnmountInPause unmounts while no server runs. The next server must still send the changes
+// TestUnmountInPause unmounts while no worker runs. The next worker must still send the changes
 // that programs were told are done, and then the holder must end.
 func TestUnmountInPause(t *testing.T) {
 	if delegated(t) {
@@ -117,7 +117,7 @@ func TestUnmountInPause(t *testing.T) {
 		cmd := r.command(append(unmount, m.point)...)
 		cmd.Stderr = os.Stderr
 		must(t, cmd.Start())
-		if i == 0 { // the kernel needs no server to unmount
+		if i == 0 { // the kernel needs no worker to unmount
 			must(t, cmd.Wait())
 			resume()
 		} else {

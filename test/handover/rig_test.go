@@ -81,7 +81,7 @@ func seed() uint64 {
 	return n
 }
 
-// soak returns how long a test kills servers, or 0 for a quick run.
+// soak returns how long a test kills workers, or 0 for a quick run.
 func soak() time.Duration {
 	d, _ := time.ParseDuration(os.Getenv("LCFS_TEST_SOAK"))
 	return d
@@ -187,10 +187,10 @@ func (r *rig) awaitEnd(pid int) {
 	})
 }
 
-// server waits until the holder has one living child, and returns the child.
-func (m *mount) server() (pid int) {
+// worker waits until the holder has one living child, and returns the child.
+func (m *mount) worker() (pid int) {
 	m.t.Helper()
-	cluster.Wait(m.t, "a server of "+m.point, func() error {
+	cluster.Wait(m.t, "a worker of "+m.point, func() error {
 		if gone(m.holder) {
 			m.t.Fatalf("the holder of %s has ended", m.point)
 		}
@@ -204,15 +204,15 @@ func (m *mount) server() (pid int) {
 	return pid
 }
 
-// kill sends SIGKILL to the server, and waits for its end.
+// kill sends SIGKILL to the worker, and waits for its end.
 func (m *mount) kill() {
 	m.t.Helper()
-	pid := m.server()
+	pid := m.worker()
 	must(m.t, syscall.Kill(pid, syscall.SIGKILL))
 	m.awaitEnd(pid)
 }
 
-// pause kills the server. The holder starts the next one only after resume.
+// pause kills the worker. The holder starts the next one only after resume.
 func (m *mount) pause() (resume func()) {
 	m.t.Helper()
 	resume = m.stopHolder()
@@ -222,7 +222,7 @@ func (m *mount) pause() (resume func()) {
 
 func (m *mount) stopHolder() (resume func()) {
 	m.t.Helper()
-	m.server()
+	m.worker()
 	cluster.Stop(m.t, m.holder)
 	return func() { must(m.t, syscall.Kill(m.holder, syscall.SIGCONT)) }
 }

@@ -22,7 +22,7 @@ const (
 	ownVolume = "/mnt/own"  // with its own cluster
 )
 
-// TestUpgrade upgrades the package, reloads a service and kills the mounts' servers, while programs
+// TestUpgrade upgrades the package, reloads a service and kills the mounts' workers, while programs
 // work in the mounts. The programs check every result (test/handover/load).
 func TestUpgrade(t *testing.T) {
 	m := startEarlier(t)
@@ -37,10 +37,10 @@ func TestUpgrade(t *testing.T) {
 
 	said := m.Run(t, "apt-get install -qy ./lcfs.deb")
 	all.awaitRound(t)
-	wantServer(t, m, byService, "/usr/bin/lcfs")
-	wantServer(t, m, byFstab, "/usr/bin/lcfs")
-	wantServer(t, m, byUser, "/usr/bin/lcfs")
-	wantServer(t, m, ownVolume, "/root/earlier")
+	wantWorker(t, m, byService, "/usr/bin/lcfs")
+	wantWorker(t, m, byFstab, "/usr/bin/lcfs")
+	wantWorker(t, m, byUser, "/usr/bin/lcfs")
+	wantWorker(t, m, ownVolume, "/root/earlier")
 	wantTakeover(t, m, byService, 1, "on request", "earlier")
 	wantTakeover(t, m, byFstab, 1, "on request", "earlier")
 	if strings.Contains(said, "restart lcfs@") {
@@ -53,17 +53,17 @@ func TestUpgrade(t *testing.T) {
 	}
 	m.Run(t, command+"; systemctl reload lcfs@mnt-service")
 	all.awaitRound(t)
-	wantServer(t, m, ownVolume, "/usr/bin/lcfs")
+	wantWorker(t, m, ownVolume, "/usr/bin/lcfs")
 	wantTakeover(t, m, ownVolume, 1, "on request", "earlier")
 	wantTakeover(t, m, byService, 2, "on request", "")
 
 	for _, point := range []string{byService, byFstab, ownVolume} {
-		m.Run(t, "kill -KILL "+findServer(point))
+		m.Run(t, "kill -KILL "+findWorker(point))
 	}
 	all.awaitRound(t)
 	for point, count := range map[string]uint32{byService: 3, byFstab: 2, ownVolume: 2} {
 		wantTakeover(t, m, point, count, "after a crash", "SIGKILL")
-		wantServer(t, m, point, "/usr/bin/lcfs")
+		wantWorker(t, m, point, "/usr/bin/lcfs")
 	}
 
 	failUpgrade(t, m)
@@ -89,11 +89,11 @@ setpriv --reuid=ann --regid=ann --init-groups --reset-env lcfs mount --master a 
 	const scopes = "$(systemctl list-units --no-legend --plain 'lcfs-mount-*.scope' | cut -d ' ' -f 1)"
 	policies := strings.Fields(m.Run(t, "systemctl show -P OOMPolicy lcfs@mnt-service "+scopes))
 	if !slices.Equal(policies, []string{"continue", "continue", "continue"}) {
-		t.Errorf("systemd would end a mount whose server runs out of memory: the units have %q", policies)
+		t.Errorf("systemd would end a mount whose worker runs out of memory: the units have %q", policies)
 	}
 }
 
-// failUpgrade installs the package while no new server can start, as the keys are missing. The
+// failUpgrade installs the package while no new worker can start, as the keys are missing. The
 // installation succeeds, and a reload fails.
 func failUpgrade(t *testing.T, m *machine.Machine) {
 	m.Run(t, "mv /etc/lcfs/keys keys")
@@ -134,17 +134,17 @@ dpkg-deb -Znone --build tree earlier.deb; dpkg -i earlier.deb; rm -r tree earlie
 	return m
 }
 
-// findServer returns a shell word for the process id of a mount's server.
-func findServer(point string) string {
+// findWorker returns a shell word for the process id of a mount's worker.
+func findWorker(point string) string {
 	return `$(for pid in $(grep -lszx ` + point + ` /proc/[0-9]*/cmdline | cut -d / -f 3); do
   if grep -qsx lcfs /proc/$pid/comm; then echo $pid; fi
 done)`
 }
 
-// wantServer checks which program serves a mount.
-func wantServer(t *testing.T, m *machine.Machine, point, program string) {
+// wantWorker checks which program serves a mount.
+func wantWorker(t *testing.T, m *machine.Machine, point, program string) {
 	t.Helper()
-	m.Run(t, "cmp "+program+" /proc/"+findServer(point)+"/exe")
+	m.Run(t, "cmp "+program+" /proc/"+findWorker(point)+"/exe")
 }
 
 // wantTakeover waits for the event of a mount's takeover, and checks the status. The takeover's

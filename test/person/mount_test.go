@@ -25,7 +25,7 @@ func TestComeAndGo(t *testing.T) {
 	must(t, os.WriteFile(first+"/a", []byte("a"), 0o600))
 	second := h.mount(t, "second")
 	wantContent(t, second+"/a", "a")
-	if n := len(processes(t, h)); n != 2 { // a holder and its server
+	if n := len(processes(t, h)); n != 2 { // a holder and its worker
 		t.Errorf("two mounts of one data directory have %d processes", n)
 	}
 	h.run(t, "umount", first)
@@ -240,7 +240,7 @@ func mounted(t *testing.T, point string) bool {
 	return strings.Contains(string(b), " "+point+" fuse.lcfs ")
 }
 
-// killMounts kills all holders and servers of this home, as the death of the machine would.
+// killMounts kills all holders and workers of this home, as the death of the machine would.
 func killMounts(t *testing.T, h *home) {
 	t.Helper()
 	cluster.Wait(t, "the death of the mounts' processes", func() error {
@@ -252,7 +252,7 @@ func killMounts(t *testing.T, h *home) {
 	})
 }
 
-// processes lists the holders and servers of the mounts in this home.
+// processes lists the holders and workers of the mounts in this home.
 func processes(t *testing.T, h *home) []int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")

@@ -21,26 +21,26 @@ type held struct {
 	log string
 }
 
-// pair waits until the home has one holder and one server that listens, and returns their ids.
-func (h held) pair(t *testing.T) (holder, server int) {
+// pair waits until the home has one holder and one worker that listens, and returns their ids.
+func (h held) pair(t *testing.T) (holder, worker int) {
 	t.Helper()
-	cluster.Wait(t, "a holder and its server", func() error {
-		holder, server = 0, 0
+	cluster.Wait(t, "a holder and its worker", func() error {
+		holder, worker = 0, 0
 		all := processes(t, h.home)
 		for _, pid := range all {
 			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 			if string(name) == "lcfs-holder\n" {
 				holder = pid
 			} else if len(socketsOf(pid)) > 0 && string(name) == "lcfs\n" {
-				server = pid
+				worker = pid
 			}
 		}
-		if holder == 0 || server == 0 {
+		if holder == 0 || worker == 0 {
 			return fmt.Errorf("there are %v", all)
 		}
 		return nil
 	})
-	return holder, server
+	return holder, worker
 }
 
 func socketsOf(pid int) []string {
@@ -65,24 +65,24 @@ func (h held) awaitLog(t *testing.T, text string, do func()) {
 	})
 }
 
-// hideKey moves the volume's key away, so that no server can start.
+// hideKey moves the volume's key away, so that no worker can start.
 func (h held) hideKey(t *testing.T) (restore func()) {
 	key := only(t, h.path("@/keys/*/volume.key"))
 	must(t, os.Rename(key, key+".away"))
 	return func() { must(t, os.Rename(key+".away", key)) }
 }
 
-// pause kills the server, and lets no successor start until end is called.
+// pause kills the worker, and lets no successor start until end is called.
 func (h held) pause(t *testing.T) (end func()) {
 	t.Helper()
-	_, server := h.pair(t)
+	_, worker := h.pair(t)
 	end = h.hideKey(t)
-	h.awaitLog(t, "read the volume's key", func() { must(t, syscall.Kill(server, syscall.SIGKILL)) })
+	h.awaitLog(t, "read the volume's key", func() { must(t, syscall.Kill(worker, syscall.SIGKILL)) })
 	return end
 }
 
 // TestTakeover has one process with mounts go through all that can happen to its holder and its
-// servers. It was started with a relative path, and with a configuration file that breaks later.
+// workers. It was started with a relative path, and with a configuration file that breaks later.
 func TestTakeover(t *testing.T) {
 	h := held{home: newHome(t)}
 	first := h.path("@/first")
@@ -107,7 +107,7 @@ func TestTakeover(t *testing.T) {
 	h.write(t, "first/last", "not synced")
 	holder, _ := h.pair(t)
 	end := h.pause(t)
-	cluster.Stop(t, holder) // it tries only a few more servers after the signal
+	cluster.Stop(t, holder) // it tries only a few more workers after the signal
 	end()
 	must(t, errors.Join(syscall.Kill(holder, syscall.SIGTERM), syscall.Kill(holder, syscall.SIGCONT)))
 	cluster.Wait(t, "the end after SIGTERM in a pause", func() error { return errors.Join(busy(processes(t, h.home))...) })
@@ -117,7 +117,7 @@ func TestTakeover(t *testing.T) {
 	wantContent(t, h.mount(t, "first")+"/last", "not synced")
 }
 
-// commandsInPause has commands meet a mount without a server. They wait, and then work.
+// commandsInPause has commands meet a mount without a worker. They wait, and then work.
 func commandsInPause(t *testing.T, h held, first string) {
 	second, third := h.mount(t, "second"), h.path("@/third")
 	must(t, os.Mkdir(third, 0o755))
@@ -138,7 +138,7 @@ func commandsInPause(t *testing.T, h held, first string) {
 		}
 	}
 	if mounted(t, second) || len(socketsOf(dead)) > 0 {
-		t.Errorf("the second mount is there: %v; sockets of the dead server: %q", mounted(t, second), socketsOf(dead))
+		t.Errorf("the second mount is there: %v; sockets of the dead worker: %q", mounted(t, second), socketsOf(dead))
 	}
 	wantContent(t, third+"/a", "a")
 	h.run(t, "umount", third)
@@ -146,13 +146,13 @@ func commandsInPause(t *testing.T, h held, first string) {
 
 // serviceOfOther has a service whose mount this process serves. They stay together over a crash.
 func serviceOfOther(t *testing.T, h held, _ string) {
-	_, server := h.pair(t)
+	_, worker := h.pair(t)
 	manager, point := newManager(t, h.home), h.path("@/second")
 	service := h.command("mount", "-f", point)
 	service.Env = append(service.Env, "NOTIFY_SOCKET="+manager.LocalAddr().String())
 	must(t, service.Start())
 	manager.hears(t, "READY=1")
-	must(t, syscall.Kill(server, syscall.SIGKILL))
+	must(t, syscall.Kill(worker, syscall.SIGKILL))
 	wantContent(t, point+"/a", "a")
 	must(t, service.Process.Signal(syscall.SIGTERM))
 	if err := service.Wait(); err != nil || mounted(t, point) {
@@ -176,34 +176,34 @@ func replacements(t *testing.T, h held, first string) {
 		}
 	}
 	runs := func() string {
-		_, server := h.pair(t)
-		program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", server))
+		_, worker := h.pair(t)
+		program, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", worker))
 		must(t, err)
 		return program
 	}
 	next := copyTo(h.dir)
 	replaceWith(copyTo(first), "lies inside the mount")
-	_, server := h.pair(t)
+	_, worker := h.pair(t)
 	restore := h.hideKey(t)
-	replaceWith(next, "the new server has failed: read the volume's key")
+	replaceWith(next, "the new worker has failed: read the volume's key")
 	restore()
-	if !slices.Contains(processes(t, h.home), server) {
-		t.Error("the old server has left for a binary that does not start")
+	if !slices.Contains(processes(t, h.home), worker) {
+		t.Error("the old worker has left for a binary that does not start")
 	}
 	old := runs()
 	h.write(t, "faults/takeover.start", "")
-	if replaceWith(next, "the new server has failed: killed by SIGKILL; the mount goes on"); runs() != old {
-		t.Errorf("after a failed replacement the server runs %s", runs())
+	if replaceWith(next, "the new worker has failed: killed by SIGKILL; the mount goes on"); runs() != old {
+		t.Errorf("after a failed replacement the worker runs %s", runs())
 	}
-	if replaceWith(next, "replaced the server of "+first); runs() != next {
-		t.Errorf("the server runs %s", runs())
+	if replaceWith(next, "replaced the worker of "+first); runs() != next {
+		t.Errorf("the worker runs %s", runs())
 	}
 }
 
 // holderDies kills the holder. The mount gets another one, with which it survives a crash.
 func holderDies(t *testing.T, h held, first string) {
-	holder, server := h.pair(t)
+	holder, worker := h.pair(t)
 	h.awaitLog(t, "another one runs now", func() { must(t, syscall.Kill(holder, syscall.SIGKILL)) })
-	h.awaitLog(t, "server has ended", func() { must(t, syscall.Kill(server, syscall.SIGKILL)) })
+	h.awaitLog(t, "worker has ended", func() { must(t, syscall.Kill(worker, syscall.SIGKILL)) })
 	h.run(t, "sync", first)
 }

@@ -98,19 +98,19 @@ func closed(c <-chan struct{}) bool {
 	}
 }
 
-// serverDeath returns a channel that is closed when the first server has died.
-func (l *lcfs) serverDeath() <-chan struct{} {
+// workerDeath returns a channel that is closed when the first worker has died.
+func (l *lcfs) workerDeath() <-chan struct{} {
 	died := make(chan struct{})
 	go func() {
 		defer close(died)
-		for !closed(l.ended) && !strings.Contains(l.said(), "server has ended") {
+		for !closed(l.ended) && !strings.Contains(l.said(), "worker has ended") {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
 	return died
 }
 
-// kill kills the holder and its server. wait returns when both have ended.
+// kill kills the holder and its worker. wait returns when both have ended.
 func (l *lcfs) kill() (wait func(testing.TB)) {
 	if closed(l.ended) {
 		return func(testing.TB) {}
@@ -221,7 +221,7 @@ func TestPoints(t *testing.T) {
 		fault := fmt.Sprintf("%s=kill@%d", p.name, 1+r.rnd.IntN(p.hits))
 		// no successor may touch the disk before the power is cut
 		l := startMount(t, disk, "LCFS_FAULT="+fault+",takeover.start=fail")
-		r.life(l, l.serverDeath(), fault)
+		r.life(l, l.workerDeath(), fault)
 	}
 	r.end()
 }

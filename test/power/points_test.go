@@ -48,7 +48,7 @@ var points = []point{
 // lonePoints are passed only by a master that is the only one; see TestSecondMaster.
 var lonePoints = []string{"consensus.lone.begin", "consensus.lone.catchup", "consensus.lone.end"}
 
-// takeoverPoints are for the tests of mounts that outlive their server; see test/handover.
+// takeoverPoints are for the tests of mounts that outlive their worker; see test/handover.
 var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.built", "journal.recorded",
 	"takeover.probe", "takeover.start"}
 

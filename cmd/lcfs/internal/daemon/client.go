@@ -171,7 +171,7 @@ func patienceFor(path string) time.Duration {
 }
 
 // connect returns the process that answers at a socket. If the process has died, connect
-// waits until its holder has another server, or has ended.
+// waits until its holder has another worker, or has ended.
 func connect(ctx context.Context, path string) (*Client, error) {
 	c := &Client{path: path, http: &http.Client{Transport: &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
@@ -187,7 +187,7 @@ func connect(ctx context.Context, path string) (*Client, error) {
 // stands for the successor from then on. Errors: ErrNoAnswer, ErrOlder, or the process's error with
 // its kind.
 func (c *Client) Call(ctx context.Context, name string, q Request, result any) error {
-	const mostServers = 10 // the request itself may be what makes them fail
+	const mostWorkers = 10 // the request itself may be what makes them fail
 	for try := 1; ; try++ {
 		err := c.call(ctx, http.MethodPost, name, &q, result)
 		if !errors.Is(err, ErrNoAnswer) || slices.Contains(keyChanges, name) {
@@ -198,8 +198,8 @@ func (c *Client) Call(ctx context.Context, name string, q Request, result any) e
 		} else if !found {
 			return err
 		}
-		if try == mostServers && name != "hold" { // hold lasts as long as the mount
-			return lcfs.Errorf(name, lcfs.IO, "%d servers in a row have ended before their answer", try)
+		if try == mostWorkers && name != "hold" { // hold lasts as long as the mount
+			return lcfs.Errorf(name, lcfs.IO, "%d workers in a row have ended before their answer", try)
 		}
 		q.Again = true
 	}
@@ -208,7 +208,7 @@ func (c *Client) Call(ctx context.Context, name string, q Request, result any) e
 // keyChanges lists the requests that only a person may repeat.
 var keyChanges = []string{"key-rotate", "key-add", "key-add-reader"}
 
-// followSuccessor waits for the end of a pause, and points c at the server that has taken over. It
+// followSuccessor waits for the end of a pause, and points c at the worker that has taken over. It
 // reports false if there is none.
 func (c *Client) followSuccessor(ctx context.Context) bool {
 	if c.Lineage == "" {

@@ -40,7 +40,7 @@ type State struct {
 	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
 	IdentityDir string   `json:"identity_dir,omitempty"`
 	Masters     []string `json:"masters,omitempty"`
-	// Lineage is the same for a server and all its successors. Processes of releases without a
+	// Lineage is the same for a worker and all its successors. Processes of releases without a
 	// holder send neither this field nor the next ones.
 	Lineage   string `json:"lineage,omitempty"`
 	PID       int    `json:"pid,omitempty"`
@@ -54,7 +54,7 @@ type Request struct {
 	Path  string `json:"path,omitempty"` // relative to the mount point
 
 	Show *Showing `json:"show,omitempty"` // for mount-as
-	// Again says that the previous server has died over this request, and may have done it.
+	// Again says that the previous worker has died over this request, and may have done it.
 	Again bool `json:"again,omitempty"`
 
 	ID     string  `json:"id,omitempty"` // ID and Binary are for replace
@@ -127,7 +127,7 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 // listenerNames are the holder's names for the control sockets.
 var listenerNames = [...]string{"control-1", "control-2"}
 
-// keep gives the holder the sockets, in place of those of the previous server. During a pause they
+// keep gives the holder the sockets, in place of those of the previous worker. During a pause they
 // accept connections and do not answer, so commands wait. When keep closes them, the commands look
 // again, and find the new ones.
 func (c *control) keep(listeners []net.Listener) (err error) {

@@ -1,4 +1,4 @@
-// Package daemon is the server behind mounts. The process mounts the volume at one or more places,
+// Package daemon is the worker behind mounts. The process mounts the volume at one or more places,
 // adds mounts on request, and ends with its last mount. Other commands reach it through a Client.
 //
 // The package owns the mounts of this process, the control socket, and the embedded cluster if
@@ -23,9 +23,9 @@
 //
 // The process is the child of a holder (package holder), which keeps the files of each mount, a
 // description of it, the lock on the data directory and the control sockets. After a death, the
-// next server goes on from these (resume.go). A replacement is a death that the server has prepared
+// next worker goes on from these (resume.go). A replacement is a death that the worker has prepared
 // (replace.go). No other command can take the data directory during the pause. Commands wait at the
-// dead server's socket, and repeat their request to the successor (Client.Call).
+// dead worker's socket, and repeat their request to the successor (Client.Call).
 //
 // If the holder dies too, or gives up, the mounts return errors until a command mounts there again
 // or unmounts (RemoveDead). The next command that finds a dead socket removes it. Data that

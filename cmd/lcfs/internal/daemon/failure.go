@@ -26,7 +26,7 @@ const (
 	EndMounts                  // end all mounts, because the process must stop
 	RunCluster                 // run the embedded cluster
 	Hold                       // give the holder what a successor needs
-	TakeOver                   // take a mount over from the previous server
+	TakeOver                   // take a mount over from the previous worker
 )
 
 // errRequest means that a mount did not end in time.

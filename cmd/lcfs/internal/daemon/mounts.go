@@ -37,7 +37,7 @@ func (s *Server) attach(ctx context.Context, q Request, how Showing) error {
 	s.attaching.Lock()
 	defer s.attaching.Unlock()
 	if _, err := s.at(point); err == nil && q.Again {
-		return nil // the previous server has died before its answer
+		return nil // the previous worker has died before its answer
 	}
 	if Mounted(point) {
 		return lcfs.E("mount", lcfs.Exist, errTaken)
@@ -226,7 +226,7 @@ func (m *mount) visible() bool {
 // syncs the volume and returns them. The process goes on serving the copies.
 func (s *Server) unmount(ctx context.Context, q Request) ([]Copy, error) {
 	m, err := s.at(q.Mount)
-	if q.Again && (err != nil || !m.visible()) { // the previous server has unmounted, and then died
+	if q.Again && (err != nil || !m.visible()) { // the previous worker has unmounted, and then died
 		m, err = s.newest(q.Mount)
 	}
 	if m == nil {

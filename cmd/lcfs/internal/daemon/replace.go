@@ -17,19 +17,19 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// persistLimit is how long a server flushes before it leaves its mounts to another binary. The
+// persistLimit is how long a worker flushes before it leaves its mounts to another binary. The
 // successor finds the rest in the shared memory, but then needs longer to start.
 const persistLimit = 2 * time.Second
 
-// Binary names the program that is to replace a server.
+// Binary names the program that is to replace a worker.
 type Binary struct {
 	Path   []byte `json:"path"` // no string: JSON would change a name that is not UTF-8
 	Device uint64 `json:"device"`
 	Inode  uint64 `json:"inode"`
 }
 
-// Replacement describes a change of the server's binary. It is the answer to "replace", and the
-// note that the old server leaves to its successor.
+// Replacement describes a change of the worker's binary. It is the answer to "replace", and the
+// note that the old worker leaves to its successor.
 type Replacement struct {
 	ID   string `json:"id"`   // of the request
 	From string `json:"from"` // From and To are versions
@@ -43,7 +43,7 @@ var (
 	ErrInside = errors.New("this program lies inside the mount, so nothing could load it during the pause")
 )
 
-// Replace makes this program the server in place of the process, and returns when it serves. After
+// Replace makes this program the worker in place of the process, and returns when it serves. After
 // an error, the process's own binary serves. Errors include ErrNoHolder and ErrInside.
 func (c *Client) Replace(ctx context.Context) (r Replacement, err error) {
 	if c.Lineage == "" {
@@ -84,7 +84,7 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	}
 	if t := s.cfg.Holder.Greeting.Takeover; replacementOf(t).ID == q.ID {
 		if t.Rejection != "" {
-			return Replacement{}, lcfs.Errorf(op, lcfs.IO, "the new server has failed: %s", t.Rejection)
+			return Replacement{}, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %s", t.Rejection)
 		}
 		return replacementOf(t), nil
 	}
@@ -97,7 +97,7 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	defer binary.Close()
 	r := Replacement{ID: q.ID, From: s.cfg.Version}
 	if r.To, err = s.cfg.Probe(ctx, binary); err != nil {
-		return r, lcfs.Errorf(op, lcfs.IO, "the new server has failed: %w", err)
+		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
 	}
 	s.persist(ctx)
 	if err := s.Resumable(); err != nil {

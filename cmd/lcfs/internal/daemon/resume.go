@@ -27,15 +27,15 @@ const (
 const (
 	// how often the holder learns of new addresses of the masters
 	mastersInterval = 5 * time.Second
-	// after so many failed starts, a server gives up the mounts that it cannot resume, and serves
+	// after so many failed starts, a worker gives up the mounts that it cannot resume, and serves
 	// the rest
 	abandonAfter = 5
-	// how long a server that has found a mount unmounted stays for the command that has asked for
+	// how long a worker that has found a mount unmounted stays for the command that has asked for
 	// it
 	lingerLimit = time.Second
 )
 
-// description is what a server must know to resume a mount. It only gains fields.
+// description is what a worker must know to resume a mount. It only gains fields.
 type description struct {
 	Point  []byte  `json:"point"` // no string: JSON would change a name that is not UTF-8
 	Show   Showing `json:"show"`
@@ -46,7 +46,7 @@ type description struct {
 	Crashes   []int64   `json:"crashes,omitempty"` // those of the last hour, in Unix seconds
 }
 
-// count records a takeover, and returns its reason. Several servers may try the same takeover.
+// count records a takeover, and returns its reason. Several workers may try the same takeover.
 func (d *description) count(t *holder.Takeover) handover.Reason {
 	const mostCrashes = 1000
 	crash := t.Death != ""
@@ -67,7 +67,7 @@ func (d *description) count(t *holder.Takeover) handover.Reason {
 	return why
 }
 
-// keepProcess gives the holder what the successors of the first server need beside the mounts.
+// keepProcess gives the holder what the successors of the first worker need beside the mounts.
 func (s *Server) keepProcess() error {
 	shelf := s.cfg.Holder.Process()
 	s.lineage = rand.Text()
@@ -99,7 +99,7 @@ func (s *Server) trackMasters(ctx context.Context) {
 
 // Resume is Start and First for a successor: it takes over all mounts that the holder keeps, and
 // tells the holder that it serves. It touches no mount point before that. After an error the
-// process must exit without stopping anything, so that the next server finds all as it was.
+// process must exit without stopping anything, so that the next worker finds all as it was.
 func Resume(ctx context.Context, cfg Config) (*Server, error) {
 	s, shelf := newServer(ctx, cfg), cfg.Holder.Process()
 	err := shelf.ReadNote(lineageNote, &s.lineage)
@@ -127,7 +127,7 @@ func Resume(ctx context.Context, cfg Config) (*Server, error) {
 	return s, nil
 }
 
-// resumeMounts returns the mounts that go on, and those that need no server any more.
+// resumeMounts returns the mounts that go on, and those that need no worker any more.
 func (s *Server) resumeMounts(ctx context.Context) (mounts []*mount, ended map[holder.Shelf]description, err error) {
 	t := s.cfg.Holder.Greeting.Takeover
 	ended, failed := map[holder.Shelf]description{}, map[holder.Shelf]description{}
@@ -202,7 +202,7 @@ func (s *Server) admit(mounts []*mount) {
 	})
 }
 
-// detachHalfMade removes a mount that the previous server died in making. Its connection is closed
+// detachHalfMade removes a mount that the previous worker died in making. Its connection is closed
 // by now.
 func detachHalfMade(d description) {
 	if point := string(d.Point); d.Device == "" && slices.Contains(Places(), point) {

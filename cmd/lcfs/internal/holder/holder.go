@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// startLimit is how long a server may take to start if the holder has something else to do: to go
+// startLimit is how long a worker may take to start if the holder has something else to do: to go
 // back to the previous binary, or to end.
 const startLimit = 30 * time.Second
 
@@ -25,28 +25,28 @@ const abortNote = "abort"
 
 // Config configures a holder.
 type Config struct {
-	// Command returns the command line of a server that finds its socket at a descriptor.
+	// Command returns the command line of a worker that finds its socket at a descriptor.
 	Command func(fd int) []string
-	// Background says that the holder leaves its caller's session once the first server serves, and
-	// that servers outlive the holder.
+	// Background says that the holder leaves its caller's session once the first worker serves, and
+	// that workers outlive the holder.
 	Background bool
 	Manager    io.Writer // the service manager; nil = none
-	// Started is called once the first server has inherited this process's files and directory.
+	// Started is called once the first worker has inherited this process's files and directory.
 	Started func()
 	Log     *slog.Logger
 
 	startLimit time.Duration // 0 = startLimit
 }
 
-// holder is the state of Run. The goroutine that reads a server's requests owns the fields while
-// that server runs.
+// holder is the state of Run. The goroutine that reads a worker's requests owns the fields while
+// that worker runs.
 type holder struct {
 	cfg      Config
 	items    store
-	binary   int       // of the last server that has served
+	binary   int       // of the last worker that has served
 	trial    int       // the binary to try next, or noFile
-	takeover *Takeover // for the next server
-	served   bool      // some server has served
+	takeover *Takeover // for the next worker
+	served   bool      // some worker has served
 	stop     func()    // has the same effect as the end of Run's context
 	dumps    chan os.Signal
 
@@ -54,23 +54,23 @@ type holder struct {
 	writing map[int]int // notifications under way, by mount
 }
 
-// Run starts this program as a server, and further servers as needed. It returns the status of the
-// last one, or an error if it has given up. The end of ctx tells the server to stop. The process
+// Run starts this program as a worker, and further workers as needed. It returns the status of the
+// last one, or an error if it has given up. The end of ctx tells the worker to stop. The process
 // must exit when Run returns, because that releases the files.
 func Run(ctx context.Context, cfg Config) (syscall.WaitStatus, error) {
-	return run(ctx, cfg, func(ctx context.Context, h *holder) *server {
+	return run(ctx, cfg, func(ctx context.Context, h *holder) *worker {
 		defer cfg.Started()
 		return h.start(ctx)
 	})
 }
 
-// Adopt is Run for a process that a server has started, after the death of its holder. The socket
+// Adopt is Run for a process that a worker has started, after the death of its holder. The socket
 // is at descriptor fd.
 func Adopt(ctx context.Context, cfg Config, fd int) (syscall.WaitStatus, error) {
-	return run(ctx, cfg, func(ctx context.Context, h *holder) *server { return h.adopt(ctx, fd) })
+	return run(ctx, cfg, func(ctx context.Context, h *holder) *worker { return h.adopt(ctx, fd) })
 }
 
-func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *server) (syscall.WaitStatus, error) {
+func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *worker) (syscall.WaitStatus, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	binary, err := unix.Open("/proc/self/exe", unix.O_PATH|unix.O_CLOEXEC, 0)
@@ -88,7 +88,7 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 	for s := first(ctx, h); ; s = h.start(ctx) {
 		dumped := h.watch(ctx, s)
 		if s.process == nil && !h.served {
-			return 0, fmt.Errorf("start the server: %s", s.failure)
+			return 0, fmt.Errorf("start the worker: %s", s.failure)
 		}
 		if s.final || dumped && !cfg.Background || !h.served {
 			return s.status, nil
@@ -96,10 +96,10 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 		h.record(s)
 		wait, again := p.next(time.Now(), s.served, s.fault(), ctx.Err() != nil)
 		if !again {
-			return 0, fmt.Errorf("its server keeps failing: %s", s.outcome())
+			return 0, fmt.Errorf("its worker keeps failing: %s", s.outcome())
 		}
 		if !s.replaced {
-			cfg.Log.Warn("the mount's server has ended; starting the next one", "why", s.outcome(), "wait", wait)
+			cfg.Log.Warn("the mount's worker has ended; starting the next one", "why", s.outcome(), "wait", wait)
 		}
 		select {
 		case <-time.After(wait):
@@ -108,9 +108,9 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 	}
 }
 
-// watch passes signals on to a server until the server is gone and all its requests are done. It
+// watch passes signals on to a worker until the worker is gone and all its requests are done. It
 // reports whether somebody has ended the holder with a signal that asks for a stack dump.
-func (h *holder) watch(ctx context.Context, s *server) (dumped bool) {
+func (h *holder) watch(ctx context.Context, s *worker) (dumped bool) {
 	limit := cmp.Or(h.cfg.startLimit, startLimit)
 	var late <-chan time.Time
 	if s.onTrial {
@@ -142,8 +142,8 @@ func (h *holder) watch(ctx context.Context, s *server) (dumped bool) {
 	}
 }
 
-// record notes for the next server how a server has ended.
-func (h *holder) record(s *server) {
+// record notes for the next worker how a worker has ended.
+func (h *holder) record(s *worker) {
 	if s.served.IsZero() {
 		h.takeover.FailedStarts++
 	} else if h.takeover = (&Takeover{At: time.Now(), Request: s.request}); !s.replaced {
@@ -159,8 +159,8 @@ func (h *holder) record(s *server) {
 	}
 }
 
-// serve does a server's requests until its socket ends.
-func (h *holder) serve(s *server) {
+// serve does a worker's requests until its socket ends.
+func (h *holder) serve(s *worker) {
 	for {
 		m, fd, err := s.socket.receive()
 		if err != nil {
@@ -182,12 +182,12 @@ func (h *holder) serve(s *server) {
 		default:
 			done.Error = h.do(s, m, fd)
 		}
-		_ = s.socket.send(done, noFile) // fails only if the server has gone
+		_ = s.socket.send(done, noFile) // fails only if the worker has gone
 	}
 }
 
 // do does one request, and takes over its descriptor. It returns the text of an error, or "".
-func (h *holder) do(s *server, m message, fd int) string {
+func (h *holder) do(s *worker, m message, fd int) string {
 	switch m.Kind {
 	case kindKeep:
 		h.items.put(key{m.Mount, m.Name}, item{fd, m.Data})
@@ -221,8 +221,8 @@ func (h *holder) do(s *server, m message, fd int) string {
 	return ""
 }
 
-// accept records that a server serves.
-func (h *holder) accept(s *server) {
+// accept records that a worker serves.
+func (h *holder) accept(s *worker) {
 	if !s.served.IsZero() {
 		return
 	}
@@ -246,7 +246,7 @@ func (h *holder) countWrite(mount, n int) {
 	}
 }
 
-// abortWrites aborts each kernel connection on which a notification waits. No server will answer
+// abortWrites aborts each kernel connection on which a notification waits. No worker will answer
 // the request that it waits for, so it would keep this process and the connection for ever.
 func (h *holder) abortWrites() {
 	h.mu.Lock()

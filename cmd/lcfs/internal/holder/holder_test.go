@@ -25,22 +25,22 @@ import (
 
 var _ handover.Holder = Shelf{}
 
-// The descriptors that a test gives its holder, which all servers inherit.
+// The descriptors that a test gives its holder, which all workers inherit.
 const (
-	ordersFD  = 3 // a server reads an order from here when it has reported
+	ordersFD  = 3 // a worker reads an order from here when it has reported
 	reportsFD = 4
-	kernelFD  = 5 // a pipe that stands for the kernel connection; the first server keeps it
+	kernelFD  = 5 // a pipe that stands for the kernel connection; the first worker keeps it
 )
 
-// TestMain also runs the holders and the fake servers.
+// TestMain also runs the holders and the fake workers.
 func TestMain(m *testing.M) {
 	role, arg, _ := strings.Cut(os.Args[len(os.Args)-1], "=")
 	fd, _ := strconv.Atoi(arg)
 	switch role {
 	case "holder", "adopter":
 		os.Exit(fakeMain(fd))
-	case "server":
-		fakeServer(fd)
+	case "worker":
+		fakeWorker(fd)
 	}
 	os.Exit(m.Run())
 }
@@ -52,16 +52,16 @@ func commandFor(role string) func(int) []string {
 // gaveUp is the status of a holder that has given up.
 const gaveUp = 99
 
-func fakeMain(serverFD int) int {
+func fakeMain(workerFD int) int {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
-	cfg := Config{Command: commandFor("server"), Background: os.Getenv("BACKGROUND") != "", Manager: os.Stdout,
+	cfg := Config{Command: commandFor("worker"), Background: os.Getenv("BACKGROUND") != "", Manager: os.Stdout,
 		Started: func() { unix.Close(kernelFD) }, Log: slog.New(slog.DiscardHandler)}
 	cfg.startLimit, _ = time.ParseDuration(os.Getenv("START_LIMIT"))
 	var status syscall.WaitStatus
 	var err error
-	if serverFD > 0 {
-		status, err = Adopt(ctx, cfg, serverFD)
+	if workerFD > 0 {
+		status, err = Adopt(ctx, cfg, workerFD)
 	} else {
 		status, err = Run(ctx, cfg)
 	}
@@ -71,7 +71,7 @@ func fakeMain(serverFD int) int {
 	return status.ExitStatus()
 }
 
-// report is what a fake server says at its start, and after each order.
+// report is what a fake worker says at its start, and after each order.
 type report struct {
 	PID, HolderPID int
 	Binary         string
@@ -79,7 +79,7 @@ type report struct {
 	Notes          []string // of the mounts
 }
 
-func fakeServer(fd int) {
+func fakeWorker(fd int) {
 	l, err := Connect(fd)
 	check(err)
 	// A new holder gets its socket at 3, so the test's descriptors need other numbers to reach it.
@@ -156,7 +156,7 @@ func check(err error) {
 	}
 }
 
-// rig is a holder with fake servers.
+// rig is a holder with fake workers.
 type rig struct {
 	*testing.T
 	holder          *exec.Cmd
@@ -167,7 +167,7 @@ type rig struct {
 	last            report
 }
 
-// newRig starts a holder, from a binary of its own. It returns when the first server has reported.
+// newRig starts a holder, from a binary of its own. It returns when the first worker has reported.
 func newRig(t *testing.T, env ...string) *rig {
 	t.Parallel()
 	r := &rig{T: t}
@@ -217,7 +217,7 @@ func (r *rig) next() *Takeover {
 	return r.last.Greeting.Takeover
 }
 
-// do gives orders. The report after an order that ends a server is that of the next one.
+// do gives orders. The report after an order that ends a worker is that of the next one.
 func (r *rig) do(orders ...string) (last *Takeover) {
 	r.Helper()
 	for _, order := range orders {
@@ -310,7 +310,7 @@ func TestReplace(t *testing.T) {
 	wantBinary := func(want string) {
 		t.Helper()
 		if r.last.Binary != want {
-			t.Fatalf("the server runs %s, want %s", r.last.Binary, want)
+			t.Fatalf("the worker runs %s, want %s", r.last.Binary, want)
 		}
 	}
 	r.wantTakeover(r.do("replace "+better), Takeover{Request: wish})
@@ -333,11 +333,11 @@ func TestReplacementHangs(t *testing.T) {
 	for r.next().Rejection == "" { // the new binary may report before it is killed
 	}
 	if got := r.last.Greeting.Takeover.Rejection; r.last.Binary != r.binary || got != "it did not start within 200ms" {
-		t.Errorf("the server runs %s, after %q", r.last.Binary, got)
+		t.Errorf("the worker runs %s, after %q", r.last.Binary, got)
 	}
 }
 
-// TestStop has servers that die of SIGTERM, as real ones do in their first moments. Successors get
+// TestStop has workers that die of SIGTERM, as real ones do in their first moments. Successors get
 // the chance to flush, but only a few.
 func TestStop(t *testing.T) {
 	r := newRig(t)
@@ -372,7 +372,7 @@ func TestBackgroundHolderDies(t *testing.T) {
 	r.wantLine(r.kernel, "alone\n")
 	for end := time.Now().Add(time.Minute); r.last.HolderPID == 0 || r.last.HolderPID == first; r.do("nothing") {
 		if time.Sleep(20 * time.Millisecond); time.Now().After(end) {
-			t.Fatal("the server gets no new holder")
+			t.Fatal("the worker gets no new holder")
 		}
 	}
 	r.wantTakeover(r.kill(), Takeover{Death: "died"})
@@ -387,7 +387,7 @@ func TestBackgroundHolderDies(t *testing.T) {
 
 func TestPace(t *testing.T) {
 	for name, c := range map[string]struct {
-		serves      time.Duration // how long each server but the first serves; 0 = it fails to start
+		serves      time.Duration // how long each worker but the first serves; 0 = it fails to start
 		fault       bool
 		longest     time.Duration
 		givesUpNear time.Duration // 0 = never

@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// adoptAfter is how long a server stays without a holder. Somebody may be about to kill both.
+// adoptAfter is how long a worker stays without a holder. Somebody may be about to kill both.
 const adoptAfter = time.Second
 
 // errGone means that the holder has died.
 var errGone = errors.New("the holder of the mount has died")
 
-// Link is a server's connection to its holder. Link is safe for concurrent use.
+// Link is a worker's connection to its holder. Link is safe for concurrent use.
 type Link struct {
-	Greeting Greeting // of the holder that has started this server
+	Greeting Greeting // of the holder that has started this worker
 
 	peer atomic.Pointer[peer]
 
@@ -30,7 +30,7 @@ type Link struct {
 	items     store
 	inherited map[key]bool // the files that Take has not returned yet
 	lastMount int
-	said      []string // the requests about this server's state, which a new holder needs, too
+	said      []string // the requests about this worker's state, which a new holder needs, too
 }
 
 // Connect takes over the socket at descriptor fd, and receives all that the holder keeps.
@@ -134,7 +134,7 @@ func (l *Link) startHolder(command func(fd int) []string) error {
 	return nil
 }
 
-// announce tells this holder, and all later ones, of a change of the server's state.
+// announce tells this holder, and all later ones, of a change of the worker's state.
 func (l *Link) announce(kind string) {
 	l.storing.Lock()
 	defer l.storing.Unlock()
@@ -145,20 +145,20 @@ func (l *Link) announce(kind string) {
 // Serving tells the holder that the start has succeeded.
 func (l *Link) Serving() { l.announce(kindServing) }
 
-// Stopping tells the holder that this server was told to stop.
+// Stopping tells the holder that this worker was told to stop.
 func (l *Link) Stopping() { l.announce(kindStop) }
 
-// End tells the holder that this server is about to exit, and needs no successor.
+// End tells the holder that this worker is about to exit, and needs no successor.
 func (l *Link) End() { l.announce(kindEnd) }
 
-// Failed tells the holder why this server cannot take over. The server must exit then.
+// Failed tells the holder why this worker cannot take over. The worker must exit then.
 func (l *Link) Failed(why string) {
 	const longest = 4 << 10
 	_ = l.peer.Load().call(message{Kind: kindFailed, Data: []byte(why[:min(len(why), longest)])}, noFile)
 }
 
-// Replace makes the holder try another binary once this server has exited, which it must do at
-// once. The next server gets the note as Takeover.Request.
+// Replace makes the holder try another binary once this worker has exited, which it must do at
+// once. The next worker gets the note as Takeover.Request.
 func (l *Link) Replace(binary *os.File, note []byte) error {
 	return l.peer.Load().call(message{Kind: kindReplace, Data: note}, int(binary.Fd()))
 }

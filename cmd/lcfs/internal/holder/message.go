@@ -48,21 +48,21 @@ type message struct {
 	Greeting *Greeting `json:"greeting,omitempty"`
 }
 
-// Greeting is what the holder tells a new server.
+// Greeting is what the holder tells a new worker.
 type Greeting struct {
 	Protocol   int  `json:"protocol"`
 	PID        int  `json:"pid"`
-	Background bool `json:"background,omitempty"` // the server outlives its holder
+	Background bool `json:"background,omitempty"` // the worker outlives its holder
 	Service    bool `json:"service,omitempty"`    // a service manager listens
-	Stop       bool `json:"stop,omitempty"`       // the server must flush, unmount and end
-	// Takeover is nil for the first server.
+	Stop       bool `json:"stop,omitempty"`       // the worker must flush, unmount and end
+	// Takeover is nil for the first worker.
 	Takeover *Takeover `json:"takeover,omitempty"`
 }
 
-// Takeover says what has happened since a server last served.
+// Takeover says what has happened since a worker last served.
 type Takeover struct {
-	At time.Time `json:"at"` // when that server ended
-	// Death says how that server died, such as "killed by SIGKILL". It is "" after Link.Replace.
+	At time.Time `json:"at"` // when that worker ended
+	// Death says how that worker died, such as "killed by SIGKILL". It is "" after Link.Replace.
 	Death string `json:"death,omitempty"`
 	// Fault says that the last process to die failed by itself, as with a panic.
 	Fault bool `json:"fault,omitempty"`
@@ -70,7 +70,7 @@ type Takeover struct {
 	// serve; it is "" for that binary itself.
 	Request   []byte `json:"request,omitempty"`
 	Rejection string `json:"rejection,omitempty"`
-	// FailedStarts counts the servers that did not come to serve.
+	// FailedStarts counts the workers that did not come to serve.
 	FailedStarts int `json:"failed_starts,omitempty"`
 }
 

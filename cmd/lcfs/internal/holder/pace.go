@@ -3,26 +3,26 @@ package holder
 import "time"
 
 const (
-	// A fault counts as a failure if the server has served for less than steadyAfter.
+	// A fault counts as a failure if the worker has served for less than steadyAfter.
 	steadyAfter = 2 * time.Second
-	// The first failures cost no wait: a request that makes servers fail takes two of them.
+	// The first failures cost no wait: a request that makes workers fail takes two of them.
 	freeFailures = 3
 	firstWait    = 100 * time.Millisecond
-	// how long the holder waits at most, and how long it goes on, while no server comes to serve
+	// how long the holder waits at most, and how long it goes on, while no worker comes to serve
 	longestWait, startPatience = 5 * time.Second, time.Minute
-	// The same while servers serve and fail at once. Programs may still make progress then.
+	// The same while workers serve and fail at once. Programs may still make progress then.
 	longestFaultWait, faultPatience = time.Second, 5 * time.Minute
 )
 
-// pace decides when the next server starts, and when the holder gives up.
+// pace decides when the next worker starts, and when the holder gives up.
 type pace struct {
 	failures  int       // in a row
 	since     time.Time // of the first of these failures
-	unserved  time.Time // since when no server has served
-	lastTries int       // servers that have ended since the holder was told to stop
+	unserved  time.Time // since when no worker has served
+	lastTries int       // workers that have ended since the holder was told to stop
 }
 
-// next takes note of a server that has ended now. served is zero if the server never served.
+// next takes note of a worker that has ended now. served is zero if the worker never served.
 func (p *pace) next(now, served time.Time, fault, stopping bool) (wait time.Duration, again bool) {
 	if stopping {
 		p.lastTries++

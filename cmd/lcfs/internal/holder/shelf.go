@@ -43,7 +43,7 @@ func (s Shelf) Keep(name string, fd int) error {
 	return s.put(name, item{fd: ours})
 }
 
-// KeepNote gives the holder a value, as JSON. Servers of later releases must understand it.
+// KeepNote gives the holder a value, as JSON. Workers of later releases must understand it.
 func (s Shelf) KeepNote(name string, value any) error {
 	note, err := json.Marshal(value)
 	if err != nil {
@@ -78,7 +78,7 @@ func (s Shelf) ReadNote(name string, value any) error {
 	return nil
 }
 
-// Take returns a file that an earlier server has kept, once. Otherwise it returns nil.
+// Take returns a file that an earlier worker has kept, once. Otherwise it returns nil.
 func (s Shelf) Take(name string) *os.File {
 	l, k := s.link, key{s.mount, name}
 	l.storing.Lock()

@@ -89,7 +89,7 @@ func (m Mount) Scope(ctx context.Context) (command []string, err error) {
 	for _, property := range properties {
 		run = append(run, "--property="+property)
 	}
-	// Newer versions stop a whole scope if the OOM killer ends one process, such as the server.
+	// Newer versions stop a whole scope if the OOM killer ends one process, such as the worker.
 	// Version 254 began to expand $ in arguments. Earlier versions refuse these options.
 	newer := []string{"--property=OOMPolicy=continue", "--expand-environment=no"}
 	for n := len(newer); n >= 0; n-- {

@@ -13,11 +13,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// server is the holder's record of one server.
-type server struct {
+// worker is the holder's record of one worker.
+type worker struct {
 	process    *os.Process // nil if it could not be started
 	socket     *socket
-	successor  bool // a server has served before
+	successor  bool // a worker has served before
 	onTrial    bool // it runs the binary of a replacement
 	toldToStop bool // by the greeting
 	adopted    bool // it is this process's parent, so its status stays unknown
@@ -33,14 +33,14 @@ type server struct {
 	status   syscall.WaitStatus
 }
 
-func (h *holder) newServer(ctx context.Context) *server {
-	return &server{successor: h.served, onTrial: h.trial != noFile, toldToStop: h.served && ctx.Err() != nil,
+func (h *holder) newWorker(ctx context.Context) *worker {
+	return &worker{successor: h.served, onTrial: h.trial != noFile, toldToStop: h.served && ctx.Err() != nil,
 		serving: make(chan struct{}), gone: make(chan struct{})}
 }
 
-// start starts the next server.
-func (h *holder) start(ctx context.Context) *server {
-	s := h.newServer(ctx)
+// start starts the next worker.
+func (h *holder) start(ctx context.Context) *worker {
+	s := h.newWorker(ctx)
 	if err := h.spawn(s); err != nil {
 		s.failure = err.Error()
 		close(s.gone)
@@ -52,7 +52,7 @@ func (h *holder) start(ctx context.Context) *server {
 		if state, err := s.process.Wait(); err == nil {
 			s.status = state.Sys().(syscall.WaitStatus)
 		}
-		// A child of the server may still have the other end. Messages that were sent stay
+		// A child of the worker may still have the other end. Messages that were sent stay
 		// readable.
 		_ = s.socket.CloseWrite()
 		_ = s.socket.CloseRead()
@@ -61,7 +61,7 @@ func (h *holder) start(ctx context.Context) *server {
 	return s
 }
 
-func (h *holder) spawn(s *server) error {
+func (h *holder) spawn(s *worker) error {
 	ours, theirs, err := socketPair()
 	if err != nil {
 		return err
@@ -81,7 +81,7 @@ func (h *holder) spawn(s *server) error {
 	return nil
 }
 
-func (h *holder) execute(s *server, fd int) (*os.Process, error) {
+func (h *holder) execute(s *worker, fd int) (*os.Process, error) {
 	binary, input := h.binary, os.Stdin
 	if s.onTrial {
 		binary = h.trial
@@ -106,9 +106,9 @@ func preferAsVictim(pid int) {
 	}
 }
 
-// adopt takes the parent of this process for the present server.
-func (h *holder) adopt(ctx context.Context, fd int) *server {
-	s, parent := h.newServer(ctx), os.Getppid()
+// adopt takes the parent of this process for the present worker.
+func (h *holder) adopt(ctx context.Context, fd int) *worker {
+	s, parent := h.newWorker(ctx), os.Getppid()
 	var err error
 	if s.socket, err = openSocket(fd); err == nil {
 		s.process, err = os.FindProcess(parent)
@@ -119,7 +119,7 @@ func (h *holder) adopt(ctx context.Context, fd int) *server {
 		return s
 	}
 	go h.attend(s, func() {
-		// This process gets another parent when the server's last thread has ended.
+		// This process gets another parent when the worker's last thread has ended.
 		for h.served && os.Getppid() == parent {
 			time.Sleep(2 * time.Millisecond)
 		}
@@ -127,8 +127,8 @@ func (h *holder) adopt(ctx context.Context, fd int) *server {
 	return s
 }
 
-// attend greets a server and does its requests. awaitExit returns when the process is wholly gone.
-func (h *holder) attend(s *server, awaitExit func()) {
+// attend greets a worker and does its requests. awaitExit returns when the process is wholly gone.
+func (h *holder) attend(s *worker, awaitExit func()) {
 	defer close(s.gone)
 	defer s.socket.Close()
 	var err error
@@ -142,22 +142,22 @@ func (h *holder) attend(s *server, awaitExit func()) {
 			Background: h.cfg.Background, Service: h.cfg.Manager != nil, Stop: s.toldToStop, Takeover: h.takeover}},
 			noFile)
 	}
-	if err != nil { // the server must not wait for the rest
+	if err != nil { // the worker must not wait for the rest
 		_ = s.socket.CloseWrite()
 	}
 	h.serve(s)
 	awaitExit()
 }
 
-func (s *server) signal(sig os.Signal) {
+func (s *worker) signal(sig os.Signal) {
 	if s.process != nil {
-		_ = s.process.Signal(sig) // fails if the server has just ended
+		_ = s.process.Signal(sig) // fails if the worker has just ended
 	}
 }
 
-// fault reports whether the server has failed by itself. Go ends a process with status 2 after a
+// fault reports whether the worker has failed by itself. Go ends a process with status 2 after a
 // panic or a fatal error, or with SIGABRT if GOTRACEBACK says so.
-func (s *server) fault() bool {
+func (s *worker) fault() bool {
 	if s.failure != "" || s.replaced {
 		return false
 	}
@@ -168,8 +168,8 @@ func (s *server) fault() bool {
 	return s.status.ExitStatus() > 0
 }
 
-// outcome says for people how the server has ended.
-func (s *server) outcome() string {
+// outcome says for people how the worker has ended.
+func (s *worker) outcome() string {
 	const goCrash = 2
 	switch {
 	case s.failure != "":

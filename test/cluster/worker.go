@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// worker returns the process that does the work of the process with this id: the server if that is
+// worker returns the process that does the work of the process with this id: the worker if that is
 // the holder of a mount, and otherwise the process itself.
 func worker(pid int) int {
 	if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); string(name) != "lcfs-holder\n" {
@@ -26,13 +26,13 @@ func worker(pid int) int {
 	return pid
 }
 
-// Worker returns the id of the named process; for a mount, that of its server.
+// Worker returns the id of the named process; for a mount, that of its worker.
 func (c *Cluster) Worker(t testing.TB, name string) int {
 	t.Helper()
 	return worker(c.pid(t, name))
 }
 
-// KillProcess sends SIGKILL to a process of lcfs. If that is the holder of a mount, its server gets
+// KillProcess sends SIGKILL to a process of lcfs. If that is the holder of a mount, its worker gets
 // the signal too, as when their machine dies. wait returns when both have closed their files.
 func KillProcess(pid int) (wait func(testing.TB)) {
 	both := []int{pid, worker(pid)}
