@@ -25,7 +25,11 @@ func appendRecords(w *worker) {
 	w.enter("append", w.number() == 2)
 	const how = unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	fd := w.open("log", how)
-	rounds := w.repeat(15*time.Millisecond, func(round int) {
+	rest := 15 * time.Millisecond
+	if *other != "" { // steady appends from one mount can keep another mount's append waiting
+		rest *= 15
+	}
+	rounds := w.repeat(rest, func(round int) {
 		for i := range recordsPerRound {
 			b := record(w.name, round*recordsPerRound+i)
 			w.call(fmt.Sprintf("append %.14s", b), func() error {
