@@ -176,7 +176,7 @@ func (r *rig) mountOwn(point string) *mount {
 	return &mount{r, point, cmd.Process.Pid}
 }
 
-// TestOwnCluster has all workers and real programs in a mount with a cluster of its own. A
+// TestOwnCluster has the whole load and real programs in a mount with a cluster of its own. A
 // container works there, too.
 func TestOwnCluster(t *testing.T) {
 	if delegated(t) {
