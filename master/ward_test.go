@@ -67,6 +67,10 @@ func newWard(t *testing.T, servers, replicas int) *ward {
 	for range servers {
 		w.add(filepath.Join(t.TempDir(), "a"), filepath.Join(t.TempDir(), "b"))
 	}
+	// Tests take a shorter list for the news that a server has died.
+	waitFor(t, "the mount to hear of all servers", func() bool {
+		return len(w.mount.servers.Load().GetServers()) == servers
+	})
 	return w
 }
 
