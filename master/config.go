@@ -34,6 +34,12 @@ type Config struct {
 	// that raced with the deletion can finish.
 	EraseGrace time.Duration
 
+	// CodingLeast is the length of the smallest chunk that becomes shards; 0 = 8 MiB.
+	CodingLeast uint32
+	// ShardDelay is how long the leader waits for an absent server before it rebuilds the server's
+	// shards, as long as their chunks survive another loss; 0 = 10 minutes.
+	ShardDelay time.Duration
+
 	// SnapshotBytes is the length of the log between two snapshots of the state; 0 = 256 MiB.
 	SnapshotBytes int64
 

@@ -30,6 +30,7 @@ type Cluster struct {
 	Space        *Space        `json:"space,omitempty"` // nil: unknown
 	Repair       Repair        `json:"recopies"`
 	Balance      Balance       `json:"balance"`
+	Coding       Coding        `json:"coding"`
 	Snapshots    Snapshots     `json:"snapshots"`
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
@@ -53,7 +54,7 @@ type Leaderless struct {
 func New() *Cluster {
 	return &Cluster{Masters: []Master{}, Chunkservers: []Chunkserver{}, Mounts: []Mount{}, Reasons: []Reason{},
 		Chunks: Chunks{ByReplicas: []uint64{}}, Repair: Repair{Waits: []Wait{}},
-		Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}}}
+		Coding: Coding{Uncoded: []Uncoded{}}, Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}}}
 }
 
 // Leader returns the name of the master that leads, or "".

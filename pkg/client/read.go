@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
@@ -218,16 +219,7 @@ func (d *Data) hedgeDelay(id lcfs.ServerID) time.Duration {
 // ReadReplica reads from one replica and does not verify the bytes. Kinds: as for Read;
 // RangeInvalid if the replica is too short.
 func (d *Data) ReadReplica(ctx context.Context, r Replica, off uint32, dst []byte) error {
-	start := time.Now()
-	d.countRead(r.Server, 1, 0)
-	f := wire.Frame{Op: wire.OpRead, Chunk: r.Chunk, Salt: r.Salt, Offset: off, Count: uint32(len(dst))}
-	_, _, err := d.request(ctx, r, f, dst, readSilence)
-	took := time.Since(start)
-	if err != nil {
-		took = 0
-	}
-	d.countRead(r.Server, -1, took)
-	return err
+	return d.readTimed(ctx, r, wire.Frame{Op: wire.OpRead, Offset: off}, dst)
 }
 
 func (d *Data) countRead(id lcfs.ServerID, change int, took time.Duration) {
@@ -278,19 +270,30 @@ func (d *Data) Serves(id lcfs.ServerID) bool {
 // constants of package wire. A server that finds its replica damaged tells the masters.
 func (d *Data) ReplicaLeaves(ctx context.Context, r Replica, which uint32) (tree merkle.Algo, length uint32,
 	leaves []lcfs.Hash, err error) {
+	l, err := d.DescribeReplica(ctx, r, which)
+	return l.Tree, l.Length, l.Leaves, err
+}
+
+// Description is a server's account of its replica. Length and Leaves are those of the whole chunk,
+// even if the replica is a shard.
+type Description struct {
+	Form   erasure.Form
+	Tree   merkle.Algo
+	Length uint32
+	Leaves []lcfs.Hash
+}
+
+// DescribeReplica is ReplicaLeaves, and also tells a server which shard the replica is.
+func (d *Data) DescribeReplica(ctx context.Context, r Replica, which uint32) (Description, error) {
 	f := wire.Frame{Op: wire.OpLeaves, Chunk: r.Chunk, Salt: r.Salt, Count: which}
 	f, b, err := d.request(ctx, r, f, nil, leavesSilence)
 	if err != nil {
-		return 0, 0, nil, err
+		return Description{}, err
 	}
 	if len(b) == 0 || !merkle.Algo(b[0]).Valid() || int64(len(b)-1) != 32*merkle.LeafCount(int64(f.Offset)) {
-		return 0, 0, nil, &lcfs.Error{Op: "read leaves", Kind: lcfs.Corrupt, Chunk: r.Chunk, Server: r.Server}
+		return Description{}, &lcfs.Error{Op: "read leaves", Kind: lcfs.Corrupt, Chunk: r.Chunk, Server: r.Server}
 	}
-	leaves = make([]lcfs.Hash, len(b)/32)
-	for i := range leaves {
-		leaves[i] = lcfs.Hash(b[1+32*i:])
-	}
-	return merkle.Algo(b[0]), f.Offset, leaves, nil
+	return Description{f.Form, merkle.Algo(b[0]), f.Offset, hashes(b[1:])}, nil
 }
 
 // request sends one request and reads the answer. If dst is not nil, it receives the answer and
@@ -349,11 +352,12 @@ func exchange(conn *wire.DataConn, f wire.Frame, capability, dst []byte, quiet t
 	if f.Op == wire.OpLeaves {
 		limit = 1 + 32*(lcfs.MaxChunkSize/lcfs.LeafSize)
 	}
+	reads := f.Op == wire.OpRead || f.Op == wire.OpReadParity
 	switch {
 	case answer.ID != f.ID:
 		return answer, nil, lcfs.Errorf("receive", lcfs.Corrupt, "an answer to another request")
-	case answer.Op == wire.OpData && f.Op == wire.OpRead && int(answer.Length) == len(dst):
-	case answer.Op == wire.OpReply && answer.Length <= limit && (f.Op != wire.OpRead || answer.Kind != 0):
+	case answer.Op == wire.OpData && reads && int(answer.Length) == len(dst):
+	case answer.Op == wire.OpReply && answer.Length <= limit && (!reads || answer.Kind != 0):
 		dst = make([]byte, answer.Length)
 	default:
 		return answer, nil, lcfs.Errorf("receive", lcfs.Corrupt, "an answer of %d bytes, want %d", answer.Length,

@@ -27,3 +27,7 @@ func ReplicaSum(id lcfs.ChunkID, epoch lcfs.Epoch, length uint32, root lcfs.Hash
 	sum := sha256.Sum256(b[:])
 	return binary.BigEndian.Uint64(sum[:])
 }
+
+// ShardSum turns a ReplicaSum into the value for a replica that is this shard (erasure.Shard). It
+// leaves the value of a whole replica as it is.
+func ShardSum(sum uint64, shard uint8) uint64 { return sum * (2*uint64(shard) + 1) }

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57, 0}
 }
 
 type EnrolRequest struct {
@@ -1294,6 +1294,7 @@ type Hello struct {
 	Servers       *KnownServers          `protobuf:"bytes,17,opt,name=servers,proto3" json:"servers,omitempty"`                       // missing: the mount takes only whole lists of chunkservers
 	Position      *LogPosition           `protobuf:"bytes,18,opt,name=position,proto3" json:"position,omitempty"`                     // the newest that any master has sent
 	BindsKeys     bool                   `protobuf:"varint,19,opt,name=binds_keys,json=bindsKeys,proto3" json:"binds_keys,omitempty"` // the mount's extents name the key epoch of their bytes, and it accepts no other
+	Shards        bool                   `protobuf:"varint,21,opt,name=shards,proto3" json:"shards,omitempty"`                        // the mount decodes shards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1464,6 +1465,13 @@ func (x *Hello) GetPosition() *LogPosition {
 func (x *Hello) GetBindsKeys() bool {
 	if x != nil {
 		return x.BindsKeys
+	}
+	return false
+}
+
+func (x *Hello) GetShards() bool {
+	if x != nil {
+		return x.Shards
 	}
 	return false
 }
@@ -2378,6 +2386,7 @@ type ChunkRow struct {
 	Mac           []byte                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`        // over header, L and root
 	State         uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`   // meta.ChunkState
 	Replicas      []*Replica             `protobuf:"bytes,8,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Code          *Code                  `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"` // missing: every replica is whole
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -2472,6 +2481,74 @@ func (x *ChunkRow) GetReplicas() []*Replica {
 	return nil
 }
 
+func (x *ChunkRow) GetCode() *Code {
+	if x != nil {
+		return x.Code
+	}
+	return nil
+}
+
+// Code describes the shards of a chunk: see package erasure.
+type Code struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Data          uint32                 `protobuf:"varint,1,opt,name=data,proto3" json:"data,omitempty"`
+	Parity        uint32                 `protobuf:"varint,2,opt,name=parity,proto3" json:"parity,omitempty"`
+	Roots         [][]byte               `protobuf:"bytes,3,rep,name=roots,proto3" json:"roots,omitempty"` // of the parity shards; mounts get none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Code) Reset() {
+	*x = Code{}
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Code) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Code) ProtoMessage() {}
+
+func (x *Code) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Code.ProtoReflect.Descriptor instead.
+func (*Code) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Code) GetData() uint32 {
+	if x != nil {
+		return x.Data
+	}
+	return 0
+}
+
+func (x *Code) GetParity() uint32 {
+	if x != nil {
+		return x.Parity
+	}
+	return 0
+}
+
+func (x *Code) GetRoots() [][]byte {
+	if x != nil {
+		return x.Roots
+	}
+	return nil
+}
+
 type Replica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
@@ -2479,13 +2556,14 @@ type Replica struct {
 	State         uint32                 `protobuf:"varint,3,opt,name=state,proto3" json:"state,omitempty"`                            // meta.ReplicaState
 	Capability    []byte                 `protobuf:"bytes,4,opt,name=capability,proto3" json:"capability,omitempty"`                   // pki: to read; in the answer to OpenChunk to append and sync too
 	ReceiptKey    []byte                 `protobuf:"bytes,5,opt,name=receipt_key,json=receiptKey,proto3" json:"receipt_key,omitempty"` // only in the answer to OpenChunk
+	Shard         uint32                 `protobuf:"varint,6,opt,name=shard,proto3" json:"shard,omitempty"`                            // erasure.Shard
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2575,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[22]
+	mi := &file_pkg_wire_control_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2588,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{22}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Replica) GetServer() string {
@@ -2548,6 +2626,13 @@ func (x *Replica) GetReceiptKey() []byte {
 	return nil
 }
 
+func (x *Replica) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
 // Command changes the state exactly once: a repeated seq gets the first result.
 type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2570,7 +2655,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2667,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[23]
+	mi := &file_pkg_wire_control_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2680,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{23}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Command) GetSeq() uint64 {
@@ -2742,7 +2827,7 @@ type OpenChunk struct {
 
 func (x *OpenChunk) Reset() {
 	*x = OpenChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2754,7 +2839,7 @@ func (x *OpenChunk) String() string {
 func (*OpenChunk) ProtoMessage() {}
 
 func (x *OpenChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[24]
+	mi := &file_pkg_wire_control_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2767,7 +2852,7 @@ func (x *OpenChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenChunk.ProtoReflect.Descriptor instead.
 func (*OpenChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{24}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *OpenChunk) GetD() uint32 {
@@ -2831,7 +2916,7 @@ type Compact struct {
 
 func (x *Compact) Reset() {
 	*x = Compact{}
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2928,7 @@ func (x *Compact) String() string {
 func (*Compact) ProtoMessage() {}
 
 func (x *Compact) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[25]
+	mi := &file_pkg_wire_control_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2941,7 @@ func (x *Compact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compact.ProtoReflect.Descriptor instead.
 func (*Compact) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{25}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Compact) GetChunks() []uint64 {
@@ -2883,7 +2968,7 @@ type CloseChunk struct {
 
 func (x *CloseChunk) Reset() {
 	*x = CloseChunk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2895,7 +2980,7 @@ func (x *CloseChunk) String() string {
 func (*CloseChunk) ProtoMessage() {}
 
 func (x *CloseChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[26]
+	mi := &file_pkg_wire_control_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2908,7 +2993,7 @@ func (x *CloseChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseChunk.ProtoReflect.Descriptor instead.
 func (*CloseChunk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{26}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CloseChunk) GetChunk() uint64 {
@@ -2934,7 +3019,7 @@ type NewRange struct {
 
 func (x *NewRange) Reset() {
 	*x = NewRange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3031,7 @@ func (x *NewRange) String() string {
 func (*NewRange) ProtoMessage() {}
 
 func (x *NewRange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[27]
+	mi := &file_pkg_wire_control_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3044,7 @@ func (x *NewRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NewRange.ProtoReflect.Descriptor instead.
 func (*NewRange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{27}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *NewRange) GetInodes() uint32 {
@@ -2978,7 +3063,7 @@ type PutKeyring struct {
 
 func (x *PutKeyring) Reset() {
 	*x = PutKeyring{}
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2990,7 +3075,7 @@ func (x *PutKeyring) String() string {
 func (*PutKeyring) ProtoMessage() {}
 
 func (x *PutKeyring) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[28]
+	mi := &file_pkg_wire_control_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3003,7 +3088,7 @@ func (x *PutKeyring) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutKeyring.ProtoReflect.Descriptor instead.
 func (*PutKeyring) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{28}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PutKeyring) GetKeyring() []byte {
@@ -3021,7 +3106,7 @@ type EndSession struct {
 
 func (x *EndSession) Reset() {
 	*x = EndSession{}
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3033,7 +3118,7 @@ func (x *EndSession) String() string {
 func (*EndSession) ProtoMessage() {}
 
 func (x *EndSession) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[29]
+	mi := &file_pkg_wire_control_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3046,7 +3131,7 @@ func (x *EndSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndSession.ProtoReflect.Descriptor instead.
 func (*EndSession) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{29}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
 }
 
 // Result answers a Command. With Down.kind Conflict, `rows` has the current records of the Commit's
@@ -3064,7 +3149,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3076,7 +3161,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[30]
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3089,7 +3174,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Result) GetRows() *Rows {
@@ -3129,7 +3214,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3141,7 +3226,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3154,7 +3239,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Release) GetInodes() []uint64 {
@@ -3172,7 +3257,7 @@ type StatFS struct {
 
 func (x *StatFS) Reset() {
 	*x = StatFS{}
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3184,7 +3269,7 @@ func (x *StatFS) String() string {
 func (*StatFS) ProtoMessage() {}
 
 func (x *StatFS) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3197,7 +3282,7 @@ func (x *StatFS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFS.ProtoReflect.Descriptor instead.
 func (*StatFS) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
 }
 
 type StatFSReply struct {
@@ -3213,7 +3298,7 @@ type StatFSReply struct {
 
 func (x *StatFSReply) Reset() {
 	*x = StatFSReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3310,7 @@ func (x *StatFSReply) String() string {
 func (*StatFSReply) ProtoMessage() {}
 
 func (x *StatFSReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3323,7 @@ func (x *StatFSReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFSReply.ProtoReflect.Descriptor instead.
 func (*StatFSReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *StatFSReply) GetCapacity() uint64 {
@@ -3289,7 +3374,7 @@ type Older struct {
 
 func (x *Older) Reset() {
 	*x = Older{}
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3386,7 @@ func (x *Older) String() string {
 func (*Older) ProtoMessage() {}
 
 func (x *Older) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3399,7 @@ func (x *Older) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Older.ProtoReflect.Descriptor instead.
 func (*Older) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Older) GetEpoch() uint32 {
@@ -3351,7 +3436,7 @@ type OlderReply struct {
 
 func (x *OlderReply) Reset() {
 	*x = OlderReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3363,7 +3448,7 @@ func (x *OlderReply) String() string {
 func (*OlderReply) ProtoMessage() {}
 
 func (x *OlderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3376,7 +3461,7 @@ func (x *OlderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OlderReply.ProtoReflect.Descriptor instead.
 func (*OlderReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *OlderReply) GetInodes() []uint64 {
@@ -3409,7 +3494,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3506,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3519,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
 }
 
 type MembersReply struct {
@@ -3447,7 +3532,7 @@ type MembersReply struct {
 
 func (x *MembersReply) Reset() {
 	*x = MembersReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3544,7 @@ func (x *MembersReply) String() string {
 func (*MembersReply) ProtoMessage() {}
 
 func (x *MembersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3557,7 @@ func (x *MembersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
 func (*MembersReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MembersReply) GetPlaces() []*Place {
@@ -3503,7 +3588,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3600,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3613,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Place) GetMember() []byte {
@@ -3576,7 +3661,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3673,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3686,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Flush) GetNumber() uint64 {
@@ -3621,7 +3706,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3633,7 +3718,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3646,7 +3731,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Flushed) GetNumber() uint64 {
@@ -3671,7 +3756,7 @@ type ListSnapshots struct {
 
 func (x *ListSnapshots) Reset() {
 	*x = ListSnapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3683,7 +3768,7 @@ func (x *ListSnapshots) String() string {
 func (*ListSnapshots) ProtoMessage() {}
 
 func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3696,7 +3781,7 @@ func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshots.ProtoReflect.Descriptor instead.
 func (*ListSnapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
 }
 
 // Changes asks which inodes have changed between two snapshots, or until now if to = 0. A change
@@ -3713,7 +3798,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +3810,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +3823,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Changes) GetFrom() uint64 {
@@ -3772,7 +3857,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3784,7 +3869,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3797,7 +3882,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ChangesReply) GetInodes() []uint64 {
@@ -3824,7 +3909,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +3921,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +3934,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -3879,7 +3964,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +3976,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +3989,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -3953,7 +4038,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3965,7 +4050,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3978,7 +4063,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -4011,7 +4096,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4023,7 +4108,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4036,7 +4121,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Redo) GetData() []byte {
@@ -4063,7 +4148,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4160,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4173,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -4131,7 +4216,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4143,7 +4228,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4156,7 +4241,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -4185,7 +4270,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4282,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4295,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -4255,7 +4340,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4267,7 +4352,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4280,7 +4365,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Server) GetId() string {
@@ -4338,7 +4423,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4350,7 +4435,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +4448,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -4397,7 +4482,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4409,7 +4494,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4422,7 +4507,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -4451,7 +4536,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4463,7 +4548,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4476,7 +4561,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -4517,7 +4602,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4529,7 +4614,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4542,7 +4627,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -4606,7 +4691,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4703,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4716,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -4664,7 +4749,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4676,7 +4761,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4689,7 +4774,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -4712,7 +4797,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4809,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4822,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -4782,7 +4867,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +4879,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +4892,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Report) GetId() uint64 {
@@ -4962,6 +5047,7 @@ type Attach struct {
 	Position      *LogPosition           `protobuf:"bytes,13,opt,name=position,proto3" json:"position,omitempty"` // the newest that any leader has sent
 	Host          string                 `protobuf:"bytes,15,opt,name=host,proto3" json:"host,omitempty"`         // the name of its machine
 	Process       uint64                 `protobuf:"fixed64,16,opt,name=process,proto3" json:"process,omitempty"` // random for each start: tells a server from a copy of it; older servers send 0
+	Shards        bool                   `protobuf:"varint,17,opt,name=shards,proto3" json:"shards,omitempty"`    // the server stores and decodes shards
 	Group         uint32                 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4969,7 +5055,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5067,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5080,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -5088,6 +5174,13 @@ func (x *Attach) GetProcess() uint64 {
 	return 0
 }
 
+func (x *Attach) GetShards() bool {
+	if x != nil {
+		return x.Shards
+	}
+	return false
+}
+
 func (x *Attach) GetGroup() uint32 {
 	if x != nil {
 		return x.Group
@@ -5105,7 +5198,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5117,7 +5210,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5130,7 +5223,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -5161,7 +5254,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5173,7 +5266,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5186,7 +5279,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -5224,14 +5317,16 @@ type Held struct {
 	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Length        uint32                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
 	State         uint32                 `protobuf:"varint,5,opt,name=state,proto3" json:"state,omitempty"`
-	Root          []byte                 `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"`
+	Root          []byte                 `protobuf:"bytes,6,opt,name=root,proto3" json:"root,omitempty"` // state: meta.HeldState
+	Shard         uint32                 `protobuf:"varint,7,opt,name=shard,proto3" json:"shard,omitempty"`
+	Code          *Code                  `protobuf:"bytes,8,opt,name=code,proto3" json:"code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5243,7 +5338,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5256,7 +5351,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -5301,6 +5396,20 @@ func (x *Held) GetRoot() []byte {
 	return nil
 }
 
+func (x *Held) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Held) GetCode() *Code {
+	if x != nil {
+		return x.Code
+	}
+	return nil
+}
+
 type Usage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
@@ -5318,7 +5427,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5330,7 +5439,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5343,7 +5452,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -5420,7 +5529,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5432,7 +5541,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5445,7 +5554,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -5475,13 +5584,14 @@ type Finalized struct {
 	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Length        uint32                 `protobuf:"varint,3,opt,name=length,proto3" json:"length,omitempty"`
 	Root          []byte                 `protobuf:"bytes,4,opt,name=root,proto3" json:"root,omitempty"`
+	Grown         bool                   `protobuf:"varint,5,opt,name=grown,proto3" json:"grown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5603,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5616,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -5537,6 +5647,13 @@ func (x *Finalized) GetRoot() []byte {
 	return nil
 }
 
+func (x *Finalized) GetGrown() bool {
+	if x != nil {
+		return x.Grown
+	}
+	return false
+}
+
 type Erased struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Chunk         uint64                 `protobuf:"varint,1,opt,name=chunk,proto3" json:"chunk,omitempty"`
@@ -5547,7 +5664,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5559,7 +5676,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5572,7 +5689,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -5601,7 +5718,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5613,7 +5730,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5626,7 +5743,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -5676,7 +5793,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5688,7 +5805,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5701,7 +5818,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Order) GetId() uint64 {
@@ -5905,7 +6022,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5917,7 +6034,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5930,7 +6047,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -5978,7 +6095,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5990,7 +6107,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6003,7 +6120,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -6026,7 +6143,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6038,7 +6155,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6051,7 +6168,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -6085,7 +6202,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6097,7 +6214,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6110,7 +6227,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -6142,7 +6259,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6271,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6284,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -6230,7 +6347,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6242,7 +6359,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6255,7 +6372,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -6291,7 +6408,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6420,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6433,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -6343,7 +6460,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6355,7 +6472,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6368,7 +6485,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -6381,13 +6498,16 @@ type Copy struct {
 	Length        uint32                 `protobuf:"varint,4,opt,name=length,proto3" json:"length,omitempty"`
 	Root          []byte                 `protobuf:"bytes,5,opt,name=root,proto3" json:"root,omitempty"`
 	Sources       []*Replica             `protobuf:"bytes,6,rep,name=sources,proto3" json:"sources,omitempty"`
+	Code          *Code                  `protobuf:"bytes,7,opt,name=code,proto3" json:"code,omitempty"`    // of the shards among the sources, and of the new replica
+	Shard         uint32                 `protobuf:"varint,8,opt,name=shard,proto3" json:"shard,omitempty"` // erasure.Shard of the new replica
+	Grow          bool                   `protobuf:"varint,9,opt,name=grow,proto3" json:"grow,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6399,7 +6519,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6412,7 +6532,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -6457,6 +6577,27 @@ func (x *Copy) GetSources() []*Replica {
 	return nil
 }
 
+func (x *Copy) GetCode() *Code {
+	if x != nil {
+		return x.Code
+	}
+	return nil
+}
+
+func (x *Copy) GetShard() uint32 {
+	if x != nil {
+		return x.Shard
+	}
+	return 0
+}
+
+func (x *Copy) GetGrow() bool {
+	if x != nil {
+		return x.Grow
+	}
+	return false
+}
+
 type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -6465,7 +6606,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6477,7 +6618,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6490,7 +6631,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 type ListSnapshotsReply struct {
@@ -6503,7 +6644,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6515,7 +6656,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6528,7 +6669,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -6554,7 +6695,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6566,7 +6707,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6579,7 +6720,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -6600,7 +6741,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6612,7 +6753,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6625,7 +6766,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -6651,7 +6792,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6663,7 +6804,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6676,7 +6817,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -6694,7 +6835,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6706,7 +6847,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6719,7 +6860,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -6731,7 +6872,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6743,7 +6884,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6756,7 +6897,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -6774,7 +6915,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +6927,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +6940,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 type UnderstandsRequest struct {
@@ -6811,7 +6952,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6823,7 +6964,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6836,7 +6977,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -6864,7 +7005,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6876,7 +7017,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6889,7 +7030,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -6978,7 +7119,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6990,7 +7131,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7003,7 +7144,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -7060,7 +7201,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7213,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7226,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -7118,7 +7259,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7130,7 +7271,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7143,7 +7284,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -7162,7 +7303,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7174,7 +7315,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7187,7 +7328,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -7209,7 +7350,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7221,7 +7362,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7234,7 +7375,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -7268,7 +7409,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7280,7 +7421,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7293,7 +7434,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -7318,7 +7459,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7330,7 +7471,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7343,7 +7484,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 type RevokeTokensReply struct {
@@ -7355,7 +7496,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7367,7 +7508,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7380,7 +7521,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -7399,7 +7540,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7411,7 +7552,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7424,7 +7565,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -7443,7 +7584,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7455,7 +7596,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7468,7 +7609,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -7486,7 +7627,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7498,7 +7639,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7511,7 +7652,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 type BackupPart struct {
@@ -7523,7 +7664,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7535,7 +7676,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7548,7 +7689,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7567,7 +7708,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7579,7 +7720,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7592,7 +7733,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -7612,7 +7753,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7624,7 +7765,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7637,7 +7778,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -7664,7 +7805,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +7817,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +7830,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -7719,7 +7860,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7731,7 +7872,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7744,7 +7885,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -7787,7 +7928,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7799,7 +7940,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7812,7 +7953,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7840,7 +7981,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7852,7 +7993,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7865,7 +8006,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -7890,7 +8031,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7902,7 +8043,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7915,7 +8056,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -7933,7 +8074,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7945,7 +8086,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7958,7 +8099,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -8017,7 +8158,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8029,7 +8170,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8042,7 +8183,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -8084,7 +8225,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8096,7 +8237,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8109,7 +8250,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -8146,7 +8287,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8299,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8312,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -8205,7 +8346,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8217,7 +8358,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8230,7 +8371,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -8261,7 +8402,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8414,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8427,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -8339,7 +8480,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8351,7 +8492,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8364,7 +8505,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -8382,7 +8523,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8394,7 +8535,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8407,7 +8548,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -8531,7 +8672,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\achanges\x18\x1b \x01(\v2\x15.lcfs.v1.ChangesReplyH\x00R\achanges\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\x93\x04\n" +
+	"\x04body\"\xab\x04\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -8554,7 +8695,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aservers\x18\x11 \x01(\v2\x15.lcfs.v1.KnownServersR\aservers\x120\n" +
 	"\bposition\x18\x12 \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x1d\n" +
 	"\n" +
-	"binds_keys\x18\x13 \x01(\bR\tbindsKeys\"o\n" +
+	"binds_keys\x18\x13 \x01(\bR\tbindsKeys\x12\x16\n" +
+	"\x06shards\x18\x15 \x01(\bR\x06shards\"o\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -8628,7 +8770,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04more\x18\a \x01(\bR\x04more\"-\n" +
 	"\aFileRow\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x10\n" +
-	"\x03row\x18\x02 \x01(\fR\x03row\"\xcc\x01\n" +
+	"\x03row\x18\x02 \x01(\fR\x03row\"\xef\x01\n" +
 	"\bChunkRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x16\n" +
@@ -8637,7 +8779,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04root\x18\x05 \x01(\fR\x04root\x12\x10\n" +
 	"\x03mac\x18\x06 \x01(\fR\x03mac\x12\x14\n" +
 	"\x05state\x18\a \x01(\rR\x05state\x12,\n" +
-	"\breplicas\x18\b \x03(\v2\x10.lcfs.v1.ReplicaR\breplicas\"\x8e\x01\n" +
+	"\breplicas\x18\b \x03(\v2\x10.lcfs.v1.ReplicaR\breplicas\x12!\n" +
+	"\x04code\x18\t \x01(\v2\r.lcfs.v1.CodeR\x04code\"H\n" +
+	"\x04Code\x12\x12\n" +
+	"\x04data\x18\x01 \x01(\rR\x04data\x12\x16\n" +
+	"\x06parity\x18\x02 \x01(\rR\x06parity\x12\x14\n" +
+	"\x05roots\x18\x03 \x03(\fR\x05roots\"\xa4\x01\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -8646,7 +8793,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"capability\x18\x04 \x01(\fR\n" +
 	"capability\x12\x1f\n" +
 	"\vreceipt_key\x18\x05 \x01(\fR\n" +
-	"receiptKey\"\x8a\x03\n" +
+	"receiptKey\x12\x14\n" +
+	"\x05shard\x18\x06 \x01(\rR\x05shard\"\x8a\x03\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05acked\x18\x02 \x01(\x04R\x05acked\x12\x12\n" +
@@ -8816,7 +8964,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vheld_ranges\x18\n" +
 	" \x01(\v2\x13.lcfs.v1.HeldRangesH\x00R\n" +
 	"heldRangesB\x06\n" +
-	"\x04body\"\x8f\x03\n" +
+	"\x04body\"\xa7\x03\n" +
 	"\x06Attach\x12\x12\n" +
 	"\x04boot\x18\x01 \x01(\x04R\x04boot\x12\x12\n" +
 	"\x04addr\x18\x02 \x01(\tR\x04addr\x12\x16\n" +
@@ -8830,7 +8978,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aservers\x18\f \x01(\v2\x15.lcfs.v1.KnownServersR\aservers\x120\n" +
 	"\bposition\x18\r \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x12\n" +
 	"\x04host\x18\x0f \x01(\tR\x04host\x12\x18\n" +
-	"\aprocess\x18\x10 \x01(\x06R\aprocess\x12\x14\n" +
+	"\aprocess\x18\x10 \x01(\x06R\aprocess\x12\x16\n" +
+	"\x06shards\x18\x11 \x01(\bR\x06shards\x12\x14\n" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\"J\n" +
 	"\tInventory\x12)\n" +
@@ -8841,14 +8990,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06ranges\x18\x01 \x03(\x04R\x06ranges\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\rR\breplicas\x12\x12\n" +
 	"\x04sums\x18\x03 \x03(\x06R\x04sums\x12\x12\n" +
-	"\x04done\x18\x04 \x01(\bR\x04done\"\x88\x01\n" +
+	"\x04done\x18\x04 \x01(\bR\x04done\"\xc1\x01\n" +
 	"\x04Held\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06length\x18\x04 \x01(\rR\x06length\x12\x14\n" +
 	"\x05state\x18\x05 \x01(\rR\x05state\x12\x12\n" +
-	"\x04root\x18\x06 \x01(\fR\x04root\"\xfb\x01\n" +
+	"\x04root\x18\x06 \x01(\fR\x04root\x12\x14\n" +
+	"\x05shard\x18\a \x01(\rR\x05shard\x12!\n" +
+	"\x04code\x18\b \x01(\v2\r.lcfs.v1.CodeR\x04code\"\xfb\x01\n" +
 	"\x05Usage\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x04R\x04used\x12\x12\n" +
@@ -8862,12 +9013,13 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bSickDisk\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12\x16\n" +
-	"\x06failed\x18\x03 \x01(\bR\x06failed\"c\n" +
+	"\x06failed\x18\x03 \x01(\bR\x06failed\"y\n" +
 	"\tFinalized\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\rR\x06length\x12\x12\n" +
-	"\x04root\x18\x04 \x01(\fR\x04root\"4\n" +
+	"\x04root\x18\x04 \x01(\fR\x04root\x12\x14\n" +
+	"\x05grown\x18\x05 \x01(\bR\x05grown\"4\n" +
 	"\x06Erased\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"G\n" +
@@ -8928,14 +9080,17 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\n" +
 	"\n" +
-	"\bDistrust\"\xa2\x01\n" +
+	"\bDistrust\"\xef\x01\n" +
 	"\x04Copy\x12\x14\n" +
 	"\x05chunk\x18\x01 \x01(\x04R\x05chunk\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06length\x18\x04 \x01(\rR\x06length\x12\x12\n" +
 	"\x04root\x18\x05 \x01(\fR\x04root\x12*\n" +
-	"\asources\x18\x06 \x03(\v2\x10.lcfs.v1.ReplicaR\asources\"\x16\n" +
+	"\asources\x18\x06 \x03(\v2\x10.lcfs.v1.ReplicaR\asources\x12!\n" +
+	"\x04code\x18\a \x01(\v2\r.lcfs.v1.CodeR\x04code\x12\x14\n" +
+	"\x05shard\x18\b \x01(\rR\x05shard\x12\x12\n" +
+	"\x04grow\x18\t \x01(\bR\x04grow\"\x16\n" +
 	"\x14ListSnapshotsRequest\"\xca\x01\n" +
 	"\x12ListSnapshotsReply\x120\n" +
 	"\tsnapshots\x18\x01 \x01(\v2\x12.lcfs.v1.SnapshotsR\tsnapshots\x12E\n" +
@@ -9110,7 +9265,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 120)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -9135,146 +9290,147 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Rows)(nil),                     // 20: lcfs.v1.Rows
 	(*FileRow)(nil),                  // 21: lcfs.v1.FileRow
 	(*ChunkRow)(nil),                 // 22: lcfs.v1.ChunkRow
-	(*Replica)(nil),                  // 23: lcfs.v1.Replica
-	(*Command)(nil),                  // 24: lcfs.v1.Command
-	(*OpenChunk)(nil),                // 25: lcfs.v1.OpenChunk
-	(*Compact)(nil),                  // 26: lcfs.v1.Compact
-	(*CloseChunk)(nil),               // 27: lcfs.v1.CloseChunk
-	(*NewRange)(nil),                 // 28: lcfs.v1.NewRange
-	(*PutKeyring)(nil),               // 29: lcfs.v1.PutKeyring
-	(*EndSession)(nil),               // 30: lcfs.v1.EndSession
-	(*Result)(nil),                   // 31: lcfs.v1.Result
-	(*Release)(nil),                  // 32: lcfs.v1.Release
-	(*StatFS)(nil),                   // 33: lcfs.v1.StatFS
-	(*StatFSReply)(nil),              // 34: lcfs.v1.StatFSReply
-	(*Older)(nil),                    // 35: lcfs.v1.Older
-	(*OlderReply)(nil),               // 36: lcfs.v1.OlderReply
-	(*Members)(nil),                  // 37: lcfs.v1.Members
-	(*MembersReply)(nil),             // 38: lcfs.v1.MembersReply
-	(*Place)(nil),                    // 39: lcfs.v1.Place
-	(*Flush)(nil),                    // 40: lcfs.v1.Flush
-	(*Flushed)(nil),                  // 41: lcfs.v1.Flushed
-	(*ListSnapshots)(nil),            // 42: lcfs.v1.ListSnapshots
-	(*Changes)(nil),                  // 43: lcfs.v1.Changes
-	(*ChangesReply)(nil),             // 44: lcfs.v1.ChangesReply
-	(*Snapshots)(nil),                // 45: lcfs.v1.Snapshots
-	(*Snapshot)(nil),                 // 46: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 47: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 48: lcfs.v1.Redo
-	(*Servers)(nil),                  // 49: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 50: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 51: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 52: lcfs.v1.Server
-	(*Grant)(nil),                    // 53: lcfs.v1.Grant
-	(*Recall)(nil),                   // 54: lcfs.v1.Recall
-	(*Returned)(nil),                 // 55: lcfs.v1.Returned
-	(*Lock)(nil),                     // 56: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 57: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 58: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 59: lcfs.v1.LockLease
-	(*Report)(nil),                   // 60: lcfs.v1.Report
-	(*Attach)(nil),                   // 61: lcfs.v1.Attach
-	(*Inventory)(nil),                // 62: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 63: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 64: lcfs.v1.Held
-	(*Usage)(nil),                    // 65: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 66: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 67: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 68: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 69: lcfs.v1.Damaged
-	(*Order)(nil),                    // 70: lcfs.v1.Order
-	(*Attached)(nil),                 // 71: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 72: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 73: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 74: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 75: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 76: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 77: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 78: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 79: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 80: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 81: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 82: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 83: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 84: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 85: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 86: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 87: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 88: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 89: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 90: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 91: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 92: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 93: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 94: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 95: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 96: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 97: lcfs.v1.RevokeTokensReply
-	(*SetRequest)(nil),               // 98: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 99: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 100: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 101: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 102: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 103: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 104: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 105: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 106: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 107: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 108: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 109: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 110: lcfs.v1.Tally
-	(*Operations)(nil),               // 111: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 112: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 113: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 114: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 115: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 116: lcfs.v1.DashboardReply
-	nil,                              // 117: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 118: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 119: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 120: lcfs.v1.SetReply.ValuesEntry
+	(*Code)(nil),                     // 23: lcfs.v1.Code
+	(*Replica)(nil),                  // 24: lcfs.v1.Replica
+	(*Command)(nil),                  // 25: lcfs.v1.Command
+	(*OpenChunk)(nil),                // 26: lcfs.v1.OpenChunk
+	(*Compact)(nil),                  // 27: lcfs.v1.Compact
+	(*CloseChunk)(nil),               // 28: lcfs.v1.CloseChunk
+	(*NewRange)(nil),                 // 29: lcfs.v1.NewRange
+	(*PutKeyring)(nil),               // 30: lcfs.v1.PutKeyring
+	(*EndSession)(nil),               // 31: lcfs.v1.EndSession
+	(*Result)(nil),                   // 32: lcfs.v1.Result
+	(*Release)(nil),                  // 33: lcfs.v1.Release
+	(*StatFS)(nil),                   // 34: lcfs.v1.StatFS
+	(*StatFSReply)(nil),              // 35: lcfs.v1.StatFSReply
+	(*Older)(nil),                    // 36: lcfs.v1.Older
+	(*OlderReply)(nil),               // 37: lcfs.v1.OlderReply
+	(*Members)(nil),                  // 38: lcfs.v1.Members
+	(*MembersReply)(nil),             // 39: lcfs.v1.MembersReply
+	(*Place)(nil),                    // 40: lcfs.v1.Place
+	(*Flush)(nil),                    // 41: lcfs.v1.Flush
+	(*Flushed)(nil),                  // 42: lcfs.v1.Flushed
+	(*ListSnapshots)(nil),            // 43: lcfs.v1.ListSnapshots
+	(*Changes)(nil),                  // 44: lcfs.v1.Changes
+	(*ChangesReply)(nil),             // 45: lcfs.v1.ChangesReply
+	(*Snapshots)(nil),                // 46: lcfs.v1.Snapshots
+	(*Snapshot)(nil),                 // 47: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 48: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 49: lcfs.v1.Redo
+	(*Servers)(nil),                  // 50: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 51: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 52: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 53: lcfs.v1.Server
+	(*Grant)(nil),                    // 54: lcfs.v1.Grant
+	(*Recall)(nil),                   // 55: lcfs.v1.Recall
+	(*Returned)(nil),                 // 56: lcfs.v1.Returned
+	(*Lock)(nil),                     // 57: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 58: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 59: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 60: lcfs.v1.LockLease
+	(*Report)(nil),                   // 61: lcfs.v1.Report
+	(*Attach)(nil),                   // 62: lcfs.v1.Attach
+	(*Inventory)(nil),                // 63: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 64: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 65: lcfs.v1.Held
+	(*Usage)(nil),                    // 66: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 67: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 68: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 69: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 70: lcfs.v1.Damaged
+	(*Order)(nil),                    // 71: lcfs.v1.Order
+	(*Attached)(nil),                 // 72: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 73: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 74: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 75: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 76: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 77: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 78: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 79: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 80: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 81: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 82: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 83: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 84: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 85: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 86: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 87: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 88: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 89: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 90: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 91: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 92: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 93: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 94: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 95: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 96: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 97: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 98: lcfs.v1.RevokeTokensReply
+	(*SetRequest)(nil),               // 99: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 100: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 101: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 102: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 103: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 104: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 105: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 106: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 107: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 108: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 109: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 110: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 111: lcfs.v1.Tally
+	(*Operations)(nil),               // 112: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 113: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 114: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 115: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 116: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 117: lcfs.v1.DashboardReply
+	nil,                              // 118: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 119: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 120: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 121: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
 	10,  // 1: lcfs.v1.Up.hello:type_name -> lcfs.v1.Hello
 	13,  // 2: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
-	24,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
-	32,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	55,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
-	33,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	47,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
-	35,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	57,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	58,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	59,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	59,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
-	37,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	42,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	41,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	43,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	25,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
+	33,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
+	56,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	34,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
+	48,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	36,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
+	58,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	59,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	60,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	60,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	38,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	43,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	42,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	44,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
 	11,  // 18: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
 	12,  // 19: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
 	15,  // 20: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
 	20,  // 21: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	31,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	34,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	49,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	53,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	54,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	48,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	26,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	36,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	38,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	45,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	40,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	44,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	56,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	59,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	56,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	50,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	32,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	35,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	50,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	54,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	55,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	49,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	27,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	37,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	39,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	46,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	41,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	45,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	57,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	60,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	57,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	51,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 38: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	110, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	111, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 40: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	17,  // 41: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	18,  // 42: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -9282,103 +9438,106 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	19,  // 44: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
 	21,  // 45: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
 	22,  // 46: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	23,  // 47: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	25,  // 48: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	27,  // 49: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	28,  // 50: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	29,  // 51: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	30,  // 52: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	19,  // 53: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	20,  // 54: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	39,  // 55: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	46,  // 56: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	52,  // 57: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	50,  // 58: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	52,  // 59: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 60: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	56,  // 61: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	56,  // 62: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	61,  // 63: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	62,  // 64: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	65,  // 65: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	67,  // 66: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	68,  // 67: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	69,  // 68: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	63,  // 69: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	65,  // 70: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	50,  // 71: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 72: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	64,  // 73: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	66,  // 74: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 75: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	71,  // 76: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	73,  // 77: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	75,  // 78: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	76,  // 79: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	49,  // 80: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	79,  // 81: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	77,  // 82: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	78,  // 83: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	72,  // 84: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	74,  // 85: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	23,  // 86: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	45,  // 87: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	117, // 88: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	46,  // 89: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	118, // 90: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	119, // 91: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	120, // 92: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	111, // 93: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	114, // 94: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 95: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 96: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 97: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 98: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	60,  // 99: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	92,  // 100: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	94,  // 101: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	96,  // 102: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	98,  // 103: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	100, // 104: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	102, // 105: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	104, // 106: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	108, // 107: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	106, // 108: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	80,  // 109: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	82,  // 110: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	84,  // 111: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	86,  // 112: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	115, // 113: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	88,  // 114: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	90,  // 115: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	112, // 116: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 117: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 118: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 119: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 120: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	70,  // 121: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	93,  // 122: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	95,  // 123: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	97,  // 124: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	99,  // 125: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	101, // 126: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	103, // 127: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	105, // 128: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	109, // 129: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	107, // 130: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	81,  // 131: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	83,  // 132: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	85,  // 133: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	87,  // 134: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	116, // 135: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	89,  // 136: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	91,  // 137: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	113, // 138: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	117, // [117:139] is the sub-list for method output_type
-	95,  // [95:117] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	24,  // 47: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	23,  // 48: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	26,  // 49: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	28,  // 50: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	29,  // 51: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	30,  // 52: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	31,  // 53: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	19,  // 54: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	20,  // 55: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	40,  // 56: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	47,  // 57: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	53,  // 58: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	51,  // 59: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	53,  // 60: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 61: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	57,  // 62: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	57,  // 63: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	62,  // 64: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	63,  // 65: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	66,  // 66: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	68,  // 67: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	69,  // 68: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	70,  // 69: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	64,  // 70: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	66,  // 71: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	51,  // 72: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 73: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	65,  // 74: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	23,  // 75: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	67,  // 76: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 77: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	72,  // 78: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	74,  // 79: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	76,  // 80: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	77,  // 81: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	50,  // 82: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	80,  // 83: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	78,  // 84: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	79,  // 85: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	73,  // 86: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	75,  // 87: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	24,  // 88: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	23,  // 89: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	46,  // 90: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	118, // 91: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	47,  // 92: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	119, // 93: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	120, // 94: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	121, // 95: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	112, // 96: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	115, // 97: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 98: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 99: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 100: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 101: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	61,  // 102: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	93,  // 103: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	95,  // 104: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	97,  // 105: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	99,  // 106: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	101, // 107: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	103, // 108: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	105, // 109: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	109, // 110: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	107, // 111: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	81,  // 112: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	83,  // 113: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	85,  // 114: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	87,  // 115: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	116, // 116: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	89,  // 117: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	91,  // 118: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	113, // 119: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 120: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 121: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 122: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 123: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	71,  // 124: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	94,  // 125: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	96,  // 126: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	98,  // 127: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	100, // 128: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	102, // 129: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	104, // 130: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	106, // 131: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	110, // 132: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	108, // 133: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	82,  // 134: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	84,  // 135: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	86,  // 136: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	88,  // 137: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	117, // 138: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	90,  // 139: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	92,  // 140: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	114, // 141: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	120, // [120:142] is the sub-list for method output_type
+	98,  // [98:120] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -9424,7 +9583,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[23].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[24].OneofWrappers = []any{
 		(*Command_Commit)(nil),
 		(*Command_OpenChunk)(nil),
 		(*Command_CloseChunk)(nil),
@@ -9432,7 +9591,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_PutKeyring)(nil),
 		(*Command_EndSession)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[59].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[60].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -9441,7 +9600,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[69].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[70].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -9458,7 +9617,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   120,
+			NumMessages:   121,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

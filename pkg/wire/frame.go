@@ -3,6 +3,7 @@ package wire
 import (
 	"encoding/binary"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/fields"
 	"lcfs/pkg/lcfs"
 )
@@ -23,6 +24,11 @@ const (
 	// OpAppendRoot is OpAppend whose tag covers the chunk's root up to the end of the payload,
 	// instead of the payload: see DataConn.WriteAppend.
 	OpAppendRoot DataOp = 8
+	// OpReadParity is OpRead for the parity shard that Form names; Offset counts from its start.
+	OpReadParity DataOp = 9
+	// OpParityRoots makes the server read and verify a whole replica. The answer has the roots of
+	// the parity shards under Form's code, 32 bytes each. Payload: capability.
+	OpParityRoots DataOp = 10
 
 	OpReply DataOp = 64 // answers the request with this ID; Kind other than 0: payload is a Failure
 	OpData  DataOp = 65 // answers OpRead; its payload is not under the tag
@@ -37,7 +43,7 @@ const (
 )
 
 func (o DataOp) valid() bool {
-	return o >= OpOpen && o <= OpAppendRoot || o >= OpReply && o <= OpAlive
+	return o >= OpOpen && o <= OpParityRoots || o >= OpReply && o <= OpAlive
 }
 
 // FrameHeaderSize is the length of an encoded Frame.
@@ -55,6 +61,9 @@ type Frame struct {
 	Offset uint32 // in the chunk's file
 	Count  uint32 // bytes wanted
 	OpID   uint64 // of the operation that this belongs to, for logs; 0 = none
+	// Form is set in OpReadParity and OpParityRoots. In the answer to OpLeaves it describes the
+	// replica, but only to servers: a mount without shards refuses a frame with a Form.
+	Form erasure.Form
 }
 
 // Append appends the encoded header.
@@ -68,7 +77,7 @@ func (f *Frame) Append(b []byte) []byte {
 	b = be.AppendUint32(b, f.Salt)
 	b = be.AppendUint32(b, f.Offset)
 	b = be.AppendUint32(b, f.Count)
-	b = be.AppendUint32(b, 0)
+	b = append(b, f.Form.Code.Data, f.Form.Code.Parity, byte(f.Form.Shard), 0)
 	return be.AppendUint64(b, f.OpID)
 }
 
@@ -84,8 +93,10 @@ func ParseFrame(b []byte) (Frame, error) {
 		Op: DataOp(b[0]), Kind: lcfs.Kind(be.Uint16(b[2:])), Length: be.Uint32(b[4:]), ID: be.Uint64(b[8:]),
 		Chunk: lcfs.ChunkID(be.Uint64(b[16:])), Salt: be.Uint32(b[24:]), Offset: be.Uint32(b[28:]),
 		Count: be.Uint32(b[32:]), OpID: be.Uint64(b[40:]),
+		Form: erasure.Form{Code: erasure.Code{Data: b[36], Parity: b[37]}, Shard: erasure.Shard(b[38])},
 	}
-	if !f.Op.valid() || b[1] != 0 || be.Uint32(b[36:]) != 0 {
+	formed := f.Form == erasure.Form{} || f.Form.Code.Valid() && f.Form.Shard <= f.Form.Code.Shards()
+	if !f.Op.valid() || b[1] != 0 || b[39] != 0 || !formed {
 		return Frame{}, lcfs.Errorf(op, lcfs.Corrupt, "operation %d with reserved bytes %x %x", b[0], b[1], b[36:40])
 	}
 	if f.Length > lcfs.MaxDataFrame || f.Count > lcfs.MaxDataFrame || f.Offset > lcfs.MaxChunkSize {

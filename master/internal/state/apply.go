@@ -81,6 +81,12 @@ func (t *tx) command(cmd Command) *Result {
 		return t.markStale(k)
 	case *EraseReplica:
 		return t.eraseReplica(k)
+	case *PlaceReplica:
+		return coder{t}.place(k)
+	case *TrimReplica:
+		return coder{t}.trim(k)
+	case *AdoptReplica:
+		return coder{t}.adopt(k)
 	case *FreeOrphan:
 		return t.freeOrphan(k.Ino)
 	case *FreeOrphans:

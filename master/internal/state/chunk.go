@@ -51,22 +51,11 @@ func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chu
 	return nil, nil
 }
 
-// live counts the replicas that have the chunk's bytes, on servers that are not dead.
-func (cs *chunkSet) live(c *Chunk) (writing, good int) {
-	for _, r := range c.Replicas {
-		if !r.has() {
-			continue
-		}
-		if !cs.alive(r.Server, c.ID) {
-			continue
-		}
-		if r.State == ReplicaGood {
-			good++
-		} else {
-			writing++
-		}
-	}
-	return writing, good
+// level returns the chunk's margin on the servers that are not dead, plus 1: its index in
+// Counters.Chunks. The server flipped, if any, counts as alive if it is dead, and the reverse.
+func (cs *chunkSet) level(c *Chunk, flipped lcfs.ServerID) int {
+	margin := c.Margin(func(r *Replica) bool { return r.Has() && cs.alive(r.Server, c.ID) != (r.Server == flipped) })
+	return min(margin+1, lcfs.MaxReplicas)
 }
 
 // use adds an extent to the live bytes of its chunk; by = -1 subtracts the extent. It returns the
@@ -145,6 +134,7 @@ func (cs *chunkSet) forget(c *Chunk, s lcfs.ServerID) {
 		cs.del(serverChunkKey(tErase, s, c.ID))
 	}
 	c.Replicas = slices.DeleteFunc(c.Replicas, func(r Replica) bool { return r.Server == s })
+	c.dropUnusedCode()
 }
 
 func (cs *chunkSet) erase(c *Chunk, r *Replica) {
@@ -162,8 +152,8 @@ func (cs *chunkSet) erase(c *Chunk, r *Replica) {
 		After: cs.now + cluster.Settings.EraseAfter})
 }
 
-// has reports whether the replica should have all committed bytes, as far as the masters know.
-func (r *Replica) has() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
+// Has reports whether the replica should have all committed bytes, as far as the masters know.
+func (r *Replica) Has() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
 
 func (c *Chunk) writing() bool {
 	return slices.ContainsFunc(c.Replicas, func(r Replica) bool { return r.State == ReplicaWriting })

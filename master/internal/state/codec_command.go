@@ -72,6 +72,9 @@ var commands = [...]func() Command{
 	kindRecordEvents:        empty[RecordEvents],
 	kindSweep:               empty[Sweep],
 	kindFreeOrphans:         empty[FreeOrphans],
+	kindPlaceReplica:        empty[PlaceReplica],
+	kindTrimReplica:         empty[TrimReplica],
+	kindAdoptReplica:        empty[AdoptReplica],
 }
 
 func empty[T any, P interface {

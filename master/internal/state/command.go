@@ -50,6 +50,9 @@ const (
 	kindRecordEvents
 	kindSweep
 	kindFreeOrphans
+	kindPlaceReplica
+	kindTrimReplica
+	kindAdoptReplica
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

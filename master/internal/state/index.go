@@ -6,8 +6,8 @@ import (
 )
 
 // Class is a key in the index by which the leader finds chunks that need work. Every chunk that is
-// not DOOMED is in the class of its number of live replicas, 0 to lcfs.MaxReplicas. A chunk may
-// also be in the classes below.
+// not DOOMED is in the class of its margin plus 1, 0 to lcfs.MaxReplicas. Without shards, that is
+// its number of live replicas. A chunk may also be in the classes below.
 type Class uint8
 
 // The classes that are not a number of replicas.
@@ -15,6 +15,7 @@ const (
 	ClassUneven     Class = 32 + iota // a replica is being copied or is stale
 	ClassHalfDead                     // at least half of the chunk, and WorthIt bytes, are garbage
 	ClassPartlyDead                   // the same for a tenth of the chunk, but less than half
+	ClassCoded                        // a replica is a shard
 )
 
 // WorthIt is the least garbage, in bytes, that puts a chunk into ClassHalfDead or ClassPartlyDead.
@@ -78,8 +79,7 @@ func (cs *chunkSet) countLive(c *Chunk, by int) {
 	if c.State == 0 || c.State == ChunkDoomed {
 		return
 	}
-	writing, good := cs.live(c)
-	live := min(writing+good, lcfs.MaxReplicas)
+	live := cs.level(c, "")
 	cs.counters().Chunks[live] += uint64(by)
 	if cs.indexed(c.ID) {
 		cs.flag(classKey(Class(live), c.ID), by < 0, by > 0)
@@ -109,7 +109,7 @@ func (cs *chunkSet) hold(c *Chunk, r *Replica, by int) {
 	h, _ := row(&cs.reader, k, parse[HeldRange])
 	if r.State == ReplicaGood && c.State == ChunkClosed {
 		h.Good += uint32(by)
-		h.Sum += uint64(by) * meta.ReplicaSum(c.ID, r.Epoch, c.Length, c.Root)
+		h.Sum += uint64(by) * meta.ShardSum(meta.ReplicaSum(c.ID, r.Epoch, c.Length, c.Root), uint8(r.Shard))
 	} else {
 		h.Other += uint32(by)
 	}
@@ -139,6 +139,7 @@ func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 		}
 	}
 	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
+	cs.flag(classKey(ClassCoded, c.ID), old.Coded(), c.Coded())
 }
 
 // indexChunk writes the index rows of a chunk that has none yet.
@@ -147,8 +148,7 @@ func (cs *chunkSet) indexChunk(c *Chunk) {
 	cs.reindexHeld(none, c)
 	cs.classify(none, c)
 	if c.State != ChunkDoomed {
-		writing, good := cs.live(c)
-		cs.put(classKey(Class(min(writing+good, lcfs.MaxReplicas)), c.ID), present)
+		cs.put(classKey(Class(cs.level(c, "")), c.ID), present)
 	}
 }
 

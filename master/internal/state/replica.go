@@ -30,25 +30,7 @@ func (t *tx) confirmErase(k *ConfirmErase) *Result {
 }
 
 func (t *tx) addReplica(k *AddReplica) *Result {
-	c := t.load(k.Chunk)
-	if c == nil || c.State != ChunkClosed {
-		return refuse(lcfs.NotFound, "no closed chunk")
-	}
-	if s, _ := t.server(k.Server); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver {
-		return refuse(lcfs.Unavailable, "no chunkserver to use")
-	}
-	r := c.Replica(k.Server)
-	switch {
-	case r == nil && len(c.Replicas) == lcfs.MaxReplicas:
-		return refuse(lcfs.Limit, "too many replicas")
-	case r == nil:
-		c.Replicas = append(c.Replicas, Replica{Server: k.Server})
-		r = &c.Replicas[len(c.Replicas)-1]
-	case r.State != ReplicaStale:
-		return refuse(lcfs.Exist, "the server has a replica")
-	}
-	r.State, r.Epoch = ReplicaCopying, lcfs.Epoch(t.id48(t.index))
-	return &Result{}
+	return coder{t}.place(&PlaceReplica{Chunk: k.Chunk, Server: k.Server})
 }
 
 func (t *tx) markStale(k *MarkStale) *Result {
@@ -65,16 +47,10 @@ func (t *tx) eraseReplica(k *EraseReplica) *Result {
 	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no such replica of a closed chunk")
 	}
-	cluster, _ := t.cluster()
-	slices.Sort(k.Proven)
-	proven := 0
-	for _, id := range slices.Compact(k.Proven) {
-		s, _ := t.server(id)
-		if p := c.Replica(id); p != nil && p != r && p.State == ReplicaGood && s.State == ServerAlive {
-			proven++
-		}
+	if c.Coded() {
+		return refuse(lcfs.Invalid, "the chunk has shards") // a replica may have become one since its proof
 	}
-	if proven < int(cluster.Settings.Replicas) {
+	if !(coder{t}).isSpare(c, r, func(p *Replica) bool { return slices.Contains(k.Proven, p.Server) }) {
 		return refuse(lcfs.Invalid, "too few other replicas are proven")
 	}
 	t.erase(c, r)
@@ -125,14 +101,9 @@ func (t *tx) recount(s *Server, was, is bool) {
 	for _, k := range t.keys(onServer(tHeld, s.ID), math.MaxInt) {
 		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
 		r := c.Replica(s.ID)
-		if r.has() && was != is && c.State != ChunkDoomed {
-			writing, good := t.live(&c)
-			live := writing + good
-			n.Chunks[min(live, lcfs.MaxReplicas)]--
-			if live++; was {
-				live -= 2
-			}
-			n.Chunks[min(live, lcfs.MaxReplicas)]++
+		if r.Has() && was != is && c.State != ChunkDoomed {
+			n.Chunks[t.level(&c, "")]--
+			n.Chunks[t.level(&c, s.ID)]++
 		}
 		if s.State == ServerLeft {
 			t.forget(t.load(c.ID), s.ID)

@@ -3,6 +3,7 @@ package state
 import (
 	"strings"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -145,11 +146,12 @@ const (
 	ReplicaErasing = meta.ReplicaErasing
 )
 
-// Replica is a chunk's copy on one server.
+// Replica is a chunk's copy on one server: the whole chunk, or one shard of it.
 type Replica struct {
 	Server lcfs.ServerID
 	Epoch  lcfs.Epoch
 	State  ReplicaState
+	Shard  erasure.Shard
 }
 
 // Chunk is the row of a chunk. Between Synced and Length the masters hold the bytes as redo.
@@ -168,6 +170,7 @@ type Chunk struct {
 	Changed  int64 // when the chunk was opened, closed or doomed
 	Replicas []Replica
 	Kept     int64 // bytes that the old extents of snapshots refer to
+	Code     Code  // zero unless a replica is a shard
 }
 
 func (k *Chunk) fields(c *codec) {
@@ -186,8 +189,14 @@ func (k *Chunk) fields(c *codec) {
 		u64(c, &r.Epoch)
 		u8(c, &r.State)
 	})
-	if c.more(k.Kept != 0) {
+	if c.more(k.Kept != 0 || k.Coded()) {
 		u64(c, &k.Kept)
+	}
+	if c.more(k.Coded()) {
+		k.Code.fields(c)
+		for i := range k.Replicas {
+			u8(c, &k.Replicas[i].Shard)
+		}
 	}
 }
 

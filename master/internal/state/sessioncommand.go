@@ -157,7 +157,7 @@ func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 		if s, _ := t.server(id); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver || c.Replica(id) != nil {
 			return refuse(lcfs.Unavailable, "no chunkserver to use: "+string(id))
 		}
-		c.Replicas = append(c.Replicas, Replica{id, lcfs.Epoch(t.id48(t.index)), ReplicaWriting})
+		c.Replicas = append(c.Replicas, Replica{Server: id, Epoch: lcfs.Epoch(t.id48(t.index)), State: ReplicaWriting})
 	}
 	h := seal.Header{Chunk: c.ID, D: k.D, E: k.E, Suite: k.Suite, Salt: k.Salt, VID: k.VID}
 	h.Append(c.Header[:0])

@@ -110,16 +110,10 @@ func (t sweeper) beginTransition(s *Server, was bool) {
 // continueTransition updates the next chunks with a replica on the server.
 func (t sweeper) continueTransition(u *ServerTransition) {
 	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
-	by := 0
-	if u.Was != u.Is {
-		if by = 1; u.Was {
-			by = -1
-		}
-	}
 	for _, k := range keys {
 		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
-		if r := c.Replica(u.Server); by != 0 && r.has() && c.State != ChunkDoomed {
-			t.moveLive(&c, by)
+		if r := c.Replica(u.Server); u.Was != u.Is && r.Has() && c.State != ChunkDoomed {
+			t.moveLive(&c, u.Server)
 		}
 		if u.At = c.ID; u.Left || c.writing() { // all live replicas may be GOOD now
 			t.loaded[c.ID] = &c
@@ -174,11 +168,9 @@ func (t sweeper) putTransition(u *ServerTransition) {
 	clear(t.lives)
 }
 
-// moveLive moves a chunk to the counter and class with one more live replica, or with by = -1 one
-// fewer.
-func (t sweeper) moveLive(c *Chunk, by int) {
-	writing, good := t.live(c)
-	was, is := min(writing+good, lcfs.MaxReplicas), min(writing+good+by, lcfs.MaxReplicas)
+// moveLive moves a chunk to the counter and class that it has once a server has died or come back.
+func (t sweeper) moveLive(c *Chunk, s lcfs.ServerID) {
+	was, is := t.level(c, ""), t.level(c, s)
 	if was == is {
 		return
 	}

@@ -13,9 +13,11 @@ const (
 	// Release2 adds notes of silent sessions, last mounts, replaced secrets, snapshots, options,
 	// events, Sweep and FreeOrphans.
 	Release2 = ClusterVersion(kindFreeOrphans)
+	// Release3 adds shards.
+	Release3 = ClusterVersion(kindAdoptReplica)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release2
+	NewestVersion = Release3
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it

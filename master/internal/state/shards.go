@@ -1,0 +1,209 @@
+package state
+
+import (
+	"slices"
+
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+)
+
+// MaxCodedReplicas is the most replicas of a chunk with shards. Replicas on dead servers stay in
+// the row, so there must be room to rebuild each shard of the widest code.
+const MaxCodedReplicas = 2 * erasure.MaxShards
+
+// Code describes the shards of a chunk. All shards in a row have the same code.
+type Code struct {
+	erasure.Code
+	Roots [erasure.MaxParity]lcfs.Hash // of the parity shards
+}
+
+func (k *Code) fields(c *codec) {
+	u8(c, &k.Data)
+	u8(c, &k.Parity)
+	for i := range min(k.Parity, erasure.MaxParity) {
+		c.fixed(k.Roots[i][:])
+	}
+}
+
+// Coded reports whether a replica of the chunk is a shard.
+func (k *Chunk) Coded() bool { return k.Code.Data != 0 }
+
+// Margin returns how many more servers may be lost, if the chunk has only the replicas that count.
+// It is -1 if these replicas do not give the chunk.
+func (k *Chunk) Margin(counts func(*Replica) bool) int {
+	held := make([]erasure.Shard, 0, MaxCodedReplicas)
+	for i := range k.Replicas {
+		if r := &k.Replicas[i]; counts(r) {
+			held = append(held, r.Shard)
+		}
+	}
+	return k.Code.Margin(held)
+}
+
+// Size returns the bytes that a replica takes which is this shard, or whole.
+func (k *Chunk) Size(s erasure.Shard) int64 {
+	_, n := k.Code.Range(k.Length, s)
+	return int64(n)
+}
+
+// dropUnusedCode removes the code together with the last shard.
+func (k *Chunk) dropUnusedCode() {
+	if !slices.ContainsFunc(k.Replicas, func(r Replica) bool { return r.Shard != erasure.Whole }) {
+		k.Code = Code{}
+	}
+}
+
+// Proof names a replica whose server has just shown that its disk holds the committed bytes.
+type Proof struct {
+	Server lcfs.ServerID
+	Epoch  lcfs.Epoch
+}
+
+// PlaceReplica is AddReplica for a replica that may be a shard. The first shard gives the chunk its
+// Code. The new replica replaces a STALE one on the same server. It also replaces a GOOD one, if
+// the proven replicas on other live servers have the wanted margin.
+//
+// Conflict: the chunk has shards of another code. Exist: the server's replica cannot be replaced.
+// Invalid: the code does not fit the chunk, or the chunk has redo.
+type PlaceReplica struct {
+	Chunk  lcfs.ChunkID
+	Server lcfs.ServerID
+	Shard  erasure.Shard
+	Code   Code // ignored if Shard is erasure.Whole
+	Proven []Proof
+}
+
+// TrimReplica is EraseReplica for a chunk that may have shards. Invalid: the proven replicas on
+// other live servers lack the wanted margin.
+type TrimReplica struct {
+	Chunk  lcfs.ChunkID
+	Server lcfs.ServerID
+	Epoch  lcfs.Epoch
+	Proven []Proof
+}
+
+// AdoptReplica records a GOOD replica that a server has made without a command of this log. Either
+// the server has grown its shard into a whole replica, which keeps the epoch. Or the server has
+// made the replica after the backup from which the masters were restored; the epoch is then of an
+// earlier incarnation, and the replica replaces one with an older epoch.
+//
+// NotFound: the replica is neither. Conflict and Invalid: as for PlaceReplica.
+type AdoptReplica struct {
+	Chunk  lcfs.ChunkID
+	Server lcfs.ServerID
+	Epoch  lcfs.Epoch
+	Shard  erasure.Shard
+	Code   Code // ignored if Shard is erasure.Whole
+}
+
+func (*PlaceReplica) kind() kind { return kindPlaceReplica }
+func (*TrimReplica) kind() kind  { return kindTrimReplica }
+func (*AdoptReplica) kind() kind { return kindAdoptReplica }
+
+func (k *PlaceReplica) fields(c *codec) {
+	u64(c, &k.Chunk)
+	str(c, &k.Server)
+	u8(c, &k.Shard)
+	k.Code.fields(c)
+	proofFields(c, &k.Proven)
+}
+
+func (k *TrimReplica) fields(c *codec) {
+	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
+	proofFields(c, &k.Proven)
+}
+
+func (k *AdoptReplica) fields(c *codec) {
+	replicaFields(c, &k.Chunk, &k.Server, &k.Epoch)
+	u8(c, &k.Shard)
+	k.Code.fields(c)
+}
+
+func proofFields(c *codec, proofs *[]Proof) {
+	list(c, proofs, func(p *Proof) {
+		str(c, &p.Server)
+		u64(c, &p.Epoch)
+	})
+}
+
+// coder is the part of tx that changes the form of replicas.
+type coder struct{ *tx }
+
+func (t coder) place(k *PlaceReplica) *Result {
+	c := t.load(k.Chunk)
+	if c == nil || c.State != ChunkClosed {
+		return refuse(lcfs.NotFound, "no closed chunk")
+	}
+	if s, _ := t.server(k.Server); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver {
+		return refuse(lcfs.Unavailable, "no chunkserver to use")
+	}
+	if r := c.Replica(k.Server); r != nil && r.State != ReplicaStale &&
+		(r.State != ReplicaGood || !t.isSpare(c, r, among(k.Proven))) {
+		return refuse(lcfs.Exist, "the server has a replica")
+	}
+	return t.set(c, Replica{k.Server, lcfs.Epoch(t.id48(t.index)), ReplicaCopying, k.Shard}, k.Code)
+}
+
+func (t coder) trim(k *TrimReplica) *Result {
+	c, r := t.placed(k.Chunk, k.Server, k.Epoch)
+	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
+		return refuse(lcfs.NotFound, "no such replica of a closed chunk")
+	}
+	if !t.isSpare(c, r, among(k.Proven)) {
+		return refuse(lcfs.Invalid, "too few other replicas are proven")
+	}
+	t.erase(c, r)
+	return &Result{}
+}
+
+func (t coder) adopt(k *AdoptReplica) *Result {
+	c := t.load(k.Chunk)
+	if s, _ := t.server(k.Server); c == nil || c.State != ChunkClosed || s.State != ServerAlive {
+		return refuse(lcfs.NotFound, "no closed chunk, or no such chunkserver")
+	}
+	r := c.Replica(k.Server)
+	grown := r != nil && r.Epoch == k.Epoch && r.State == ReplicaGood && k.Shard == erasure.Whole
+	found := uint64(k.Epoch) < t.id48(0) && (r == nil || r.Epoch < k.Epoch && r.State != ReplicaErasing)
+	if !grown && !found {
+		return refuse(lcfs.NotFound, "no such replica")
+	}
+	return t.set(c, Replica{k.Server, k.Epoch, ReplicaGood, k.Shard}, k.Code)
+}
+
+// set adds a replica to a chunk, or replaces the one on the same server.
+func (t coder) set(c *Chunk, r Replica, code Code) *Result {
+	most := lcfs.MaxReplicas
+	if r.Shard != erasure.Whole {
+		if !code.Fits(c.Length) || r.Shard > code.Shards() || c.Synced < c.Length {
+			return refuse(lcfs.Invalid, "the chunk cannot have this shard")
+		}
+		if c.Coded() && c.Code != code {
+			return refuse(lcfs.Conflict, "the chunk has shards of another code")
+		}
+		c.Code = code
+	}
+	if c.Coded() {
+		most = MaxCodedReplicas
+	}
+	if old := c.Replica(r.Server); old != nil {
+		*old = r
+	} else if c.Replicas = append(c.Replicas, r); len(c.Replicas) > most {
+		return refuse(lcfs.Limit, "too many replicas")
+	}
+	c.dropUnusedCode()
+	return &Result{}
+}
+
+// isSpare reports whether a chunk has the wanted margin without the replica r, counting only GOOD
+// replicas on live servers that are proven.
+func (t coder) isSpare(c *Chunk, r *Replica, proven func(*Replica) bool) bool {
+	cluster, _ := t.cluster()
+	return c.Margin(func(p *Replica) bool {
+		s, _ := t.server(p.Server)
+		return p != r && p.State == ReplicaGood && s.State == ServerAlive && proven(p)
+	}) >= int(cluster.Settings.Replicas)-1
+}
+
+func among(proofs []Proof) func(*Replica) bool {
+	return func(r *Replica) bool { return slices.Contains(proofs, Proof{r.Server, r.Epoch}) }
+}
