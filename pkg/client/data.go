@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/pkg/buf"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
@@ -19,6 +20,7 @@ const (
 	maxIdle     = 32              // connections kept per server
 	idleLife    = time.Minute
 	suspectFor  = 5 * time.Second // after a server failed or lost a hedged read
+	idleBuffers = 32 << 20        // bytes
 )
 
 // Config configures a Data.
@@ -30,6 +32,9 @@ type Config struct {
 	Network Network
 	// DialFailed, if not nil, is called when a server accepts no connection. It must not block.
 	DialFailed func(lcfs.ServerID)
+	// Refused, if not nil, is called when a server lacks a shard that a chunk's row names. The read
+	// may still succeed, but a newer row saves the detour. Refused must not block.
+	Refused func(lcfs.ChunkID)
 }
 
 // Data is the client of all chunkservers. Data is safe for concurrent use.
@@ -37,6 +42,7 @@ type Data struct {
 	cfg       Config
 	reporting chan struct{} // see reportBad
 	files     files
+	buffers   *buf.Pool // for shards to decode from
 
 	mu       sync.Mutex
 	servers  map[lcfs.ServerID]*server // guarded by mu
@@ -73,7 +79,7 @@ func NewData(cfg Config) *Data {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	return &Data{cfg: cfg, reporting: make(chan struct{}, maxReporting), servers: map[lcfs.ServerID]*server{},
-		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}}
+		changed: make(chan struct{}), files: files{open: map[lcfs.ChunkID]*file{}}, buffers: buf.New(idleBuffers)}
 }
 
 // Close closes the idle connections. A connection in use is closed when its user releases it.

@@ -19,6 +19,17 @@
 // silence: a server sends a frame on each open chain every quarter of a second. Each server watches
 // the next one in the same way, so the error names the server that fell silent.
 //
+// # Shards
+//
+// Read takes a range of a coded chunk from one server (decode.go). If that server is unknown,
+// suspect, failing or slow, Read requests the same range of other shards, each in a goroutine that
+// ends before Read returns, and decodes it. Only the caller's check verifies these bytes.
+//
+// If that fails, Read gets the committed leaf hashes and goes leaf by leaf (gather.go), as a
+// LeafReader does for a chunkserver's copy (leafreader.go). A row may be older than the replicas,
+// so the last resort is to ask every replica for every leaf. A refusal accuses no server; only
+// wrong bytes do.
+//
 // # Masters
 //
 // Masters.Search finds the leader for mounts and chunkservers. When a leader dies, all of them

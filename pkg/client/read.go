@@ -43,7 +43,10 @@ type Replica struct {
 // from accept, Read tries the next replica. If all replicas are bad, Read takes each leaf from a
 // replica where that leaf is intact.
 //
-// Kinds:
+// If the chunk has shards, Read takes each part of the range from one server that has it. If that
+// server fails or is slow, Read decodes the part from other shards.
+//
+// Kinds; after each of the first three, a newer row may help:
 //
 //   - Unauthenticated: the row is out of date; get it again.
 //   - Unavailable: a replica does not answer or lacks these bytes so far. Above the synced length,
@@ -65,8 +68,11 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 	if d.readFile(row, off, dst, hedgeAfter) && accept(dst) == nil {
 		return nil
 	}
+	if row.Code.Erasure(row.Length).Valid() {
+		return d.readCoded(ctx, h, row, off, dst, accept)
+	}
 	replicas := d.candidates(h, row)
-	all := slices.Clone(replicas)
+	several, garbled := len(replicas) > 1, false
 	var failures []error
 	for len(replicas) > 0 {
 		tried, err := d.readHedged(ctx, replicas, off, dst)
@@ -79,7 +85,7 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 			d.reportBad(replicas[tried-1])
 			// The replica that lost the race may still be good.
 			replicas[0], replicas[tried-1] = replicas[tried-1], replicas[0]
-			tried = 1
+			tried, garbled = 1, true
 		}
 		if ctx.Err() != nil {
 			return &lcfs.Error{Op: op, Kind: lcfs.KindOf(ctx.Err()), Chunk: h.Chunk, Err: ctx.Err()}
@@ -87,9 +93,7 @@ func (d *Data) Read(ctx context.Context, row *wire.ChunkRow, off uint32, dst []b
 		failures = append(failures, err)
 		replicas = replicas[tried:]
 	}
-	damaged := func(err error) bool { return errors.Is(err, lcfs.Corrupt) }
-	if len(all) > 1 && slices.ContainsFunc(failures, damaged) && d.gather(ctx, row, all, off, dst) == nil &&
-		accept(dst) == nil {
+	if several && garbled && d.newSourceSet(h, row).gather(ctx, row.Root, off, dst) == nil && accept(dst) == nil {
 		return nil
 	}
 	return &lcfs.Error{Op: op, Kind: verdict(failures), Chunk: h.Chunk, Err: errors.Join(failures...)}
@@ -130,7 +134,35 @@ func verdict(failures []error) lcfs.Kind {
 	return worst
 }
 
-// candidates returns the replicas that can be read, the most promising first.
+// The costs of reading from a replica. Each outweighs all smaller ones together.
+const (
+	costZone    = 1 << 12 // the server is in another zone
+	costWrong   = 1 << 15 // the replica has sent a LeafReader wrong bytes
+	costSuspect = 1 << 18
+	costStale   = 1 << 19 // the replica is not complete
+	costUnknown = 1 << 20 // the server is not in the list
+	costLate    = 1 << 21 // the server has not answered this read in time
+)
+
+// cost returns how much a reader should avoid a replica. d.mu is held.
+func (d *Data) cost(r *wire.Replica, now time.Time) (cost int) {
+	if r.State == uint32(meta.ReplicaStale) || r.State == uint32(meta.ReplicaCopying) {
+		cost = costStale
+	}
+	s := d.servers[lcfs.ServerID(r.Server)]
+	if s == nil {
+		return cost + costUnknown
+	}
+	if s.suspect || now.Before(s.avoid) {
+		cost += costSuspect
+	}
+	if d.cfg.Zone != "" && s.zone != d.cfg.Zone {
+		cost += costZone
+	}
+	return cost + min(s.busy, 1<<10)*2
+}
+
+// candidates returns the whole replicas that can be read, the most promising first.
 func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
 	type choice struct {
 		Replica
@@ -140,28 +172,11 @@ func (d *Data) candidates(h seal.Header, row *wire.ChunkRow) []Replica {
 	now := time.Now()
 	d.mu.Lock()
 	for _, r := range row.Replicas {
-		if r.State == uint32(meta.ReplicaCopying) {
-			// an erasing replica stays: the masters list it only while it is still readable
-			continue
+		// an erasing replica stays: the masters list it only while it is still readable
+		if r.State != uint32(meta.ReplicaCopying) && r.Shard == uint32(erasure.Whole) {
+			choices = append(choices,
+				choice{Replica{h.Chunk, h.Salt.Tag(), lcfs.ServerID(r.Server), r.Capability}, d.cost(r, now)})
 		}
-		c := choice{Replica: Replica{h.Chunk, h.Salt.Tag(), lcfs.ServerID(r.Server), r.Capability}}
-		s := d.servers[c.Server]
-		switch {
-		case s == nil:
-			c.cost += 1 << 20
-		case s.suspect || now.Before(s.avoid):
-			c.cost += 1 << 18
-		}
-		if r.State == uint32(meta.ReplicaStale) {
-			c.cost += 1 << 19
-		}
-		if s != nil {
-			c.cost += min(s.busy, 1<<10) * 2
-			if d.cfg.Zone != "" && s.zone != d.cfg.Zone {
-				c.cost += 1 << 12
-			}
-		}
-		choices = append(choices, c)
 	}
 	d.mu.Unlock()
 	slices.SortStableFunc(choices, func(a, b choice) int { return cmp.Compare(a.cost, b.cost) })
@@ -178,32 +193,50 @@ func (d *Data) readHedged(ctx context.Context, r []Replica, off uint32, dst []by
 	if len(r) == 1 {
 		return 1, d.ReadReplica(ctx, r[0], off, dst)
 	}
+	both, err := d.race(ctx, r[0].Server, dst,
+		func(ctx context.Context, dst []byte) error { return d.ReadReplica(ctx, r[0], off, dst) },
+		func(ctx context.Context, dst []byte) error { return d.ReadReplica(ctx, r[1], off, dst) })
+	if both {
+		return 2, err
+	}
+	return 1, err
+}
+
+// race fills dst with read, which asks one server. If that takes long, race also runs other, in
+// another goroutine. both says that the result is that of other.
+func (d *Data) race(ctx context.Context, server lcfs.ServerID, dst []byte,
+	read, other func(context.Context, []byte) error) (both bool, err error) {
 	first, cancelFirst := context.WithCancel(ctx)
 	defer cancelFirst()
 	second, cancelSecond := context.WithCancel(ctx)
 	defer cancelSecond()
-	var other []byte
+	var b []byte
 	result := make(chan error, 1)
-	hedge := time.AfterFunc(d.hedgeDelay(r[0].Server), func() {
-		other = make([]byte, len(dst))
-		err := d.ReadReplica(second, r[1], off, other)
+	hedge := time.AfterFunc(d.hedgeDelay(server), func() {
+		b = make([]byte, len(dst))
+		err := other(second, b)
 		if err == nil {
 			cancelFirst()
 		}
 		result <- err
 	})
-	err = d.ReadReplica(first, r[0], off, dst)
-	if hedge.Stop() || err == nil {
-		return 1, err
+	err = read(first, dst)
+	if hedge.Stop() {
+		return false, err
+	}
+	if err == nil {
+		cancelSecond()
+		<-result
+		return false, nil
 	}
 	if err2 := <-result; err2 != nil {
-		return 2, errors.Join(err, err2)
+		return true, errors.Join(err, err2)
 	}
 	if first.Err() != nil {
-		d.distrust(r[0].Server) // the first server lost the race, and may be stopped
+		d.distrust(server) // the server lost the race, and may be stopped
 	}
-	copy(dst, other)
-	return 2, nil
+	copy(dst, b)
+	return true, nil
 }
 
 // hedgeDelay returns how long a read may take before another replica is asked as well.
@@ -304,7 +337,7 @@ func (d *Data) request(ctx context.Context, r Replica, f wire.Frame, dst []byte,
 	for fresh := false; ; fresh = true {
 		conn, reused, err := d.acquire(ctx, r.Server, fresh)
 		if err != nil {
-			if lcfs.KindOf(err) != lcfs.Unauthenticated {
+			if lcfs.KindOf(err) != lcfs.Unauthenticated && ctx.Err() == nil {
 				// Unauthenticated only means that the session has ended
 				d.distrust(r.Server)
 			}
