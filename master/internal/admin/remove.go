@@ -19,7 +19,7 @@ import (
 // stolen. The leader repairs a chunkserver's chunks from their other replicas.
 //
 // Kinds: NotFound, also if the server has left before; Invalid if the server is the leader, if too
-// few masters would stay, or if a chunk would lose its only replica and force is false.
+// few masters would stay, or if a chunk could not be read without the server and force is false.
 func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wire.RemoveReply, error) {
 	const op = "remove"
 	row, _ := l.Self.Server(id)
@@ -36,13 +36,16 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 		}
 	}
 	r := &wire.RemoveReply{Role: uint32(row.Role)}
-	if r.Chunks, r.Lost = l.countReplicas(id); r.Lost > 0 && !force {
-		chunks := "chunks"
+	var coded bool
+	if r.Chunks, r.Lost, coded = l.countReplicas(id); r.Lost > 0 && !force {
+		why, chunks := "%s has the only copy of %d %s", "chunks"
+		if coded {
+			why = "without %s, too few shards and no copy are left of %d %s"
+		}
 		if r.Lost == 1 {
 			chunks = "chunk"
 		}
-		return nil, lcfs.Errorf(op, lcfs.Invalid,
-			"%s has the only copy of %d %s; bring it back and drain it, or lose their files with --force",
+		return nil, lcfs.Errorf(op, lcfs.Invalid, why+"; bring it back and drain it, or lose their files with --force",
 			id, r.Lost, chunks)
 	}
 	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeyless(id)); err != nil {
@@ -68,13 +71,15 @@ func (l *Leader) shutOutKeyless(server lcfs.ServerID) (err error) {
 	return err
 }
 
-// countReplicas counts the chunks with a replica on a server, and the chunks among them that have
-// no other replica.
-func (l *Leader) countReplicas(id lcfs.ServerID) (all, only uint64) {
+// countReplicas counts the chunks with a replica on a server, and the chunks among them that can be
+// read with the server and not without it. coded says that some of the latter have shards.
+func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) {
 	left := map[lcfs.ServerID]bool{} // the state may still list replicas on servers that have left
 	for _, s := range l.Self.Servers() {
 		left[s.ID] = s.State == state.ServerLeft
 	}
+	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
+	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
 		l.Term.View(func(v *state.View) { page = v.ChunksOn(id, after, term.PageSize) })
@@ -82,25 +87,15 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, only uint64) {
 		for i := range page {
 			c := &page[i]
 			after = c.ID
-			here, others := false, 0
-			for _, p := range c.Replicas {
-				switch {
-				case p.State != state.ReplicaGood && p.State != state.ReplicaWriting, left[p.Server]:
-				case p.Server == id:
-					here = true
-				default:
-					others++
-				}
+			if !with(c.Replica(id)) || c.State == state.ChunkDoomed {
+				continue
 			}
-			if here && c.State != state.ChunkDoomed {
-				all++
-				if others == 0 {
-					only++
-				}
+			if all++; c.Margin(with) >= 0 && c.Margin(without) < 0 {
+				lost, coded = lost+1, coded || c.Coded()
 			}
 		}
 	}
-	return all, only
+	return all, lost, coded
 }
 
 // RefuseMachine shuts out the machine of a member whose key was removed from the volume. It reports

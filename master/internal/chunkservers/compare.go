@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -20,6 +21,11 @@ type differences struct {
 	missing []state.MarkStale
 	lost    bool // the server has lost bytes for which it had given a receipt
 	unknown map[lcfs.ChunkID]held
+	other   map[lcfs.ChunkID]held // the state has a replica on the server, with another epoch or shard
+}
+
+func newDifferences() *differences {
+	return &differences{unknown: map[lcfs.ChunkID]held{}, other: map[lcfs.ChunkID]held{}}
 }
 
 // compare adds to d the replicas of closed chunks that the server lacks or that differ from the
@@ -29,7 +35,7 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 	all := i.c.all
 	newest := lcfs.Epoch(uint64(all.term.Cluster().Incarnation)<<48 | i.applied)
 	i.eachChunk(ranges, func(chunk *state.Chunk) {
-		h := found[chunk.ID]
+		h, has := found[chunk.ID]
 		delete(found, chunk.ID)
 		r := chunk.Replica(i.c.id)
 		if r.State == state.ReplicaStale {
@@ -37,12 +43,16 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 			all.repair.CheckSoon(chunk.ID)
 			i.complete(chunk, h)
 		}
+		if has && chunk.State == state.ChunkClosed && (h.epoch != r.Epoch || h.shard != r.Shard) {
+			d.other[chunk.ID] = h
+		}
 		if chunk.State != state.ChunkClosed || r.Epoch > newest {
 			return
 		}
 		if !h.is(chunk, r) {
 			d.missing = append(d.missing, state.MarkStale{Chunk: chunk.ID, Server: i.c.id, Epoch: r.Epoch})
-			d.lost = d.lost || r.State == state.ReplicaGood
+			// a later epoch shows that a leader had the replica replaced
+			d.lost = d.lost || r.State == state.ReplicaGood && h.epoch <= r.Epoch
 		}
 		// A chunk that was open when the server attached may have grown since. Finalizing the
 		// replica shows whether it is complete.
@@ -80,12 +90,13 @@ func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	}
 }
 
-// conclude opens the stream for orders, marks missing replicas STALE and has the server quarantine
-// unknown replicas. If the server has lost bytes for which it had given a receipt, it must read
-// back all its other replicas. If the stream ends meanwhile, the next inventory does the rest.
+// conclude adopts replicas, opens the stream for orders, marks missing replicas STALE and has the
+// server quarantine unknown replicas. If the server has lost bytes for which it had given a
+// receipt, it must read back all its other replicas. If the stream ends meanwhile, the next
+// inventory does the rest.
 func (i *inventory) conclude(d *differences) {
 	all := i.c.all
-	if d == nil || i.c.isOver() {
+	if d == nil || !i.c.adoptAll(d) {
 		return
 	}
 	if d.lost {
@@ -109,8 +120,16 @@ func (i *inventory) conclude(d *differences) {
 		}
 		all.repair.CheckSoon(d.missing[k].Chunk)
 	}
+	all.mu.Lock()
+	i.c.marked = true
+	all.mu.Unlock()
 	all.term.Wake()
-	i.quarantine(d.unknown)
+	for id, h := range d.unknown {
+		if !i.c.quarantine(id, h) {
+			return
+		}
+	}
+	i.c.rescueStrays()
 }
 
 // complete has the server append the bytes of a chunk that only the masters have. The case arises
@@ -130,51 +149,68 @@ func (h held) is(c *state.Chunk, r *state.Replica) bool {
 	case state.ReplicaWriting: // finalizing checks the rest
 		return h.epoch == r.Epoch
 	case state.ReplicaGood:
-		return h.epoch == r.Epoch && h.state == meta.HeldGood && h.length == c.Length && h.root == rootMark(c.Root[:])
+		return h.epoch == r.Epoch && h.committed(c) && (h.shard == r.Shard || h.shard == erasure.Whole)
 	}
 	return true
 }
 
-// quarantine has the server set aside replicas that the state does not know. It deletes nothing:
-// masters restored from a backup do not know the newer chunks.
-func (i *inventory) quarantine(unknown map[lcfs.ChunkID]held) {
-	all := i.c.all
-	for id, h := range unknown {
-		var c state.Chunk
-		all.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
-		if c.Replica(i.c.id) != nil || i.adopt(&c, h) { // placed since the comparison, or adopted now
-			continue
-		}
-		for !i.c.order(id, false, func() *wire.Order {
-			return &wire.Order{Body: &wire.Order_Quarantine{Quarantine: &wire.Quarantine{Chunk: uint64(id),
-				Epoch: uint64(h.epoch)}}}
-		}) {
-			select {
-			case <-time.After(roomEvery):
-			case <-i.c.ended: // the next inventory finds the remaining replicas again
-				return
-			case <-all.term.Done():
-				return
-			}
-		}
-	}
+// committed reports whether h is an intact replica or shard of the chunk's committed bytes.
+func (h held) committed(c *state.Chunk) bool {
+	return h.state == meta.HeldGood && h.length == c.Length && h.root == rootMark(c.Root[:])
 }
 
-// adopt adds a replica to the state that was copied to the server after the backup from which the
-// masters were restored. Repair then rebuilds the replica from the bytes that are already there.
-func (i *inventory) adopt(c *state.Chunk, h held) bool {
-	all := i.c.all
-	if c.State != state.ChunkClosed || uint16(h.epoch>>48) >= all.term.Cluster().Incarnation ||
-		h.length < c.Length || h.length == c.Length && h.root != rootMark(c.Root[:]) {
+// quarantine has the server set aside a replica that the state does not know. It deletes nothing:
+// masters restored from a backup do not know the newer chunks. It returns false if the stream ends
+// first; the next inventory then finds the replica again.
+func (c *Stream) quarantine(id lcfs.ChunkID, h held) bool {
+	k := c.all.chunk(id)
+	if k.Replica(c.id) != nil || c.reuse(&k, h) { // placed since the comparison, or now
+		return true
+	}
+	for !c.order(id, order{epoch: h.epoch}, func() *wire.Order {
+		return &wire.Order{Body: &wire.Order_Quarantine{Quarantine: &wire.Quarantine{Chunk: uint64(id),
+			Epoch: uint64(h.epoch)}}}
+	}) {
+		if !c.pause(roomEvery) {
+			return false
+		}
+	}
+	return true
+}
+
+// pause waits, and returns false if the stream or the term ends first.
+func (c *Stream) pause(d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-c.ended:
+	case <-c.all.term.Done():
+	}
+	return false
+}
+
+// chunk returns the row of a chunk, or the zero Chunk.
+func (all *Servers) chunk(id lcfs.ChunkID) (c state.Chunk) {
+	all.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
+	return c
+}
+
+// reuse places a new replica on the server if h is a whole replica that was copied there after the
+// backup from which the masters were restored. Repair then builds the new replica from the bytes
+// that are already there.
+func (c *Stream) reuse(k *state.Chunk, h held) bool {
+	all := c.all
+	if k.State != state.ChunkClosed || uint16(h.epoch>>48) >= all.term.Cluster().Incarnation ||
+		h.shard != erasure.Whole || h.length < k.Length || h.length == k.Length && h.root != rootMark(k.Root[:]) {
 		return false
 	}
-	if _, err := all.term.Propose(&state.AddReplica{Chunk: c.ID, Server: i.c.id}); lcfs.KindOf(err) == lcfs.Exist {
+	if _, err := all.term.Propose(&state.AddReplica{Chunk: k.ID, Server: c.id}); lcfs.KindOf(err) == lcfs.Exist {
 		return true // repair was quicker
 	} else if err != nil {
-		all.log.Warn("replica not taken over", "server", i.c.id, "chunk", c.ID, "err", err)
+		all.log.Warn("replica not taken over", "server", c.id, "chunk", k.ID, "err", err)
 		return false
 	}
-	all.repair.CheckSoon(c.ID)
+	all.repair.CheckSoon(k.ID)
 	all.term.Wake()
 	return true
 }

@@ -7,6 +7,7 @@ import (
 
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
@@ -59,10 +60,31 @@ type held struct {
 	root   uint64 // the first 8 bytes of the root, if the replica is finalized
 	length uint32
 	state  meta.HeldState
+	shard  erasure.Shard
+	origin *origin // only of a valid shard from an earlier incarnation
 }
 
-func heldOf(h *wire.Held) held {
-	return held{lcfs.Epoch(h.Epoch), rootMark(h.Root), h.Length, meta.HeldState(h.State)}
+// origin describes the chunk from which a shard was made. The state may not know it any more.
+type origin struct {
+	length uint32
+	root   lcfs.Hash
+	code   state.Code
+}
+
+// heldOf reads a replica of an inventory. incarnation is the cluster's.
+func heldOf(w *wire.Held, incarnation uint16) held {
+	h := held{epoch: lcfs.Epoch(w.Epoch), root: rootMark(w.Root), length: w.Length, state: meta.HeldState(w.State),
+		shard: erasure.Shard(min(w.Shard, erasure.MaxShards+1))}
+	code := w.Code.Erasure(w.Length)
+	if h.shard == erasure.Whole || h.shard > code.Shards() || !state.BeforeIncarnation(h.epoch, incarnation) ||
+		len(w.Root) != len(lcfs.Hash{}) || len(w.Code.Roots) != int(code.Parity) {
+		return h
+	}
+	h.origin = &origin{w.Length, lcfs.Hash(w.Root), state.Code{Code: code}}
+	for k, root := range w.Code.Roots {
+		copy(h.origin.code.Roots[k][:], root)
+	}
+	return h
 }
 
 func rootMark(root []byte) uint64 {
@@ -75,7 +97,7 @@ func rootMark(root []byte) uint64 {
 // add receives a page of replicas. Kind Limit: the server lists more than maxInventory.
 func (i *inventory) add(page *wire.Inventory) error {
 	for _, h := range page.Replicas {
-		i.held[lcfs.ChunkID(h.Chunk)] = heldOf(h)
+		i.held[lcfs.ChunkID(h.Chunk)] = heldOf(h, i.c.all.term.Cluster().Incarnation)
 	}
 	if len(i.held) > maxInventory {
 		return lcfs.Errorf("read inventory", lcfs.Limit, "more than %d replicas", maxInventory)
@@ -117,7 +139,7 @@ func (i *inventory) addRanges(page *wire.HeldRanges) error {
 
 // compareAll compares all replicas of an older server. It returns nil if the stream has ended.
 func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
-	d := &differences{unknown: map[lcfs.ChunkID]held{}}
+	d := newDifferences()
 	if !i.inTurn(func() { i.compare(found, nil, d) }) {
 		return nil
 	}
@@ -126,7 +148,7 @@ func (i *inventory) compareAll(found map[lcfs.ChunkID]held) *differences {
 
 // compareRanges compares the ranges that differ. It returns nil if the stream has ended.
 func (i *inventory) compareRanges() *differences {
-	d := &differences{unknown: map[lcfs.ChunkID]held{}}
+	d := newDifferences()
 	if !i.inTurn(i.dropEqual) {
 		return nil
 	}

@@ -152,7 +152,7 @@ func (o *one) compare(t testing.TB, now *term.Term, whole bool) (d *differences,
 	if whole {
 		found := map[lcfs.ChunkID]held{}
 		for id, h := range o.held {
-			found[id] = heldOf(h)
+			found[id] = heldOf(h, now.Cluster().Incarnation)
 		}
 		d = i.compareAll(found)
 	} else {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
@@ -21,18 +22,23 @@ const (
 
 // order records a task that a chunkserver was given for one replica.
 type order struct {
-	id     uint64
-	copies bool
-	until  time.Time // after this time the order may be given again
-	failed lcfs.Kind // see Failure
+	id       uint64
+	epoch    lcfs.Epoch
+	copies   bool      // a Copy or a Grow is under way
+	grows    bool      // the order is a Grow
+	size     uint32    // of the replica that the order makes
+	root     uint64    // of the chunk, for a Grow; see rootMark
+	answered bool      // the server has reported the outcome
+	until    time.Time // after this time the order may be given again
+	failed   lcfs.Kind // see Failure
 }
 
-// order sends the server an order for a chunk, unless an order for that chunk is under way or has
-// just failed. It returns false if the server has too many orders.
-func (c *Stream) order(chunk lcfs.ChunkID, copies bool, make func() *wire.Order) bool {
+// order sends the server an order for a chunk, unless an order for that chunk is under way, or an
+// order for that replica has just failed. It returns false if the server has too many orders.
+func (c *Stream) order(chunk lcfs.ChunkID, task order, make func() *wire.Order) bool {
 	now := time.Now()
 	c.all.mu.Lock()
-	if old := c.orders[chunk]; old != nil && now.Before(old.until) {
+	if old := c.orders[chunk]; old != nil && now.Before(old.until) && (!old.answered || task.epoch <= old.epoch) {
 		c.all.mu.Unlock()
 		return true
 	}
@@ -48,12 +54,13 @@ func (c *Stream) order(chunk lcfs.ChunkID, copies bool, make func() *wire.Order)
 		return false
 	}
 	life := orderLife
-	if copies {
+	if task.copies {
 		life = copyLife
 	}
 	c.lastOrder++
 	id := c.lastOrder
-	c.orders[chunk] = &order{id: id, copies: copies, until: now.Add(life)}
+	task.id, task.until = id, now.Add(life)
+	c.orders[chunk] = &task
 	c.all.mu.Unlock()
 	o := make()
 	o.Id = id
@@ -62,8 +69,8 @@ func (c *Stream) order(chunk lcfs.ChunkID, copies bool, make func() *wire.Order)
 }
 
 // Failure returns the kind of error of the last order for a chunk, if repeating the order is
-// unlikely to help. NotFound: the server has no such replica, or could not copy it. Corrupt: the
-// replica differs from the committed bytes. Otherwise Failure returns 0.
+// unlikely to help. NotFound: the server has no such replica, or could not copy or grow it.
+// Corrupt: the replica differs from the committed bytes. Otherwise Failure returns 0.
 func (c *Stream) Failure(chunk lcfs.ChunkID) lcfs.Kind {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
@@ -93,7 +100,7 @@ func FailedDisks(u *wire.Usage) (n int) {
 	return n
 }
 
-// Copying counts the server's copy orders that are under way.
+// Copying counts the server's Copy and Grow orders that are under way.
 func (c *Stream) Copying() (n int) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
@@ -106,23 +113,49 @@ func (c *Stream) Copying() (n int) {
 }
 
 // Finalize orders the server to bring its replica of a closed chunk to the final length and verify
-// it. Finalize, Erase and Copy return false if the server has too many orders.
+// it. Finalize, Erase, Copy and Grow return false if the server has too many orders.
 func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
-	return c.order(k.ID, false, func() *wire.Order { return c.all.finalizeOrder(k, epoch) })
+	return c.order(k.ID, order{epoch: epoch}, func() *wire.Order { return c.all.finalizeOrder(k, epoch) })
 }
 
 // Erase orders the server to delete a replica.
 func (c *Stream) Erase(e *state.EraseOrder) bool {
-	return c.order(e.Chunk, false, func() *wire.Order {
+	return c.order(e.Chunk, order{epoch: e.Epoch}, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
 			Epoch: uint64(e.Epoch)}}}
 	})
 }
 
-// Copy orders the server to fill its COPYING replica from the replicas on live servers.
+// Copy orders the server to fill its COPYING replica from the replicas on live servers. A
+// shard waits while it would replace a stray (strays.go).
 func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) bool {
-	return c.order(k.ID, true, func() *wire.Order { return c.all.copyOrder(k, to, alive) })
+	if to.Shard != erasure.Whole && c.hasStray(k.ID) {
+		return true
+	}
+	return c.order(k.ID, order{epoch: to.Epoch, copies: true, size: uint32(k.Size(to.Shard))}, func() *wire.Order {
+		return &wire.Order{Body: &wire.Order_Copy{Copy: c.all.copyOrder(k, to, alive)}}
+	})
 }
+
+// Grow orders the server to turn its GOOD shard into a whole replica with the same epoch. The shard
+// stays as it is if that fails.
+func (c *Stream) Grow(k *state.Chunk, shard state.Replica, alive map[lcfs.ServerID]bool) bool {
+	task := order{epoch: shard.Epoch, copies: true, grows: true, size: k.Length, root: rootMark(k.Root[:])}
+	return c.order(k.ID, task, func() *wire.Order {
+		o := c.all.copyOrder(k, state.Replica{Server: shard.Server, Epoch: shard.Epoch}, alive)
+		o.Grow = true
+		return &wire.Order{Body: &wire.Order_Copy{Copy: o}}
+	})
+}
+
+// Grows reports whether a Grow order for a chunk is under way.
+func (c *Stream) Grows(chunk lcfs.ChunkID) bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	return c.orders[chunk].growing()
+}
+
+func (o *order) growing() bool { return o != nil && o.grows && o.copies && time.Now().Before(o.until) }
 
 func (all *Servers) finalizeOrder(c *state.Chunk, epoch lcfs.Epoch) *wire.Order {
 	f := &wire.Finalize{Chunk: uint64(c.ID), Salt: salt(c), Epoch: uint64(epoch), Length: c.Length, Root: c.Root[:]}
@@ -138,20 +171,42 @@ func salt(c *state.Chunk) []byte {
 	return h.Salt[:]
 }
 
-// copyOrder builds the order for a COPYING replica. The order lists the GOOD and then the STALE
-// replicas on live servers, each with a capability to read it.
-func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) *wire.Order {
+// copyOrder builds the order for the replica to. The order lists the GOOD and then the STALE
+// replicas on live servers. If the chunk has shards, the COPYING replicas follow: their servers may
+// still have the replicas that these replace.
+func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.ServerID]bool) *wire.Copy {
 	o := &wire.Copy{Chunk: uint64(c.ID), Header: bytes.Clone(c.Header[:]), Epoch: uint64(to.Epoch), Length: c.Length,
-		Root: bytes.Clone(c.Root[:])}
+		Root: bytes.Clone(c.Root[:]), Code: wireCode(c.Code), Shard: uint32(to.Shard)}
 	sources := slices.Clone(c.Replicas)
 	rand.Shuffle(len(sources), func(i, j int) { sources[i], sources[j] = sources[j], sources[i] })
-	slices.SortStableFunc(sources, func(a, b state.Replica) int { return int(a.State) - int(b.State) })
-	for _, p := range sources {
-		if p.Server != to.Server && alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaStale) {
-			o.Sources = append(o.Sources, &wire.Replica{Server: string(p.Server), Epoch: uint64(p.Epoch),
-				State:      uint32(p.State),
-				Capability: all.readCapability(c, p)})
+	states := []state.ReplicaState{state.ReplicaGood, state.ReplicaStale}
+	if c.Coded() {
+		states = append(states, state.ReplicaCopying)
+	}
+	for _, wanted := range states {
+		for _, p := range sources {
+			if p.Server != to.Server && alive[p.Server] && p.State == wanted {
+				o.Sources = append(o.Sources, all.source(c, p))
+			}
 		}
 	}
-	return &wire.Order{Body: &wire.Order_Copy{Copy: o}}
+	return o
+}
+
+// source describes a replica to a server, or to this master, with a capability to read it.
+func (all *Servers) source(c *state.Chunk, p state.Replica) *wire.Replica {
+	return &wire.Replica{Server: string(p.Server), Epoch: uint64(p.Epoch), State: uint32(p.State),
+		Shard: uint32(p.Shard), Capability: all.readCapability(c, p)}
+}
+
+// wireCode returns a code with its parity roots, or nil for the zero code.
+func wireCode(code state.Code) *wire.Code {
+	if code.Data == 0 {
+		return nil
+	}
+	w := &wire.Code{Data: uint32(code.Data), Parity: uint32(code.Parity)}
+	for i := range code.Parity {
+		w.Roots = append(w.Roots, code.Roots[i][:])
+	}
+	return w
 }

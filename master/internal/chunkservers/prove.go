@@ -8,6 +8,7 @@ import (
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/client"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
@@ -34,23 +35,61 @@ func (all *Servers) PingServer(id lcfs.ServerID) error {
 	return err
 }
 
-// Prove has a server show that its disk holds the chunk as committed. which is wire.LeavesProven or
-// wire.LeavesAnew. Kinds: Corrupt, IO or NotFound if the replica is bad or missing; Unavailable.
+// Prove has a server show that its disk holds the replica p as committed; a whole replica stands for
+// any shard. which is wire.LeavesProven or wire.LeavesAnew. Kinds: Corrupt, IO or NotFound if the
+// replica is bad, missing or another shard; Unavailable.
 func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
+	const op = "prove replica"
 	if all.term.Cluster().Settings.Replicas == 1 {
 		// this may be the only replica that remains: a check some hours ago is not enough
 		which = wire.LeavesAnew
 	}
-	s := salt(c)
-	from := client.Replica{Chunk: c.ID, Salt: binary.BigEndian.Uint32(s), Server: p.Server,
-		Capability: all.readCapability(c, p)}
 	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
 	defer cancel()
-	tree, length, leaves, err := all.peers.ReplicaLeaves(ctx, from, which)
-	if err == nil && (length != c.Length || merkle.RootOf(tree, leaves) != c.Root) {
-		err = lcfs.Errorf("prove replica", lcfs.Corrupt, "it has another root")
+	d, err := all.peers.DescribeReplica(ctx, all.readable(c, p), which)
+	switch {
+	case err != nil:
+		return err
+	case d.Length != c.Length || merkle.RootOf(d.Tree, d.Leaves) != c.Root:
+		return lcfs.Errorf(op, lcfs.Corrupt, "it has another root")
+	case d.Form.Shard != erasure.Whole && d.Form != erasure.Form{Code: c.Code.Code, Shard: p.Shard}:
+		return lcfs.Errorf(op, lcfs.Corrupt, "the server has the shard %s of the code %s instead",
+			d.Form.Code.Name(d.Form.Shard), d.Form.Code)
 	}
-	return err
+	return nil
+}
+
+// ParityRoots has a server verify its whole replica p and compute the chunk's parity under a code
+// that fits. Kinds: as for Prove.
+func (all *Servers) ParityRoots(c *state.Chunk, p state.Replica, code erasure.Code) (state.Code, error) {
+	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
+	defer cancel()
+	roots, err := all.peers.ParityRoots(ctx, all.readable(c, p), code)
+	if err != nil {
+		return state.Code{}, err
+	}
+	full := state.Code{Code: code}
+	copy(full.Roots[:], roots)
+	return full, nil
+}
+
+// CheckDecoding decodes some leaves of a chunk from these shards, as a mount would, and compares
+// them with the committed hashes. Kinds: Corrupt, Unavailable.
+func (all *Servers) CheckDecoding(c *state.Chunk, shards []state.Replica) error {
+	row := &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced, Root: c.Root[:],
+		State: uint32(c.State), Code: wireCode(c.Code)}
+	for _, p := range shards {
+		row.Replicas = append(row.Replicas, all.source(c, p))
+	}
+	ctx, cancel := context.WithTimeout(all.term.Context(), orderLife)
+	defer cancel()
+	return all.peers.CheckDecoding(ctx, row)
+}
+
+// readable names a replica for this master's own requests.
+func (all *Servers) readable(c *state.Chunk, p state.Replica) client.Replica {
+	return client.Replica{Chunk: c.ID, Salt: binary.BigEndian.Uint32(salt(c)), Server: p.Server,
+		Capability: all.readCapability(c, p)}
 }
 
 // readCapability returns a capability with which a server, or this master, can read a replica.

@@ -31,7 +31,11 @@ func (c *Stream) report(r *wire.Report) {
 	default:
 		return
 	}
-	if r.Kind != 0 {
+	task := c.noteAnswer(chunk, r.Id)
+	switch f := r.GetFinalized(); {
+	case f != nil && (task.grows || f.Grown):
+		cmd = c.finishGrowth(r, task)
+	case r.Kind != 0:
 		cmd = c.failed(r, chunk, epoch)
 	}
 	if cmd == nil {
@@ -45,8 +49,8 @@ func (c *Stream) report(r *wire.Report) {
 		}
 		c.all.mu.Lock()
 		if o := c.orders[chunk]; o != nil && o.id == r.Id && r.Kind == 0 {
-			if f := r.GetFinalized(); o.copies && f != nil && err == nil {
-				c.all.cfg.Copied.Add(uint64(f.Length))
+			if o.copies && r.GetFinalized() != nil && err == nil {
+				c.all.cfg.Copied.Add(uint64(o.size))
 			}
 			delete(c.orders, chunk)
 		}
@@ -54,6 +58,35 @@ func (c *Stream) report(r *wire.Report) {
 		c.all.repair.CheckSoon(chunk)
 		c.all.term.Wake()
 	})
+}
+
+// noteAnswer marks the order with this id as answered. It returns the order, or the zero order if
+// the stream has given it up.
+func (c *Stream) noteAnswer(chunk lcfs.ChunkID, id uint64) order {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	if o := c.orders[chunk]; o != nil && o.id == id {
+		o.answered = true
+		return *o
+	}
+	return order{}
+}
+
+// finishGrowth handles the answer to a Grow, and returns the command that records the whole replica.
+// It returns nil if the growth has failed, because the shard is still good; and for an order that
+// the stream does not know, because the leader repeats its orders.
+func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
+	f := r.GetFinalized()
+	chunk := lcfs.ChunkID(f.Chunk)
+	if r.Kind != 0 || !task.grows || !f.Grown || lcfs.Epoch(f.Epoch) != task.epoch || f.Length != task.size ||
+		rootMark(f.Root) != task.root {
+		c.failed(r, chunk, task.epoch)
+		return nil
+	}
+	if c.noteGrownStray(chunk) {
+		return nil
+	}
+	return &state.AdoptReplica{Chunk: chunk, Server: c.id, Epoch: task.epoch}
 }
 
 // failed records that an order has failed, so that it is not repeated at once. If the replica is

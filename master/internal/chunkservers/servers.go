@@ -67,6 +67,7 @@ type Info struct {
 	Suspect   bool   // mounts are told to avoid the server
 	Silent    string // the reason that the last probe gave for the server's silence
 	Listens   bool   // the last probe could connect
+	Shards    bool   // the server stores and decodes shards, as of its last stream in this term
 	Usage     *wire.Usage
 	Written   int64  // state.View.Written when Usage arrived
 	Trouble   string // the error that came with Usage: disks that do not answer

@@ -37,8 +37,10 @@ type Stream struct {
 	refused []lcfs.SessionID // ended sessions that the server has not been told of
 	// the inventory is compared; earlier orders would change the replicas under comparison
 	compared  bool
+	marked    bool // the replicas that the inventory lacks are STALE in the state
 	lastOrder uint64
 	orders    map[lcfs.ChunkID]*order // at most one per chunk
+	strays    map[lcfs.ChunkID]held   // see strays.go
 }
 
 // Serve serves the stream of one chunkserver until the stream or the term ends. a is the server's
@@ -116,6 +118,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	isNews := want != row || s.Suspect
 	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, time.Now(), true, false, false
+	s.Shards = a.Shards
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
 	}

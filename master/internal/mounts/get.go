@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"lcfs/master/internal/state"
@@ -295,7 +297,8 @@ func (a *answer) window(ino lcfs.Ino, index uint32, from int64) {
 // chunkRows returns chunks with capabilities for this session, to read or, with write, to append.
 // It omits replicas on dead servers that have been replaced. It also omits replicas that are being
 // erased, unless the whole chunk is: a mount may need such a chunk for a moment longer
-// (Config.EraseGrace).
+// (Config.EraseGrace). Whole replicas come first and parity shards last, because a mount that knows
+// no shards asks the servers in this order.
 func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkRow {
 	ops := pki.OpRead
 	if write {
@@ -309,9 +312,9 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
 			Mac:  c.MAC[:], State: uint32(c.State)}
+		replaced := t.all.listReplaced(c, replicas)
 		for _, r := range c.Replicas {
-			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || len(c.Replicas) > replicas &&
-				t.all.isReplaced(c, r.Server, replicas) {
+			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || slices.Contains(replaced, r.Server) {
 				continue
 			}
 			capability, key := t.term.ServerKey(r.Server, now).Capability(pki.Capability{Server: r.Server,
@@ -320,30 +323,38 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 				Epoch:   r.Epoch, Ops: ops, MaxLen: lcfs.MaxChunkSize,
 				Expiry: now.Add(term.CapabilityLife).UnixMilli()})
 			replica := &wire.Replica{Server: string(r.Server), Epoch: uint64(r.Epoch), State: uint32(r.State),
-				Capability: capability}
+				Shard: uint32(r.Shard), Capability: capability}
 			if write {
 				replica.ReceiptKey = key[:]
 			}
 			rows[i].Replicas = append(rows[i].Replicas, replica)
 		}
+		if c.Coded() {
+			rows[i].Code = &wire.Code{Data: uint32(c.Code.Data), Parity: uint32(c.Code.Parity)}
+			slices.SortStableFunc(rows[i].Replicas, func(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) })
+		}
 	}
 	return rows
 }
 
-// isReplaced reports whether a replica is on a dead server while live servers have enough good
-// ones.
-func (all *Mounts) isReplaced(c *state.Chunk, id lcfs.ServerID, replicas int) bool {
-	good, dead := 0, false
+// listReplaced returns the dead servers with a replica of a chunk, if the good replicas on live
+// servers have the wanted margin.
+func (all *Mounts) listReplaced(c *state.Chunk, replicas int) (dead []lcfs.ServerID) {
+	if len(c.Replicas) <= replicas {
+		return nil
+	}
 	all.term.View(func(v *state.View) {
 		for _, r := range c.Replicas {
-			s, _ := v.Server(r.Server)
-			if s.State == state.ServerAlive && r.State == state.ReplicaGood {
-				good++
+			if s, _ := v.Server(r.Server); s.State != state.ServerAlive {
+				dead = append(dead, r.Server)
 			}
-			dead = dead || r.Server == id && s.State != state.ServerAlive
 		}
 	})
-	return dead && good >= replicas
+	good := func(r *state.Replica) bool { return r.State == state.ReplicaGood && !slices.Contains(dead, r.Server) }
+	if c.Margin(good) < replicas-1 {
+		return nil
+	}
+	return dead
 }
 
 // older lists inodes that are still sealed under old key epochs.

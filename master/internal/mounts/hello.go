@@ -110,7 +110,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		if before := all.byID[t.sid]; before != nil {
 			before.cancel()
 		}
-		all.byID[t.sid] = t
+		all.byID[t.sid], all.decoders[t.sid] = t, h.Shards
 		w.Lease = table.Hello(time.Now(), t.sid, claim)
 		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
 		if h.Leases {

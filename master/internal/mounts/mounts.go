@@ -105,7 +105,8 @@ type Mounts struct {
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
 	takeovers map[lcfs.SessionID]*status.Takeover
-	gate      chan struct{} // closed and replaced when waiting requests should try again
+	decoders  map[lcfs.SessionID]bool // the mount decodes shards, as of its last hello or sleep note
+	gate      chan struct{}           // closed and replaced when waiting requests should try again
 }
 
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
@@ -114,7 +115,8 @@ func New(c Config) (*Mounts, error) {
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
 		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
-		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		decoders: map[lcfs.SessionID]bool{},
+		gate:     make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -229,6 +231,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	delete(all.byID, sid)
 	delete(all.tallies.of, sid)
 	delete(all.takeovers, sid)
+	delete(all.decoders, sid)
 	all.mu.Unlock()
 	if t != nil {
 		t.tellEnded()

@@ -44,7 +44,8 @@ func (all *Mounts) putToSleep(now time.Time, sid lcfs.SessionID) []byte {
 		return nil
 	}
 	held := all.dropStream(sid)
-	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: numbers(all.opens.All(sid))}
+	h := &wire.Hello{Leases: true, Lease: had.Lease, Forgets: had.Forgets, Open: numbers(all.opens.All(sid)),
+		Shards: all.decoders[sid]}
 	for _, lease := range had.Leases {
 		if lease.Write {
 			h.Write = append(h.Write, uint64(lease.Dir))
@@ -95,5 +96,6 @@ func (all *Mounts) readNotes(now time.Time) {
 			Forgets: h.Forgets})
 		all.opens.Replace(s.SID, all.withDirs(h.Open))
 		all.locks.Replace(s.SID, held)
+		all.decoders[s.SID] = h.Shards
 	}
 }

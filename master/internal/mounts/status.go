@@ -36,3 +36,18 @@ func (all *Mounts) ListSessions() []status.Mount {
 	}
 	return out
 }
+
+// WithoutShards returns the places of the sessions whose mounts have not said that they decode
+// shards, in a hello to this leader or in a sleep note.
+func (all *Mounts) WithoutShards() (places []string) {
+	var rows []state.Session
+	all.term.View(func(v *state.View) { rows = v.Sessions() })
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	for i := range rows {
+		if !all.decoders[rows[i].SID] {
+			places = append(places, rows[i].Place())
+		}
+	}
+	return places
+}

@@ -73,8 +73,8 @@ func (cs *chunkSet) classify(old, c *Chunk) {
 	}
 }
 
-// countLive adds a chunk to the counter and the class for its number of live replicas. by = -1
-// removes the chunk from both.
+// countLive adds a chunk to the counter and the class for its margin. by = -1 removes the chunk
+// from both.
 func (cs *chunkSet) countLive(c *Chunk, by int) {
 	if c.State == 0 || c.State == ChunkDoomed {
 		return
@@ -139,7 +139,7 @@ func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 		}
 	}
 	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
-	cs.flag(classKey(ClassCoded, c.ID), old.Coded(), c.Coded())
+	cs.flag(classKey(ClassCoded, c.ID), old.Coded() && old.State == ChunkClosed, c.Coded() && c.State == ChunkClosed)
 }
 
 // indexChunk writes the index rows of a chunk that has none yet.

@@ -97,11 +97,12 @@ func (s *sys) fields(c *codec) {
 
 // Formats of the row tSys after the first. An older master would leave rows that it does not know
 // unchanged, also while it leads; the format keeps it from opening such a state. Released masters
-// leave all four formats behind, and a replay of the log passes through them (docs/FORMATS.md).
+// leave all these formats behind, and a replay of the log passes through them (docs/FORMATS.md).
 const (
 	versionedSys = 2 // the row tClusterVersion exists
 	snapshotSys  = 3 // a snapshot exists or has existed
 	indexedSys   = 4 // the indexes of index.go exist or are being built
+	codedSys     = 5 // a chunk has or has had a shard
 )
 
 func (s *sys) encode() []byte {
@@ -111,7 +112,7 @@ func (s *sys) encode() []byte {
 }
 
 func parseSys(b []byte) (s sys, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= indexedSys {
+	if len(b) > 0 && b[0] > version && b[0] <= codedSys {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}

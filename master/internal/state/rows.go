@@ -251,15 +251,15 @@ func (n *number) fields(c *codec) { u64(c, n) }
 type Counters struct {
 	Inodes  uint64 // orphans included
 	Orphans uint64
-	// Chunks counts the chunks that are not DOOMED by their number of live replicas. The last
-	// element includes chunks with more.
+	// Chunks counts the chunks that are not DOOMED by their margin plus 1: without shards, the
+	// number of live replicas. The last element includes chunks with more.
 	Chunks   [lcfs.MaxReplicas + 1]uint64
 	Live     int64 // bytes of files in chunks
 	Redo     int64 // bytes of redo held
 	Sessions uint64
 }
 
-// Healthy counts the chunks that have at least wanted live replicas, and those that have fewer.
+// Healthy counts the chunks that are as safe as wanted live replicas, and the other chunks.
 func (n *Counters) Healthy(wanted uint8) (healthy, under uint64) {
 	for live, chunks := range n.Chunks {
 		if live >= min(int(wanted), lcfs.MaxReplicas) {

@@ -85,7 +85,8 @@ type TrimReplica struct {
 // AdoptReplica records a GOOD replica that a server has made without a command of this log. Either
 // the server has grown its shard into a whole replica, which keeps the epoch. Or the server has
 // made the replica after the backup from which the masters were restored; the epoch is then of an
-// earlier incarnation, and the replica replaces one with an older epoch.
+// earlier incarnation, and the replica replaces one with an older epoch. A shard that was COPYING
+// in the backup may have grown, too.
 //
 // NotFound: the replica is neither. Conflict and Invalid: as for PlaceReplica.
 type AdoptReplica struct {
@@ -94,6 +95,26 @@ type AdoptReplica struct {
 	Epoch  lcfs.Epoch
 	Shard  erasure.Shard
 	Code   Code // ignored if Shard is erasure.Whole
+}
+
+// Follows reports whether the replica is news to a chunk's row, in one of these two ways.
+func (k *AdoptReplica) Follows(c *Chunk, incarnation uint16) bool {
+	r, restored := c.Replica(k.Server), BeforeIncarnation(k.Epoch, incarnation)
+	switch {
+	case r == nil:
+		return restored
+	case r.State == ReplicaErasing:
+		return false
+	case r.Epoch != k.Epoch:
+		return restored && r.Epoch < k.Epoch
+	}
+	return k.Shard == erasure.Whole && (r.State == ReplicaGood || restored && r.State == ReplicaCopying)
+}
+
+// BeforeIncarnation reports whether an earlier incarnation has given out the epoch. The first
+// incarnation is 1.
+func BeforeIncarnation(e lcfs.Epoch, incarnation uint16) bool {
+	return e>>48 > 0 && uint16(e>>48) < incarnation
 }
 
 func (*PlaceReplica) kind() kind { return kindPlaceReplica }
@@ -158,13 +179,11 @@ func (t coder) trim(k *TrimReplica) *Result {
 
 func (t coder) adopt(k *AdoptReplica) *Result {
 	c := t.load(k.Chunk)
-	if s, _ := t.server(k.Server); c == nil || c.State != ChunkClosed || s.State != ServerAlive {
+	s, _ := t.server(k.Server)
+	if c == nil || c.State != ChunkClosed || s.State != ServerAlive || s.Role != lcfs.RoleChunkserver {
 		return refuse(lcfs.NotFound, "no closed chunk, or no such chunkserver")
 	}
-	r := c.Replica(k.Server)
-	grown := r != nil && r.Epoch == k.Epoch && r.State == ReplicaGood && k.Shard == erasure.Whole
-	found := uint64(k.Epoch) < t.id48(0) && (r == nil || r.Epoch < k.Epoch && r.State != ReplicaErasing)
-	if !grown && !found {
+	if cluster, _ := t.cluster(); !k.Follows(c, cluster.Incarnation) {
 		return refuse(lcfs.NotFound, "no such replica")
 	}
 	return t.set(c, Replica{k.Server, k.Epoch, ReplicaGood, k.Shard}, k.Code)
@@ -180,7 +199,7 @@ func (t coder) set(c *Chunk, r Replica, code Code) *Result {
 		if c.Coded() && c.Code != code {
 			return refuse(lcfs.Conflict, "the chunk has shards of another code")
 		}
-		c.Code = code
+		c.Code, t.m.sys.format = code, max(t.m.sys.format, codedSys)
 	}
 	if c.Coded() {
 		most = MaxCodedReplicas

@@ -1,0 +1,147 @@
+package chunkservers
+
+import (
+	"maps"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// A stray is a shard from before a restore of the masters that its chunk's row cannot name. The
+// chunk was open in the backup and has grown since, or the row has another code, or the shard is
+// damaged. Strays may be all that is left of the chunk. So they stay where they are until the row
+// has replicas that give the chunk. If it has none, one stray grows into a whole replica, from which
+// repair makes the others.
+
+const (
+	strayEvery = time.Second // least pause between two passes over a server's strays
+	maxRescues = 4           // most copies and growths on a server beside which a stray starts to grow
+)
+
+// isStray reports whether the shard h has bytes of a chunk, while the row does not name that shard
+// on the server.
+func (h held) isStray(k *state.Chunk, server lcfs.ServerID) bool {
+	r := k.Replica(server)
+	named := r != nil && r.Shard == h.shard && *h.origin == origin{k.Length, k.Root, k.Code}
+	return k.State == state.ChunkClosed && !named && (h.length > k.Length || h.origin.root == k.Root)
+}
+
+func (c *Stream) hasStray(id lcfs.ChunkID) bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	_, has := c.strays[id]
+	return has
+}
+
+// noteGrownStray ends a Grow that has succeeded, if it was for a stray.
+func (c *Stream) noteGrownStray(id lcfs.ChunkID) bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	h, has := c.strays[id]
+	if has {
+		h.shard, h.state = erasure.Whole, meta.HeldGood
+		c.strays[id] = h
+		delete(c.orders, id)
+	}
+	return has
+}
+
+// rescueStrays looks after the server's strays until none is left or the stream ends.
+func (c *Stream) rescueStrays() {
+	for {
+		began := time.Now()
+		c.all.mu.Lock()
+		strays := maps.Clone(c.strays)
+		c.all.mu.Unlock()
+		for id, h := range strays {
+			if c.isOver() || !c.rescue(id, h) {
+				return
+			}
+		}
+		if len(strays) == 0 || !c.pause(max(strayEvery, 4*time.Since(began))) {
+			return
+		}
+	}
+}
+
+// rescue takes the next step for one stray. It returns false if the stream ends.
+func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
+	// The row is read last: it must include all that the inventories of these servers have shown.
+	present := c.all.markedServers()
+	k := c.all.chunk(id)
+	switch {
+	case k.State != state.ChunkClosed,
+		k.Margin(func(r *state.Replica) bool { return r.State == state.ReplicaGood && present[r.Server] }) >= 0:
+		c.all.mu.Lock()
+		delete(c.strays, id)
+		c.all.mu.Unlock()
+		c.all.repair.CheckSoon(id)
+		return c.quarantine(id, h)
+	case h.shard == erasure.Whole:
+		c.placeGrown(&k, h)
+	case c.Copying() < maxRescues:
+		from, busy := c.all.gatherStrays(&k, *h.origin)
+		if !busy && from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0 {
+			c.Grow(from, state.Replica{Server: c.id, Epoch: h.epoch}, present)
+		}
+	}
+	return true
+}
+
+// markedServers returns the attached servers whose replicas are as the state says.
+func (all *Servers) markedServers() map[lcfs.ServerID]bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	out := map[lcfs.ServerID]bool{}
+	for id, s := range all.byID {
+		if s.stream != nil && s.stream.marked {
+			out[id] = true
+		}
+	}
+	return out
+}
+
+// gatherStrays returns the chunk as the strays of one origin know it, with those strays and with
+// the row's replicas of the same origin. busy: a stray of the chunk grows, or has grown.
+func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, busy bool) {
+	from = &state.Chunk{ID: k.ID, Header: k.Header, State: k.State, Length: o.length, Synced: o.length, Root: o.root,
+		Code: o.code}
+	all.mu.Lock()
+	for id, s := range all.byID {
+		if s.stream == nil {
+			continue
+		}
+		if h, has := s.stream.strays[k.ID]; has && *h.origin == o {
+			busy = busy || h.shard == erasure.Whole || s.stream.orders[k.ID].growing()
+			from.Replicas = append(from.Replicas, state.Replica{Server: id, Epoch: h.epoch, State: state.ReplicaGood,
+				Shard: h.shard})
+		}
+	}
+	all.mu.Unlock()
+	for _, r := range k.Replicas {
+		if o == (origin{k.Length, k.Root, k.Code}) && r.Shard != erasure.Whole && from.Replica(r.Server) == nil {
+			from.Replicas = append(from.Replicas, r)
+		}
+	}
+	return from, busy
+}
+
+// placeGrown makes the row name a whole replica on the server, whose stray has grown.
+func (c *Stream) placeGrown(k *state.Chunk, h held) {
+	if wait := c.adopt(k, h); wait != nil && wait() == nil {
+		c.all.repair.CheckSoon(k.ID)
+		return
+	}
+	r := k.Replica(c.id)
+	if r != nil && r.State == state.ReplicaCopying && r.Shard != erasure.Whole {
+		if _, err := c.all.term.Propose(&state.MarkStale{Chunk: k.ID, Server: c.id, Epoch: r.Epoch}); err == nil {
+			r.State = state.ReplicaStale
+		}
+	}
+	if r == nil || r.State == state.ReplicaStale {
+		c.reuse(k, h)
+	}
+}
