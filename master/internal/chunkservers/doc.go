@@ -13,7 +13,7 @@
 // mostly the newest ranges. So the comparison costs a few replicas, however many a server stores.
 //
 // Equal sums are as good as a comparison replica by replica. A replica that is missing, unknown, or
-// has another epoch, length or root changes the sum; a replica that is not finalized changes the
+// has another epoch, length, root or shard changes the sum; a replica that is not finalized changes the
 // count. The server or the state may change between the sums and the server's answer. The leader
 // then merely asks for more, or sees the same as with an inventory that was delayed for a moment.
 // If the stream breaks, the comparison starts again on the next stream. A server that does not
@@ -23,12 +23,21 @@
 // An older server that knows no ranges sends all its replicas unasked. Newer servers do the same
 // while the state still computes its sums after an update (Attached.ranges).
 //
+// # Replicas that the log lacks
+//
+// A server may have a replica that no command has recorded: it has grown a shard and the report was
+// lost, or the masters were restored from a backup. The leader adopts such a replica as GOOD, a
+// shard together with its code, before the server takes orders (adopt.go). A shard that the row
+// cannot name is a stray. It is neither replaced by a shard nor quarantined while the chunk may need
+// it (strays.go).
+//
 // # Invariants
 //
 //   - A server gets no orders before its inventory is compared: orders would change the replicas
 //     under comparison.
 //   - A server has at most one order per chunk. Orders are level-triggered: the caller repeats an
 //     order until the state shows the result, and the stream skips orders that are under way.
+//   - A Grow that fails leaves the shard GOOD.
 //   - Gossip, a broken stream or a mount's complaint only starts a probe. A server is dead only
 //     once the log says so (watch.go).
 //   - Chunkservers get the keys for an hour before any ticket for that hour is issued (tellOn).
@@ -76,9 +85,9 @@
 //
 // Each stream has a reader and a writer goroutine, which end with it. Nothing waits for a server
 // that does not read: that server loses its stream. A third goroutine per stream compares the
-// inventory; only a few comparisons run at a time.
+// inventory and then looks after the strays; only a few comparisons run at a time.
 //
-// Servers.mu guards the servers' records and the orders of their streams. It is held for a few map
+// Servers.mu guards the servers' records and the orders and strays of their streams. It is held for a few map
 // operations, never while reading the state or calling an interface. Each follower has its own
 // lock, taken before Servers.mu and held during an update, so that the follower's messages leave in
 // order. The lock of the members' findings is never held together with another.

@@ -26,6 +26,7 @@ type order struct {
 	epoch    lcfs.Epoch
 	copies   bool      // a Copy or a Grow is under way
 	grows    bool      // the order is a Grow
+	rescues  bool      // the Grow is for a stray, of which the state knows nothing
 	size     uint32    // of the replica that the order makes
 	root     uint64    // of the chunk, for a Grow; see rootMark
 	answered bool      // the server has reported the outcome
@@ -140,9 +141,13 @@ func (c *Stream) Copy(k *state.Chunk, to state.Replica, alive map[lcfs.ServerID]
 // Grow orders the server to turn its GOOD shard into a whole replica with the same epoch. The shard
 // stays as it is if that fails.
 func (c *Stream) Grow(k *state.Chunk, shard state.Replica, alive map[lcfs.ServerID]bool) bool {
-	task := order{epoch: shard.Epoch, copies: true, grows: true, size: k.Length, root: rootMark(k.Root[:])}
+	return c.grow(k, order{epoch: shard.Epoch}, alive)
+}
+
+func (c *Stream) grow(k *state.Chunk, task order, alive map[lcfs.ServerID]bool) bool {
+	task.copies, task.grows, task.size, task.root = true, true, k.Length, rootMark(k.Root[:])
 	return c.order(k.ID, task, func() *wire.Order {
-		o := c.all.copyOrder(k, state.Replica{Server: shard.Server, Epoch: shard.Epoch}, alive)
+		o := c.all.copyOrder(k, state.Replica{Server: c.id, Epoch: task.epoch}, alive)
 		o.Grow = true
 		return &wire.Order{Body: &wire.Order_Copy{Copy: o}}
 	})

@@ -83,7 +83,8 @@ func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
 		c.failed(r, chunk, task.epoch)
 		return nil
 	}
-	if c.noteGrownStray(chunk) {
+	if task.rescues {
+		c.noteGrownStray(chunk)
 		return nil
 	}
 	return &state.AdoptReplica{Chunk: chunk, Server: c.id, Epoch: task.epoch}

@@ -36,17 +36,15 @@ func (c *Stream) hasStray(id lcfs.ChunkID) bool {
 	return has
 }
 
-// noteGrownStray ends a Grow that has succeeded, if it was for a stray.
-func (c *Stream) noteGrownStray(id lcfs.ChunkID) bool {
+// noteGrownStray ends the Grow of a stray, which has succeeded.
+func (c *Stream) noteGrownStray(id lcfs.ChunkID) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	h, has := c.strays[id]
-	if has {
+	if h, has := c.strays[id]; has {
 		h.shard, h.state = erasure.Whole, meta.HeldGood
 		c.strays[id] = h
-		delete(c.orders, id)
 	}
-	return has
+	delete(c.orders, id)
 }
 
 // rescueStrays looks after the server's strays until none is left or the stream ends.
@@ -73,6 +71,7 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 	present := c.all.markedServers()
 	k := c.all.chunk(id)
 	switch {
+	case c.Grows(id):
 	case k.State != state.ChunkClosed,
 		k.Margin(func(r *state.Replica) bool { return r.State == state.ReplicaGood && present[r.Server] }) >= 0:
 		c.all.mu.Lock()
@@ -85,7 +84,7 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 	case c.Copying() < maxRescues:
 		from, busy := c.all.gatherStrays(&k, *h.origin)
 		if !busy && from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0 {
-			c.Grow(from, state.Replica{Server: c.id, Epoch: h.epoch}, present)
+			c.grow(from, order{epoch: h.epoch, rescues: true}, present)
 		}
 	}
 	return true

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -15,7 +16,10 @@ import (
 func TestGolden(t *testing.T) {
 	chunk := Chunk{ID: 1, Header: [64]byte{2}, Session: lcfs.SessionID{3}, State: ChunkClosed, Length: 4, Synced: 5,
 		Root: rootOf(6),
-		MAC:  [16]byte{7}, Live: 8, Changed: 9, Replicas: []Replica{{"cs1", 10, ReplicaGood}}}
+		MAC:  [16]byte{7}, Live: 8, Changed: 9, Replicas: []Replica{{Server: "cs1", Epoch: 10, State: ReplicaGood}}}
+	code := Code{erasure.Code{Data: 3, Parity: 2}, [2]lcfs.Hash{{11}, {12}}}
+	coded := chunk
+	coded.Code, coded.Replicas = code, []Replica{{"cs1", 10, ReplicaGood, 0}, {"cs2", 13, ReplicaCopying, 5}}
 	server := Server{ID: "cs1", Role: lcfs.RoleChunkserver, State: ServerAlive, Addr: "a", Gossip: "b", Zone: "c",
 		RaftID: "d", Boot: 1, Capacity: 2}
 	var out strings.Builder
@@ -57,6 +61,11 @@ func TestGolden(t *testing.T) {
 		&HeldRange{Good: 1, Other: 2, Sum: 3},
 		&entry{Time: 1, Cmd: &FreeOrphans{Inos: []lcfs.Ino{2, 3}}},
 		&sys{Applied: 1, format: indexedSys, Indexed: 2, UsesTo: meta.ExtentKey{Ino: 3, Off: 4}, Transitions: 5},
+		&coded,
+		&entry{Time: 1, Cmd: &PlaceReplica{Chunk: 1, Server: "cs1", Shard: 2, Code: code, Proven: []Proof{{"cs2", 3}}}},
+		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
+		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
+		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
 	} {
 		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
 	}

@@ -139,6 +139,12 @@ func describeChunk(c Chunk) string {
 		c.Length, c.Synced, c.Root[0], c.Live)
 	for _, r := range c.Replicas {
 		fmt.Fprintf(&b, " %s:%s", r.Server, strings.ToUpper(r.State.String()))
+		if r.Shard != 0 {
+			fmt.Fprintf(&b, "#%d", r.Shard)
+		}
+	}
+	if c.Coded() {
+		fmt.Fprintf(&b, " code=%s", c.Code)
 	}
 	return b.String()
 }

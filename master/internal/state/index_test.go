@@ -3,8 +3,10 @@ package state
 import (
 	"fmt"
 	"maps"
+	"math/bits"
 	"testing"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -38,8 +40,9 @@ func (x *indexRows) add(key, val []byte) {
 	}
 }
 
-// live counts the replicas of a chunk that count as live.
-func (x *indexRows) live(c *Chunk, alive map[lcfs.ServerID]bool) (n int) {
+// live returns the fewest live servers whose loss makes a chunk unreadable.
+func (x *indexRows) live(c *Chunk, alive map[lcfs.ServerID]bool) int {
+	var held []erasure.Shard
 	for _, r := range c.Replicas {
 		is := alive[r.Server]
 		if u, ok := x.turns[r.Server]; ok {
@@ -47,11 +50,27 @@ func (x *indexRows) live(c *Chunk, alive map[lcfs.ServerID]bool) (n int) {
 				is = u.Is
 			}
 		}
-		if is && r.has() {
-			n++
+		if is && r.Has() {
+			held = append(held, r.Shard)
 		}
 	}
-	return n
+	return min(fatalLosses(c.Code.Data, held), lcfs.MaxReplicas)
+}
+
+// fatalLosses tries every set of losses, and returns the size of the smallest that leaves neither a
+// whole replica nor k different shards.
+func fatalLosses(k uint8, held []erasure.Shard) int {
+	fewest := len(held)
+	for lost := range uint(1) << len(held) {
+		var left uint // a bit for each shard
+		for i, s := range held {
+			left |= (^lost >> i & 1) << s
+		}
+		if left == 0 || left&1 == 0 && bits.OnesCount(left) < int(k) {
+			fewest = min(fewest, bits.OnesCount(lost))
+		}
+	}
+	return fewest
 }
 
 func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]bool) {
@@ -73,6 +92,9 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 		if c.uneven() {
 			flag(classKey(ClassUneven, c.ID))
 		}
+		if c.Coded() && c.State != ChunkDoomed {
+			flag(classKey(ClassCoded, c.ID))
+		}
 		if d := c.dead(); d != 0 {
 			flag(classKey(d, c.ID))
 		}
@@ -83,7 +105,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 			}
 			if r.State == ReplicaGood && c.State == ChunkClosed {
 				held[k].Good++
-				held[k].Sum += meta.ReplicaSum(c.ID, r.Epoch, c.Length, c.Root)
+				held[k].Sum += meta.ShardSum(meta.ReplicaSum(c.ID, r.Epoch, c.Length, c.Root), uint8(r.Shard))
 			} else {
 				held[k].Other++
 			}
