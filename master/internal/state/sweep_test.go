@@ -40,7 +40,7 @@ func chunksOn(t testing.TB, n int) (m *Machine, servers []lcfs.ServerID) {
 		h := seal.Header{Chunk: c.ID, Suite: 1}
 		h.Append(c.Header[:0])
 		for r := range 3 {
-			c.Replicas = append(c.Replicas, Replica{servers[(i+r*3)%len(servers)], lcfs.Epoch(i), ReplicaGood})
+			c.Replicas = append(c.Replicas, Replica{servers[(i+r*3)%len(servers)], lcfs.Epoch(i), ReplicaGood, 0})
 		}
 		m.tx.save(c)
 		at := meta.ExtentKey{Ino: 100, Off: int64(i) * lcfs.WindowSize}
