@@ -113,7 +113,8 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 	master.Reached()
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
+		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process,
+		Shards: true}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
 	hello.Position = &wire.LogPosition{}
@@ -364,7 +365,9 @@ func (s *Server) carryOut(ctx context.Context, o *wire.Order) (*wire.Report, err
 		s.store.Quarantine(lcfs.ChunkID(q.Chunk), lcfs.Epoch(q.Epoch))
 		return &wire.Report{Body: &wire.Report_Erased{Erased: &wire.Erased{Chunk: q.Chunk, Epoch: q.Epoch}}}, nil
 	case *wire.Order_Copy:
-		return finalized(b.Copy.Chunk, b.Copy.Epoch, b.Copy.Length, b.Copy.Root), s.copyChunk(ctx, b.Copy)
+		r := finalized(b.Copy.Chunk, b.Copy.Epoch, b.Copy.Length, b.Copy.Root)
+		r.GetFinalized().Grown = b.Copy.Grow
+		return r, s.copyChunk(ctx, b.Copy)
 	}
 	return &wire.Report{}, lcfs.Errorf("obey", lcfs.VersionMismatch, "an order that this lcfs does not know")
 }

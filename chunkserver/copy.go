@@ -8,6 +8,7 @@ import (
 
 	"lcfs/chunkserver/internal/store"
 	"lcfs/pkg/client"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/seal"
@@ -19,46 +20,39 @@ const (
 	accusePatience = 10 * time.Second
 )
 
-// copyChunk creates a replica of a closed chunk. It takes each leaf from the old local replica if
-// that leaf is intact, and otherwise from any source that has it intact. Kinds: Busy while another
-// copy of the chunk runs; Unavailable if no source answers for some leaf; Corrupt if no source has
-// some leaf intact; NoSpace; IO.
+// copyChunk creates a replica of a closed chunk, whole or a shard. It takes each leaf from the old
+// local replica if that leaf is intact, and otherwise from any sources that give it. Kinds: Busy
+// while another copy of the chunk runs; Unavailable if no source answers for some leaf; Corrupt if
+// no source has some leaf intact; Invalid; NoSpace; IO; those of store.Admits.
 func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
-	const op = "copy"
-	if len(o.Header) != lcfs.ChunkHeaderSize || len(o.Root) != 32 {
-		return lcfs.Errorf(op, lcfs.Invalid, "a header of %d and a root of %d bytes", len(o.Header), len(o.Root))
-	}
-	chunk, err := seal.ParseHeader(o.Header)
+	t, err := targetOf(o)
 	if err != nil {
 		return err
 	}
+	id := lcfs.ChunkID(o.Chunk)
 	if _, busy := s.copying.LoadOrStore(o.Chunk, true); busy {
 		// the leader repeats the order if the copy takes long
-		return &lcfs.Error{Op: op, Kind: lcfs.Busy, Chunk: lcfs.ChunkID(o.Chunk)}
+		return &lcfs.Error{Op: "copy", Kind: lcfs.Busy, Chunk: id}
 	}
 	defer s.copying.Delete(o.Chunk)
-	header, root := [lcfs.ChunkHeaderSize]byte(o.Header), lcfs.Hash(o.Root)
-	old, err := s.store.Get(lcfs.ChunkID(o.Chunk))
-	if err == nil && old.Epoch == lcfs.Epoch(o.Epoch) {
-		if state, length, have := old.Status(); state == store.Good && length == o.Length && have == root {
-			return nil // the report was lost
-		}
+	old, _ := s.store.Get(id)
+	if old != nil && fulfils(old, &t) {
+		return nil // the report was lost
 	}
-	if err != nil || old.Header != header {
+	if err := s.store.Admits(id, &t); err != nil {
+		return err
+	}
+	if old != nil && old.Header != t.Header && !old.IsShard() { // a shard may have lost its header
 		old = nil
 	}
 	var sources []client.Replica
 	for _, r := range o.Sources {
-		sources = append(sources, client.Replica{
-			Chunk: lcfs.ChunkID(o.Chunk), Salt: chunk.Salt.Tag(), Server: lcfs.ServerID(r.Server),
-			Capability: r.Capability,
-		})
+		sources = append(sources, sourceOf(o, r))
 	}
-	tree, leaves, err := s.findLeaves(ctx, old, sources, o.Length, root)
-	if err != nil {
+	if t.Tree, t.Leaves, err = s.findLeaves(ctx, old, sources, t.Length, t.Root); err != nil {
 		return err
 	}
-	c, err := s.store.BeginCopy(header, lcfs.Epoch(o.Epoch), tree, o.Length, root, leaves)
+	c, err := s.store.BeginCopy(t)
 	if err != nil {
 		return err
 	}
@@ -66,7 +60,12 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	if old != nil {
 		reused = c.Reuse(old)
 	}
-	bad, err := s.fetch(ctx, c, sources, int(o.Length))
+	var bad []client.Replica
+	if o.Code == nil {
+		bad, err = s.fetch(ctx, c, sources, int(o.Length))
+	} else {
+		bad, err = s.fetchCoded(ctx, c, o, old)
+	}
 	if err != nil {
 		c.Abort()
 	} else {
@@ -77,17 +76,68 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 		_, _, _, _ = s.peers.ReplicaLeaves(ctx, from, wire.LeavesAnew)
 		cancel()
 	}
-	s.log.Info("chunk copied", "chunk", lcfs.ChunkID(o.Chunk), "leaves", len(leaves), "reused", reused, "err", err)
+	s.log.Info("chunk copied", "chunk", id, "shard", t.Part.Code.Name(t.Part.Shard), "leaves", len(t.Leaves),
+		"reused", reused, "err", err)
 	return err
 }
 
+// targetOf checks an order, and returns the replica that it asks for, without the leaves.
+func targetOf(o *wire.Copy) (t store.Target, err error) {
+	const op = "copy"
+	if len(o.Header) != lcfs.ChunkHeaderSize || len(o.Root) != 32 {
+		return t, lcfs.Errorf(op, lcfs.Invalid, "a header of %d and a root of %d bytes", len(o.Header), len(o.Root))
+	}
+	if _, err := seal.ParseHeader(o.Header); err != nil {
+		return t, err
+	}
+	t = store.Target{Header: [lcfs.ChunkHeaderSize]byte(o.Header), Epoch: lcfs.Epoch(o.Epoch), Length: o.Length,
+		Root: lcfs.Hash(o.Root), Grow: o.Grow}
+	code := o.Code.Erasure(o.Length)
+	if o.Code != nil && !code.Valid() || o.Shard > uint32(code.Shards()) {
+		return t, lcfs.Errorf(op, lcfs.Invalid, "a chunk of %d bytes has no shard %d of %d+%d", o.Length, o.Shard,
+			o.Code.GetData(), o.Code.GetParity())
+	}
+	if o.Grow || o.Shard == uint32(erasure.Whole) {
+		return t, nil
+	}
+	roots := o.Code.Roots
+	if len(roots) != int(code.Parity) || slices.ContainsFunc(roots, func(b []byte) bool { return len(b) != 32 }) {
+		return t, lcfs.Errorf(op, lcfs.Invalid, "the order lacks the parity roots of %s", code)
+	}
+	t.Part.Form = erasure.Form{Code: code, Shard: erasure.Shard(o.Shard)}
+	for i, root := range roots {
+		t.Part.Roots[i] = lcfs.Hash(root)
+	}
+	return t, nil
+}
+
+// fulfils reports whether r is the replica that an order asks for. A shard that has grown since
+// still is.
+func fulfils(r *store.Replica, t *store.Target) bool {
+	state, length, root := r.Status()
+	return r.Epoch == t.Epoch && state == store.Good && length == t.Length && root == t.Root &&
+		(!r.IsShard() || r.Part() == t.Part)
+}
+
+// sourceOf names a source of an order that targetOf has accepted.
+func sourceOf(o *wire.Copy, r *wire.Replica) client.Replica {
+	h, _ := seal.ParseHeader(o.Header)
+	return client.Replica{Chunk: lcfs.ChunkID(o.Chunk), Salt: h.Salt.Tag(), Server: lcfs.ServerID(r.Server),
+		Capability: r.Capability}
+}
+
 // findLeaves finds leaf hashes that match the root. It tries the stored hashes here and at the
-// sources, then hashes computed from each disk, and last a combination of several disks' hashes.
+// sources, then hashes computed from each disk, a combination of several disks' hashes, and last
+// the hashes of a longer chunk.
 func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []client.Replica, length uint32,
 	root lcfs.Hash) (merkle.Algo, []lcfs.Hash, error) {
-	var tree merkle.Algo
+	var tree, longerTree merkle.Algo
 	var wrong [][]lcfs.Hash
+	var longer []lcfs.Hash
 	found := func(t merkle.Algo, n uint32, leaves []lcfs.Hash, err error) bool {
+		if err == nil && n > length && len(leaves) > len(longer) {
+			longer, longerTree = leaves, t
+		}
 		if err != nil || n != length {
 			return false
 		}
@@ -121,7 +171,33 @@ func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []c
 	if leaves := combine(tree, wrong, root); leaves != nil {
 		return tree, leaves, nil
 	}
+	if leaves := s.shorten(ctx, old, sources, longerTree, longer, length, root); leaves != nil {
+		return longerTree, leaves, nil
+	}
 	return 0, nil, err
+}
+
+// shorten derives the leaves over length bytes from those of a longer chunk, or returns nil. After
+// the masters are restored from a backup, a chunk may be shorter than the one of which the servers
+// hold shards.
+func (s *Server) shorten(ctx context.Context, old *store.Replica, sources []client.Replica, tree merkle.Algo,
+	longer []lcfs.Hash, length uint32, root lcfs.Hash) []lcfs.Hash {
+	if len(longer) == 0 || length == 0 {
+		return nil
+	}
+	leaves := longer[:merkle.LeafCount(int64(length))]
+	off := uint32(len(leaves)-1) * lcfs.LeafSize
+	last := make([]byte, length-off)
+	matches := func(err error) bool {
+		leaves[len(leaves)-1] = merkle.LeafHash(tree, last)
+		return err == nil && merkle.RootOf(tree, leaves) == root
+	}
+	if old != nil && matches(old.ReadAt(last, off)) || slices.ContainsFunc(sources, func(from client.Replica) bool {
+		return matches(s.peers.ReadReplica(ctx, from, off, last))
+	}) {
+		return leaves
+	}
+	return nil
 }
 
 const maxCombined = 1 << 12 // combinations tried
@@ -182,7 +258,8 @@ func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Repl
 				err := s.peers.ReadReplica(ctx, from, uint32(i)*lcfs.LeafSize, part)
 				if err != nil {
 					failures = append(failures, err)
-					if kind := lcfs.KindOf(err); kind == lcfs.IO || kind == lcfs.RangeInvalid || kind == lcfs.NotFound {
+					switch lcfs.KindOf(err) {
+					case lcfs.IO, lcfs.RangeInvalid, lcfs.NotFound, lcfs.Corrupt: // Corrupt: a shard without them
 						continue
 					}
 					break // the source does not answer

@@ -9,6 +9,10 @@
 // appends continue meanwhile. When the leader reports that a session has ended, the server closes
 // the session's connections and refuses new ones.
 //
+// A replica is whole or a shard. One order, Copy, makes either from any sources (copy.go,
+// shards.go); the server's own earlier replica is the first source. Reads name offsets in the
+// chunk, whatever the replica is; only parity has a request of its own.
+//
 // The control stream (control.go) has one goroutine that receives, one that sends, and a few that
 // carry out orders. Another goroutine scrubs the replicas (scrub.go). Run ends all goroutines, and
 // closes the store last. At each heartbeat of the leader, the server probes the ports of a few

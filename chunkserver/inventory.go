@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
 )
@@ -38,7 +39,7 @@ func (c *controlStream) heldRanges(ctx context.Context) {
 		h := ranges[meta.RangeOf(r.ID)]
 		h.replicas++
 		if state, length, root := r.Status(); state == store.Good {
-			h.sum += meta.ReplicaSum(r.ID, r.Epoch, length, root)
+			h.sum += meta.ShardSum(meta.ReplicaSum(r.ID, r.Epoch, length, root), uint8(r.Part().Shard))
 		}
 		ranges[meta.RangeOf(r.ID)] = h
 	}
@@ -86,6 +87,12 @@ func heldOf(r *store.Replica) *wire.Held {
 	held := &wire.Held{Chunk: uint64(r.ID), Salt: salt[:], Epoch: uint64(r.Epoch), Length: length, State: uint32(state)}
 	if state == store.Good {
 		held.Root = root[:]
+	}
+	if p := r.Part(); p.Shard != erasure.Whole {
+		held.Shard, held.Code = uint32(p.Shard), &wire.Code{Data: uint32(p.Code.Data), Parity: uint32(p.Code.Parity)}
+		for i := range p.Code.Parity {
+			held.Code.Roots = append(held.Code.Roots, p.Roots[i][:])
+		}
 	}
 	return held
 }

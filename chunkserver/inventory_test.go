@@ -26,7 +26,8 @@ func put(t *testing.T, s *store.Store, id lcfs.ChunkID, epoch lcfs.Epoch, finali
 		check(t, err)
 		return root
 	}
-	c, err := s.BeginCopy(header, epoch, merkle.BLAKE3, lcfs.ChunkHeaderSize, root, leaves)
+	c, err := s.BeginCopy(store.Target{Header: header, Epoch: epoch, Tree: merkle.BLAKE3, Length: lcfs.ChunkHeaderSize,
+		Root: root, Leaves: leaves})
 	check(t, err)
 	check(t, c.Write(0, header[:]))
 	check(t, c.Finish())

@@ -1,11 +1,12 @@
 package chunkserver
 
 import (
+	"slices"
 	"time"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
@@ -16,7 +17,7 @@ const sendFileFrom = 32 << 10
 // proofLife is how long a successful scrub counts as proof that a replica is intact.
 const proofLife = 24 * time.Hour
 
-// serveRead answers OpRead, OpLeaves and OpFile. An error ends the connection.
+// serveRead answers all requests that need no chain. An error ends the connection.
 func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 	if f.Length > maxCapability {
 		return lcfs.Errorf("serve", lcfs.Invalid, "a capability of %d bytes", f.Length)
@@ -38,7 +39,22 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 		return s.serveLeaves(c, f, r)
 	case wire.OpFile:
 		return s.serveFile(c, f, r)
+	case wire.OpParityRoots:
+		roots, err := r.ParityRoots(f.Form.Code)
+		return s.reply(c, f, err, appendHashes(nil, roots))
+	case wire.OpReadParity:
+		err = r.CheckParity(f.Form)
+	default:
+		f.Offset, err = r.Locate(f.Offset, f.Count)
 	}
+	if err != nil {
+		return s.reply(c, f, err, nil)
+	}
+	return s.serveBytes(c, f, r)
+}
+
+// serveBytes sends f.Count bytes from f.Offset of the replica's file.
+func (s *Server) serveBytes(c *wire.DataConn, f wire.Frame, r *store.Replica) error {
 	s.counts.read.Add(int64(f.Count))
 	defer s.took.since(time.Now(), "read", r)
 	defer store.Reading(r)()
@@ -51,7 +67,7 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 	}
 	b := s.buffers.Get(int(f.Count))
 	defer s.buffers.Put(b)
-	if err := r.ReadAt(b, f.Offset); err != nil {
+	if err := r.ReadFile(b, f.Offset); err != nil {
 		return s.reply(c, f, err, nil)
 	}
 	f.Op = wire.OpData
@@ -104,10 +120,17 @@ func (s *Server) serveLeaves(c *wire.DataConn, f wire.Frame, r *store.Replica) e
 	if err != nil {
 		return s.reply(c, f, err, nil)
 	}
-	b := append(make([]byte, 0, 1+32*merkle.LeafCount(int64(length))), byte(tree))
-	for i := range leaves {
-		b = append(b, leaves[i][:]...)
+	f.Offset, f.Form = length, erasure.Form{}
+	if c.Ticket.Role == lcfs.RoleChunkserver { // a mount that knows no shards refuses a Form
+		f.Form = r.Part().Form
 	}
-	f.Offset = length
-	return s.reply(c, f, nil, b)
+	return s.reply(c, f, nil, appendHashes([]byte{byte(tree)}, leaves))
+}
+
+func appendHashes(b []byte, hashes []lcfs.Hash) []byte {
+	b = slices.Grow(b, 32*len(hashes))
+	for i := range hashes {
+		b = append(b, hashes[i][:]...)
+	}
+	return b
 }

@@ -42,10 +42,10 @@ func (s *Server) scrubRound(ctx context.Context) {
 	var fresh int64 // bytes that were never read back
 	now := time.Now()
 	for _, r := range s.store.All() {
-		if state, length, _ := r.Status(); state != store.Good {
+		if state, _, _ := r.Status(); state != store.Good {
 			continue
 		} else if at := r.Checked(); at.IsZero() && s.cfg.ReadBack > 0 {
-			fresh += int64(length)
+			fresh += int64(r.Size())
 		} else if s.cfg.ScrubPeriod <= 0 || now.Sub(at) < s.cfg.ScrubPeriod {
 			continue
 		}

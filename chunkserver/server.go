@@ -256,7 +256,7 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 			switch f.Op {
 			case wire.OpOpen:
 				err = s.serveChain(c, f)
-			case wire.OpRead, wire.OpLeaves, wire.OpFile:
+			case wire.OpRead, wire.OpReadParity, wire.OpLeaves, wire.OpParityRoots, wire.OpFile:
 				err = s.serveRead(c, f)
 			default:
 				err = lcfs.Errorf("serve", lcfs.Invalid, "operation %d without a chain", f.Op)

@@ -26,7 +26,7 @@ type point struct {
 	provoke func(r *rig, c *cluster.Cluster, up func() error)
 }
 
-// points are all that there are, but for lonePoints and takeoverPoints.
+// points are all that there are, but for lonePoints, takeoverPoints and shardPoints.
 var points = []point{
 	{"consensus.vote", 2, killLeader}, {"consensus.propose", 50, nil}, {"consensus.apply", 50, nil},
 	{"consensus.log.write", 50, nil}, {"consensus.log.sync", 50, nil}, {"consensus.log.extend", 0, nil},
@@ -51,6 +51,10 @@ var lonePoints = []string{"consensus.lone.begin", "consensus.lone.catchup", "con
 // takeoverPoints are for the tests of mounts that outlive their worker; see test/handover.
 var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.built", "journal.recorded",
 	"takeover.probe", "takeover.start"}
+
+// shardPoints are passed when a replica changes its form; the tests of chunkserver/internal/store
+// cut the power there.
+var shardPoints = []string{"store.version", "store.place", "store.replace"}
 
 // few is how many points a test tries: all for a long one.
 func few() int {
@@ -84,7 +88,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

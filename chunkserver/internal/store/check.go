@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"os"
+	"slices"
 	"time"
 	"unsafe"
 
@@ -86,27 +87,27 @@ func (s *Store) Distrust() {
 func (r *Replica) resetChecked() {
 	r.checked.Store(0)
 	// if this fails, a restart delays the scrub
-	_ = os.Chtimes(r.disk.leavesFile(r.ID), never, never)
+	_ = os.Chtimes(r.leavesFile(), never, never)
 }
 
 // Proven reports whether the replica was found intact within the time life, and its file still has
 // the right size.
 func (r *Replica) Proven(life time.Duration) bool {
-	st, err := os.Stat(r.disk.chunkFile(r.ID))
-	return err == nil && st.Size() == int64(r.length.Load()) && time.Since(r.Checked()) < life && !r.isDamaged()
+	st, err := os.Stat(r.dataFile())
+	return err == nil && st.Size() == int64(r.Size()) && time.Since(r.Checked()) < life && !r.isDamaged()
 }
 
 // Check reads a finalized replica from its disk and compares it with its root. If they differ, the
-// replica is Damaged from then on. If only the stored leaves differ, Check rewrites them. Check
-// calls pause with the number of bytes after each read. Kinds: Corrupt, IO, NotFound; Unavailable
-// if this machine lacked the resources to try. Check also returns nil for a replica that is not
-// finalized, is known to be damaged, or was erased meanwhile.
+// replica is Damaged from then on. If only the stored leaves differ, Check rewrites those of a
+// whole replica; a shard is Damaged. Check calls pause with the number of bytes after each read.
+// Kinds: Corrupt, IO, NotFound; Unavailable if this machine lacked the resources to try. Check also
+// returns nil for a replica that is not finalized, is known to be damaged, or was erased meanwhile.
 func (r *Replica) Check(pause func(n int)) error {
 	state, length, root := r.Status()
 	if state != Good || r.isDamaged() {
 		return nil
 	}
-	leaves, err := r.leavesOnDisk(length, pause)
+	leaves, err := r.chunkLeaves(length, pause)
 	if err == nil && merkle.RootOf(r.tree, leaves) != root {
 		err = r.err("check", lcfs.Corrupt, errRoot)
 	}
@@ -126,9 +127,11 @@ func (r *Replica) Check(pause func(n int)) error {
 	return r.noteChecked(length, root, leaves)
 }
 
-// noteChecked records that the replica is intact, and rewrites its .leaves file if that is damaged.
+// noteChecked records that the replica is intact, and rewrites a damaged .leaves file.
 func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
-	if _, _, _, err := r.NotedLeaves(); err != nil {
+	if _, _, _, err := r.NotedLeaves(); err != nil && r.IsShard() {
+		return err
+	} else if err != nil {
 		r.mu.Lock() // keeps a newer replica from taking over the file
 		defer r.mu.Unlock()
 		if r.state != Good {
@@ -142,7 +145,7 @@ func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 	now := time.Now()
 	r.checked.Store(now.Unix())
 	// if this fails, the replica is checked again after a restart
-	_ = os.Chtimes(r.disk.leavesFile(r.ID), time.Time{}, now)
+	_ = os.Chtimes(r.leavesFile(), time.Time{}, now)
 	return nil
 }
 
@@ -169,16 +172,16 @@ func (d *disk) giveWay() {
 	}
 }
 
-// ReadBack computes the leaves from the bytes on the disk; each disk reads one replica at a time.
+// ReadBack returns the chunkLeaves of a replica; each disk reads one replica at a time.
 // If the leaves of a finalized replica do not match its root, ReadBack queues a check. Kinds
 // Corrupt, IO, NotFound.
 func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	state, length, root := r.Status()
-	if state != Good {
+	if state != Good && !r.IsShard() {
 		return r.Leaves()
 	}
 	r.disk.readingBack.Lock()
-	leaves, err := r.leavesOnDisk(length, nil)
+	leaves, err := r.chunkLeaves(length, nil)
 	r.disk.readingBack.Unlock()
 	if err != nil || merkle.RootOf(r.tree, leaves) != root {
 		r.CheckSoon()
@@ -188,40 +191,89 @@ func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	return r.tree, length, leaves, err
 }
 
-// leavesOnDisk hashes the bytes on the disk, bypassing the page cache.
-func (r *Replica) leavesOnDisk(length uint32, pause func(int)) ([]lcfs.Hash, error) {
-	const op = "check"
-	path := r.disk.chunkFile(r.ID)
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_DIRECT, 0)
-	if errors.Is(err, unix.EINVAL) { // the filesystem does not support direct reads
-		if f, err = os.Open(path); err == nil {
-			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-		}
+// chunkLeaves returns the leaves of the whole chunk. It hashes those that the replica holds from
+// the disk; a shard takes the others from its .shardleaves file. Kind Corrupt if a parity shard
+// does not have its root.
+func (r *Replica) chunkLeaves(length uint32, pause func(int)) ([]lcfs.Hash, error) {
+	if !r.IsShard() {
+		return r.leavesOnDisk(length, pause)
 	}
+	h, leaves, err := r.readLeaves()
 	if err != nil {
-		return nil, r.err(op, lcfs.KindOf(err), err)
+		return nil, err
+	}
+	off, size := h.Part.Code.Range(h.Length, h.Part.Shard)
+	own, err := r.leavesOnDisk(size, pause)
+	switch {
+	case err != nil:
+		return nil, err
+	case !h.Part.isParity():
+		copy(leaves[off/lcfs.LeafSize:], own)
+	case merkle.RootOf(r.tree, own) != h.Part.parityRoot():
+		return nil, r.err("check", lcfs.Corrupt, errRoot)
+	}
+	return leaves[:merkle.LeafCount(int64(h.Length))], nil
+}
+
+// leavesOnDisk hashes the first bytes of the replica's file, bypassing the page cache.
+func (r *Replica) leavesOnDisk(length uint32, pause func(int)) ([]lcfs.Hash, error) {
+	f, err := r.openDirect()
+	if err != nil {
+		return nil, err
 	}
 	defer f.Close()
 	leaves := make([]lcfs.Hash, 0, merkle.LeafCount(int64(length)))
 	buf := alignedBuffer(min(scanBuffer, (int(length)+pageSize-1)&^(pageSize-1)))
 	for off := 0; off < int(length); off += len(buf) {
-		r.disk.giveWay()
-		want := min(len(buf), int(length)-off)
-		n, err := f.ReadAt(buf, int64(off))
-		if n < want {
-			if err = errors.Join(errShort, err); isTransient(err) {
-				return nil, r.err(op, lcfs.Unavailable, err)
-			}
-			return nil, r.err(op, lcfs.Corrupt, err)
+		p, err := r.readDirect(f, buf, off, int(length))
+		if err != nil {
+			return nil, err
 		}
-		for p := buf[:want]; len(p) > 0; p = p[min(lcfs.LeafSize, len(p)):] {
-			leaves = append(leaves, merkle.LeafHash(r.tree, p[:min(lcfs.LeafSize, len(p))]))
-		}
+		leaves = appendHashes(leaves, r.tree, p)
 		if pause != nil {
-			pause(want)
+			pause(len(p))
 		}
 	}
 	return leaves, nil
+}
+
+// appendHashes appends the hash of each leaf in p.
+func appendHashes(leaves []lcfs.Hash, tree merkle.Algo, p []byte) []lcfs.Hash {
+	for leaf := range slices.Chunk(p, lcfs.LeafSize) {
+		leaves = append(leaves, merkle.LeafHash(tree, leaf))
+	}
+	return leaves
+}
+
+// openDirect opens the replica's file for reads that bypass the page cache.
+func (r *Replica) openDirect() (*os.File, error) {
+	f, err := os.OpenFile(r.dataFile(), os.O_RDONLY|unix.O_DIRECT, 0)
+	if errors.Is(err, unix.EINVAL) { // the filesystem does not support direct reads
+		if f, err = os.Open(r.dataFile()); err == nil {
+			_ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+		}
+	}
+	if err != nil {
+		return nil, r.err("check", lcfs.KindOf(err), err)
+	}
+	return f, nil
+}
+
+// readDirect gives way to programs, and then reads from off into an alignedBuffer. It returns the
+// bytes that lie before end.
+func (r *Replica) readDirect(f *os.File, buf []byte, off, end int) ([]byte, error) {
+	if off >= end {
+		return nil, nil
+	}
+	r.disk.giveWay()
+	want := min(len(buf), end-off)
+	if n, err := f.ReadAt(buf, int64(off)); n < want {
+		if err = errors.Join(errShort, err); isTransient(err) {
+			return nil, r.err("check", lcfs.Unavailable, err)
+		}
+		return nil, r.err("check", lcfs.Corrupt, err)
+	}
+	return buf[:want], nil
 }
 
 var errShort = errors.New("not all bytes can be read")

@@ -111,7 +111,8 @@ func TestFailedDisk(t *testing.T) {
 	check(t, err)
 	_, _, leaves, err := old.NotedLeaves()
 	check(t, err)
-	copied, err := h.BeginCopy(old.Header, 6, old.tree, f.Length, f.Root, leaves)
+	copied, err := h.BeginCopy(Target{Header: old.Header, Epoch: 6, Tree: old.tree, Length: f.Length,
+		Root: f.Root, Leaves: leaves})
 	check(t, err)
 	if n := copied.Reuse(old); n != len(leaves) {
 		t.Errorf("%d of %d leaves", n, len(leaves))

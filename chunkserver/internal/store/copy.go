@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -14,57 +15,110 @@ import (
 )
 
 // Copy is a replica that is being built leaf by leaf, from other servers and from an earlier local
-// replica. It is invisible until Finish. Not safe for concurrent use.
+// replica. It is invisible until Finish. Leaves are numbered from the start of the new file. Not
+// safe for concurrent use.
 type Copy struct {
+	Target
 	replica *Replica
 	file    *os.File
-	leaves  []lcfs.Hash
-	written []bool // by leaf
-	length  uint32
-	root    lcfs.Hash
+	leaves  []lcfs.Hash // of the new file
+	written []bool      // by leaf
+	// unverified is set while the leaves of a parity shard are not known: see Verify.
+	unverified bool
 }
 
+// Target describes the replica that a copy makes.
+type Target struct {
+	Header [lcfs.ChunkHeaderSize]byte
+	Epoch  lcfs.Epoch
+	Tree   merkle.Algo
+	Length uint32 // of the chunk, like Root and Leaves
+	Root   lcfs.Hash
+	Leaves []lcfs.Hash
+	Part   Part
+	Grow   bool // the whole replica replaces the shard of the same epoch
+}
+
+var (
+	errNewer   = errors.New("a replica of this or a later epoch is here")
+	errNoShard = errors.New("the shard that is to grow is not here")
+)
+
 // BeginCopy starts a copy of a closed chunk. No other copy of that chunk may be in progress, and
-// Finish or Abort must follow. Kinds: Corrupt if the leaves do not match root and length; NoSpace;
-// IO; Exist if a replica with this salt and epoch is already here.
-func (s *Store) BeginCopy(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree merkle.Algo, length uint32,
-	root lcfs.Hash, leaves []lcfs.Hash) (*Copy, error) {
+// Finish or Abort must follow. Kinds: Corrupt if the leaves do not match root and length; Invalid
+// if the chunk cannot have the shard; NoSpace; IO; those of Admits.
+func (s *Store) BeginCopy(t Target) (*Copy, error) {
 	const op = "copy"
-	h, err := seal.ParseHeader(header[:])
+	h, err := seal.ParseHeader(t.Header[:])
 	if err != nil {
 		return nil, err
 	}
-	if length > lcfs.MaxChunkSize || int64(len(leaves)) != merkle.LeafCount(int64(length)) ||
-		merkle.RootOf(tree, leaves) != root {
+	if t.Length > lcfs.MaxChunkSize || int64(len(t.Leaves)) != merkle.LeafCount(int64(t.Length)) ||
+		merkle.RootOf(t.Tree, t.Leaves) != t.Root {
 		return nil, &lcfs.Error{Op: op, Kind: lcfs.Corrupt, Chunk: h.Chunk, Err: errRoot}
 	}
-	if s.find(h.Chunk, h.Salt, epoch) != nil {
-		return nil, &lcfs.Error{Op: op, Kind: lcfs.Exist, Chunk: h.Chunk}
+	if t.Part != (Part{}) && (t.Grow || !t.Part.isShardOf(t.Length)) {
+		return nil, &lcfs.Error{Op: op, Kind: lcfs.Invalid, Chunk: h.Chunk}
+	}
+	if err := s.Admits(h.Chunk, &t); err != nil {
+		return nil, err
 	}
 	d, err := s.emptiest()
 	if err != nil {
 		return nil, err
 	}
-	r := &Replica{ID: h.Chunk, Header: header, Epoch: epoch, store: s, disk: d, tree: tree, state: Good, root: root}
+	r := &Replica{ID: h.Chunk, Header: t.Header, Epoch: t.Epoch, store: s, disk: d, tree: t.Tree, state: Good,
+		root: t.Root, part: t.Part.stored()}
+	r.length.Store(t.Length)
 	f, err := os.OpenFile(r.temporary(), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, r.failedWrite(op, err)
 	}
-	c := &Copy{replica: r, file: f, leaves: leaves, written: make([]bool, len(leaves)), length: length, root: root}
-	if err := r.reserve(f, int64(length)); err != nil {
+	off, size := t.Part.Code.Range(t.Length, t.Part.Shard)
+	n := merkle.LeafCount(int64(size))
+	c := &Copy{Target: t, replica: r, file: f, leaves: t.Leaves[off/lcfs.LeafSize:][:n], written: make([]bool, n)}
+	if t.Part.isParity() {
+		c.leaves, c.unverified = make([]lcfs.Hash, n), true
+	}
+	if err := r.reserve(f, int64(size)); err != nil {
 		c.Abort()
 		return nil, r.failedWrite(op, err)
 	}
 	return c, nil
 }
 
-func (r *Replica) temporary() string { return r.disk.path("tmp", r.ID.String()+chunkExt) }
+// Admits checks whether a copy may replace the chunk's present replica, if any. It ignores the
+// leaves of t. Kinds: Exist if a replica of this or a later epoch is here; NotFound if the shard
+// that is to grow is not here, or if the new shard has been erased already.
+func (s *Store) Admits(id lcfs.ChunkID, t *Target) error {
+	old, _ := s.Get(id)
+	s.mu.RLock()
+	late := t.Epoch <= s.erased[id].epoch
+	s.mu.RUnlock()
+	same := old != nil && old.Epoch == t.Epoch && old.Header == t.Header
+	switch {
+	case t.Grow && (!same || !old.IsShard()):
+		return &lcfs.Error{Op: "copy", Kind: lcfs.NotFound, Chunk: id, Err: errNoShard}
+	case late && (t.Grow || t.Part.isShard()):
+		return &lcfs.Error{Op: "copy", Kind: lcfs.NotFound, Chunk: id, Err: errErased}
+	case same && !t.Grow || old != nil && old.Epoch > t.Epoch:
+		return &lcfs.Error{Op: "copy", Kind: lcfs.Exist, Chunk: id, Err: errNewer}
+	}
+	return nil
+}
+
+func (r *Replica) temporary() string { return r.disk.path("tmp", r.ID.String()+r.ext().data) }
 
 // Write writes leaf i. Kind Corrupt means that the bytes are wrong: try another source. After IO or
-// NoSpace, give up.
+// NoSpace, give up. Wrong parity may show only in Verify.
 func (c *Copy) Write(i int, p []byte) error {
 	const op = "copy"
-	if i < 0 || i >= len(c.leaves) || merkle.LeafHash(c.replica.tree, p) != c.leaves[i] {
+	switch {
+	case i < 0 || i >= len(c.leaves):
+		return c.replica.err(op, lcfs.Corrupt, errOther)
+	case c.unverified:
+		c.leaves[i] = merkle.LeafHash(c.replica.tree, p)
+	case merkle.LeafHash(c.replica.tree, p) != c.leaves[i]:
 		return c.replica.err(op, lcfs.Corrupt, errOther)
 	}
 	if _, err := c.file.WriteAt(p, int64(i)*lcfs.LeafSize); err != nil {
@@ -74,15 +128,44 @@ func (c *Copy) Write(i int, p []byte) error {
 	return nil
 }
 
+// Verify reports whether all leaves are written and right. A parity shard has only a root to
+// compare with. If that differs, Verify does not know which leaves are wrong, so all leaves are
+// missing again.
+func (c *Copy) Verify() bool {
+	complete := !slices.Contains(c.written, false)
+	if c.unverified {
+		if c.unverified = !complete || merkle.RootOf(c.Tree, c.leaves) != c.Part.parityRoot(); c.unverified {
+			clear(c.written)
+		}
+	}
+	return complete && !c.unverified
+}
+
 // Reuse copies the intact leaves of an earlier local replica of the chunk, and returns their
-// number.
+// number. It tries the file of a shard as the new shard whatever its number is, because the number
+// may be lost, or left over from the shard before.
 func (c *Copy) Reuse(old *Replica) (n int) {
+	off, size := c.Part.Code.Range(c.Length, c.Part.Shard)
+	read := old.ReadAt
+	if old.IsShard() && c.Part.isShard() {
+		off, read = 0, old.ReadFile
+	} else if c.Part.isParity() {
+		return 0
+	}
+	if c.unverified && old.Part() == c.Part {
+		if h, leaves, err := old.readLeaves(); err == nil && h.Length == c.Length && h.Tree == c.Tree {
+			c.leaves, c.unverified = leaves[len(c.Leaves):], false
+		}
+	}
 	b := make([]byte, lcfs.LeafSize)
 	for i := range c.leaves {
-		b = b[:min(lcfs.LeafSize, int(c.length)-i*lcfs.LeafSize)]
-		if old.ReadAt(b, uint32(i)*lcfs.LeafSize) == nil && c.Write(i, b) == nil {
+		b = b[:min(lcfs.LeafSize, int(size)-i*lcfs.LeafSize)]
+		if read(b, off+uint32(i)*lcfs.LeafSize) == nil && c.Write(i, b) == nil {
 			n++
 		}
+	}
+	if c.unverified && !c.Verify() {
+		return 0
 	}
 	return n
 }
@@ -100,76 +183,136 @@ func (c *Copy) Missing(i, limit int) (first, n int) {
 }
 
 // Finish syncs the copy and makes it replace an earlier replica of the chunk. The earlier replica
-// stays until then, because it may hold the only intact copy of some leaf. All leaves must have
-// been written.
-func (c *Copy) Finish() error {
+// stays until then, because it may hold the only intact copy of some leaf. Kinds: RangeInvalid if
+// leaves are missing; Corrupt if parity does not have its root; IO, NoSpace; those of Admits.
+func (c *Copy) Finish() (err error) {
 	const op = "copy"
 	r := c.replica
+	defer func() {
+		if err != nil {
+			c.Abort()
+		}
+	}()
 	if slices.Contains(c.written, false) {
-		c.Abort()
 		return r.err(op, lcfs.RangeInvalid, errGap)
+	}
+	if !c.Verify() {
+		return r.err(op, lcfs.Corrupt, errRoot)
 	}
 	if err := c.file.Sync(); err != nil {
 		r.store.fail(r.disk, err)
-		c.Abort()
 		return r.err(op, lcfs.IO, err)
 	}
 	old, _ := r.store.Get(r.ID)
-	if err := r.keepTail(old, c.length); err != nil {
-		c.Abort()
+	if old != nil {
+		old.mu.Lock() // keeps other goroutines from changing or erasing its files
+		defer old.mu.Unlock()
+		if !old.inUse() {
+			old = nil
+		}
+	}
+	if err := r.store.Admits(r.ID, &c.Target); err != nil {
+		return err
+	}
+	if err := r.keepTail(old, c.Length); err != nil {
 		return r.failedWrite(op, err)
 	}
 	if err := c.place(old); err != nil {
-		c.Abort()
 		return r.failedWrite(op, err)
 	}
-	if old != nil && old.disk != r.disk {
-		if err := r.store.discard(old); err != nil { // after a restart, the newer replica wins
-			r.store.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk.dir, "err", err)
-			old.mu.Lock()
-			r.store.drop(old)
-			old.mu.Unlock()
-		}
-	}
-	r.length.Store(c.length)
 	r.file.Store(c.file)
+	r.mu.Lock() // an erasure waits until the earlier replica is gone, too
+	defer r.mu.Unlock()
 	r.store.mu.Lock()
-	r.store.replicas[r.ID] = r
+	r.store.replicas[r.ID] = r // in one step: no inventory may miss a shard that grows
 	r.store.mu.Unlock()
 	r.store.keepOpen(r)
 	r.disk.writing.reset()
+	if old != nil {
+		r.retire(old)
+	}
 	return nil
 }
 
-// place moves the copy's files to their final names, and then drops an earlier replica that they
-// replace.
-func (c *Copy) place(old *Replica) error {
+// place moves the copy's files to their final names, durably.
+func (c *Copy) place(old *Replica) (err error) {
 	r := c.replica
-	replaces := old != nil && old.disk == r.disk
-	if replaces {
-		old.mu.Lock() // keeps other goroutines from changing its files
-		defer old.mu.Unlock()
-	}
 	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk.makeChunkDir(r.ID)); err != nil {
 		return err
 	}
-	if err := os.Rename(r.temporary(), r.disk.chunkFile(r.ID)); err != nil {
+	if r.IsShard() {
+		if err := r.store.allowShards(r.disk); err != nil {
+			return err
+		}
+	}
+	_, err = os.Lstat(r.dataFile())
+	if errors.Is(err, os.ErrNotExist) && (r.IsShard() || old != nil && old.IsShard()) {
+		return c.placeBeside()
+	}
+	// The leaves come last, or a crash would leave the new epoch on the old bytes.
+	if old != nil && old.dataFile() == r.dataFile() && old.Part() != r.Part() {
+		old.resetChecked() // its leaves will not match the file
+		defer func() {
+			if err != nil {
+				old.CheckSoon()
+			}
+		}()
+	}
+	if err := os.Rename(r.temporary(), r.dataFile()); err != nil {
 		return err
 	}
-	if err := r.writeLeaves(c.length, c.root, c.leaves); err != nil { // syncs the directory
-		return err
+	return c.writeLeaves() // syncs the directory
+}
+
+// placeBeside is place for names that are free. The leaves come first: a crash then leaves no bytes
+// of which a start cannot tell whether they are garbage.
+func (c *Copy) placeBeside() error {
+	r := c.replica
+	err := c.writeLeaves()
+	if err == nil {
+		err = r.store.cfg.Fault.At("store.place")
 	}
-	if replaces {
-		r.store.drop(old)
+	if err == nil {
+		err = os.Rename(r.temporary(), r.dataFile())
 	}
-	return nil
+	if err == nil {
+		err = osdisk.SyncDir(r.disk.chunkDir(r.ID))
+	}
+	if err != nil {
+		os.Remove(r.dataFile())
+		os.Remove(r.leavesFile())
+	}
+	return err
+}
+
+func (c *Copy) writeLeaves() error {
+	leaves := c.Leaves
+	if c.Part.isParity() {
+		leaves = slices.Concat(leaves, c.leaves)
+	}
+	return c.replica.writeLeaves(c.Length, c.Root, leaves)
+}
+
+// retire takes the replica that r has replaced out of use, and frees its space. old.mu is held.
+func (r *Replica) retire(old *Replica) {
+	s := r.store
+	if old.dataFile() != r.dataFile() {
+		err := s.cfg.Fault.At("store.replace")
+		if err == nil {
+			err = s.trash(old)
+		}
+		if err != nil { // after a restart, the newer replica wins
+			s.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk.dir, "err", err)
+		}
+	}
+	s.drop(old)
 }
 
 // PrefixLeaves computes the leaves over the first length bytes of the replica on the disk. The
 // replica may be longer if it was never finalized, or if the masters were restored from a backup in
-// which the chunk was shorter. Kind RangeInvalid if the replica is shorter.
+// which the chunk was shorter. Kind RangeInvalid if the replica is shorter, or a shard.
 func (r *Replica) PrefixLeaves(length uint32) (merkle.Algo, uint32, []lcfs.Hash, error) {
-	if r.Length() < length {
+	if r.Length() < length || r.IsShard() {
 		return 0, 0, nil, r.err("read leaves", lcfs.RangeInvalid, errGap)
 	}
 	leaves, err := r.leavesOnDisk(length, nil)
@@ -184,10 +327,16 @@ func (r *Replica) keepTail(old *Replica, length uint32) error {
 	}
 	r.store.cfg.Log.Warn("longer replica put into quarantine", "chunk", r.ID, "disk", old.disk.dir, "length",
 		old.Length())
-	name := fmt.Sprintf("%s-%d%s", r.ID, time.Now().Unix(), chunkExt)
-	if err := os.Link(old.disk.chunkFile(r.ID), old.disk.path("quarantine", name)); err != nil &&
-		!errors.Is(err, os.ErrExist) {
-		return err
+	files := []string{old.dataFile()}
+	if old.IsShard() { // its bytes mean nothing without its leaves
+		files = append(files, old.leavesFile())
+	}
+	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
+	for _, from := range files {
+		err := os.Link(from, old.disk.path("quarantine", stamp+filepath.Ext(from)))
+		if err != nil && !errors.Is(err, os.ErrExist) {
+			return err
+		}
 	}
 	return osdisk.SyncDir(old.disk.path("quarantine"))
 }

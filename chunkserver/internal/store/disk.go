@@ -25,6 +25,7 @@ const VersionFile = "VERSION"
 
 const (
 	versionText  = "lcfs chunkserver 1\n"
+	shardVersion = "lcfs chunkserver 2\n" // of a disk that may hold shards
 	idFile       = "id"
 	fenceFile    = "fence"
 	positionFile = "position"
@@ -71,10 +72,10 @@ func Check(dir string, o Owner) (fresh bool, err error) {
 	} else if err != nil {
 		return false, lcfs.E(op, lcfs.KindOf(err), err)
 	}
-	if string(version) != versionText {
+	if string(version) != versionText && string(version) != shardVersion {
 		if strings.HasPrefix(string(version), "lcfs chunkserver ") {
 			return fail(lcfs.VersionMismatch, fmt.Sprintf("has format %q, this lcfs knows %q",
-				strings.TrimSpace(string(version)), strings.TrimSpace(versionText)))
+				strings.TrimSpace(string(version)), strings.TrimSpace(shardVersion)))
 		}
 		return fail(lcfs.Exist, "is no directory of a chunkserver")
 	}
@@ -139,8 +140,9 @@ type disk struct {
 	readers     atomic.Int32 // programs that wait for bytes: see giveWay
 	readingBack sync.Mutex   // held while a replica is read back on request
 
-	emptying sync.Mutex // held while the trash is emptied
-	making   sync.Mutex // held until a new directory below chunks is durable
+	emptying        sync.Mutex  // held while the trash is emptied
+	making          sync.Mutex  // held until a new directory below chunks is durable
+	hasShardVersion atomic.Bool // this process has written shardVersion
 }
 
 // openDisk locks a formatted directory. If an empty disk is mounted at dir, openDisk formats it
@@ -225,11 +227,37 @@ func (d *disk) makeChunkDir(id lcfs.ChunkID) error {
 	return err
 }
 
-func (d *disk) chunkFile(id lcfs.ChunkID) string {
-	return filepath.Join(d.chunkDir(id), id.String()+chunkExt)
+// extensions are the endings of a replica's two files.
+type extensions struct{ data, leaves string }
+
+func extensionsOf(shard bool) extensions {
+	if shard {
+		return extensions{shardExt, shardLeavesExt}
+	}
+	return extensions{chunkExt, leavesExt}
 }
-func (d *disk) leavesFile(id lcfs.ChunkID) string {
-	return filepath.Join(d.chunkDir(id), id.String()+leavesExt)
+
+func (d *disk) file(id lcfs.ChunkID, ext string) string {
+	return filepath.Join(d.chunkDir(id), id.String()+ext)
+}
+
+func (d *disk) chunkFile(id lcfs.ChunkID) string  { return d.file(id, chunkExt) }
+func (d *disk) leavesFile(id lcfs.ChunkID) string { return d.file(id, leavesExt) }
+
+// allowShards raises a disk's version, durably. A release without shards then refuses the disk,
+// instead of reporting its shards as lost.
+func (s *Store) allowShards(d *disk) error {
+	if d.hasShardVersion.Load() {
+		return nil
+	}
+	if err := errors.Join(s.cfg.Fault.At("store.version"), d.checkIdentity()); err != nil {
+		return err
+	}
+	err := replaceFile(d.path("tmp"), d.dir, VersionFile, []byte(shardVersion), time.Time{})
+	if err == nil {
+		d.hasShardVersion.Store(true)
+	}
+	return err
 }
 
 // checkPresent returns an error unless the directory is still the one that was opened, has all

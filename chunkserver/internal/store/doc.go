@@ -11,13 +11,19 @@
 //	foreign                      exists while this user cannot read some file here
 //	chunks/ef/0123456789abcdef.chunk    the chunk's bytes, see docs/FORMATS.md
 //	chunks/ef/0123456789abcdef.leaves   state, epoch, length, root and, once finalized, the leaves
-//	index/ef                     the heads of the .leaves files in chunks/ef
+//	chunks/ef/0123456789abcdef.shard, .shardleaves    the same for a shard
+//	index/ef                     the heads of the .leaves and .shardleaves files in chunks/ef
 //	tmp/ trash/ quarantine/      copies in progress; erased replicas; files for inspection
 //
 // Invariants: the bytes below a replica's length never change, except that Finalize writes redo
 // first. A Writing replica keeps one *os.File from its creation on, so that its sync sees every
 // failed write-back. A failed sync is never repeated: the disk has failed. A replica that was
 // Writing when the process ended is Frozen.
+//
+// A store has one replica of a chunk: whole, or a shard (shard.go). Only a Copy makes a shard, or
+// changes the form. Length, root and leaves of a shard are those of its chunk; Size is that of its
+// file. The earlier replica stays in use until the new one is durable. If a start finds both, the
+// newer epoch wins, and of one epoch the complete whole replica: see endReplacement.
 //
 // Open returns before the disks are loaded. They load in parallel, folder by folder. A call that
 // needs a replica waits only for that replica's folder, and All waits for all folders: a replica
@@ -40,9 +46,10 @@
 // gets no new replicas, and a resting disk gets them only if all disks rest. The replicas on either
 // do not count as damaged.
 //
-// Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu. Replica.mu is held
-// during writes to the page cache, which keeps appends in order. It is held during a sync only by
-// Finalize, by a copy that replaces the replica, and by Erase; no writer waits for those.
+// Locks: Replica.mu comes before Replica.syncing, Replica.status and Store.mu, and before the mu of
+// the replica that replaces it. Replica.mu is held during writes to the page cache, which keeps
+// appends in order. It is held during a sync only by Finalize, by a copy that replaces the replica,
+// and by Erase; no writer waits for those.
 //
 // Goroutines: one empties the trash, and one writes the masters' position. Each disk has one that
 // watches it, and one that loads it, with a few helpers, and then maintains its index. A disk that

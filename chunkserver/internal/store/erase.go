@@ -6,9 +6,12 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
@@ -37,7 +40,7 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	s.erased[id] = erased{max(epoch, s.erased[id].epoch), time.Now()}
 	s.mu.Unlock()
 	r, err := s.Get(id)
-	if err != nil || r.Epoch > epoch || r.Salt() != salt {
+	if err != nil || r.Epoch > epoch || r.Salt() != salt && !r.isBareShard() {
 		return nil //nolint:nilerr // it is not here
 	}
 	if err := s.Hangs(id); err != nil {
@@ -50,6 +53,9 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	}
 	if err := s.discard(r); err != nil {
 		return r.err("erase", lcfs.KindOf(err), err)
+	}
+	if now, err := s.Get(id); err == nil && now != r { // the shard may have grown meanwhile
+		return s.Erase(id, salt, epoch)
 	}
 	return nil
 }
@@ -65,56 +71,64 @@ func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	defer r.mu.Unlock()
 	if r.inUse() {
 		s.drop(r)
-		s.quarantine(r.disk, id, errUnknown)
+		s.quarantine(r.disk, id, r.ext(), errUnknown)
 	}
 }
 
 var errUnknown = errors.New("the masters do not know this replica")
 
-// discard moves the files of r into the trash, or deletes them if space is scarce.
+// discard moves the files of r into the trash, and takes r out of use.
 func (s *Store) discard(r *Replica) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.inUse() { // a copy has replaced the replica, and now owns the file names
 		return nil
 	}
-	size := int64(r.length.Load())
 	r.freeze()
-	var err error
+	if err := s.trash(r); err != nil && !r.disk.failed.Load() {
+		return err // on a failed disk the files may stay: they do not count
+	}
+	s.drop(r)
+	return nil
+}
+
+// trash moves the files of r into the trash, or deletes them if space is scarce. The leaves go
+// last, so that a crash leaves no bytes without their epoch.
+func (s *Store) trash(r *Replica) (err error) {
 	now := r.disk.nearlyFull()
 	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
-	for from, ext := range map[string]string{r.disk.chunkFile(r.ID): chunkExt, r.disk.leavesFile(r.ID): leavesExt} {
+	for _, from := range []string{r.dataFile(), r.leavesFile()} {
 		var e error
 		if now {
 			e = remove(from)
 		} else {
-			e = os.Rename(from, r.disk.path("trash", stamp+ext))
+			e = os.Rename(from, r.disk.path("trash", stamp+filepath.Ext(from)))
 		}
 		if !errors.Is(e, fs.ErrNotExist) { // an earlier attempt may have moved this file
 			err = errors.Join(err, e)
 		}
 	}
 	err = s.noteWrite(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
-	if err != nil && !r.disk.failed.Load() {
-		return err // on a failed disk the files may stay: they do not count
+	if err == nil && !now {
+		r.disk.trash.Add(int64(r.Size()))
 	}
-	if !now {
-		r.disk.trash.Add(size)
-	}
-	s.drop(r)
-	return nil
+	return err
 }
 
 // remove deletes a file and truncates it, which frees the space even if a mount on this machine has
-// the file open. If the truncation fails, the space is freed when the mount closes the file.
+// the file open. If the truncation fails, the space is freed when the mount closes the file. A file
+// that has another name keeps its bytes: see keepTail.
 func remove(path string) error {
 	f, failed := os.OpenFile(path, os.O_WRONLY, 0)
+	if failed != nil {
+		return os.Remove(path)
+	}
+	defer f.Close()
+	var st unix.Stat_t
+	only := unix.Fstat(int(f.Fd()), &st) == nil && st.Nlink <= 1
 	err := os.Remove(path)
-	if failed == nil {
-		defer f.Close()
-		if err == nil {
-			_ = f.Truncate(0)
-		}
+	if err == nil && only {
+		_ = f.Truncate(0)
 	}
 	return err
 }
@@ -174,7 +188,7 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 	}
 	var left int64
 	for _, f := range files {
-		name := strings.TrimSuffix(strings.TrimSuffix(f.Name(), chunkExt), leavesExt)
+		name := strings.TrimSuffix(f.Name(), filepath.Ext(f.Name()))
 		_, at, _ := strings.Cut(name, "-")
 		since, _ := strconv.ParseInt(at, 10, 64) // 0 if malformed, which counts as old enough
 		if time.Since(time.Unix(since, 0)) < life {

@@ -164,13 +164,19 @@ func (r *Replica) writeRedo(file *os.File, f *Final) error {
 	return nil
 }
 
+// head returns the head that the replica's leaves have once it is finalized.
+func (r *Replica) head(length uint32, root lcfs.Hash) leavesHead {
+	return leavesHead{Tree: r.tree, State: Good, Length: length, Epoch: r.Epoch, Root: root, Header: r.Header,
+		Part: r.Part()}
+}
+
 func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
-	head := leavesHead{Tree: r.tree, State: Good, Length: length, Epoch: r.Epoch, Root: root, Header: r.Header}
+	head := r.head(length, root)
 	content := appendLeaves(head.append(nil), leaves)
 	if err := r.store.cfg.Fault.At("store.leaves"); err != nil {
 		return err
 	}
-	if err := replaceFile(r.disk.path("tmp"), r.disk.chunkDir(r.ID), r.ID.String()+leavesExt, content,
+	if err := replaceFile(r.disk.path("tmp"), r.disk.chunkDir(r.ID), r.ID.String()+r.ext().leaves, content,
 		never); err != nil {
 		return err
 	}
@@ -178,20 +184,35 @@ func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 	return nil
 }
 
-// NotedLeaves returns the leaves that Finalize stored, checked against the root. Kinds: ChunkClosed
-// if the replica is not finalized, Corrupt, IO.
+// NotedLeaves returns the chunk's stored leaves, checked against the root. Kinds: ChunkClosed if
+// the replica is not finalized, Corrupt, IO.
 func (r *Replica) NotedLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
+	h, leaves, err := r.readLeaves()
+	if err != nil {
+		if r.IsShard() { // only a repair brings the leaves of the other shards back
+			r.CheckSoon()
+		}
+		return 0, 0, nil, err
+	}
+	return h.Tree, h.Length, leaves[:merkle.LeafCount(int64(h.Length))], nil
+}
+
+// readLeaves returns the content of the replica's .leaves or .shardleaves file: see parseLeaves.
+func (r *Replica) readLeaves() (h leavesHead, leaves []lcfs.Hash, err error) {
 	const op = "read leaves"
-	if state, _, _ := r.Status(); state != Good {
-		return 0, 0, nil, r.err(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
+	state, length, root := r.Status()
+	if state != Good {
+		return h, nil, r.err(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
 	}
-	b, err := os.ReadFile(r.disk.leavesFile(r.ID))
+	b, err := os.ReadFile(r.leavesFile())
+	if err == nil {
+		h, leaves, err = parseLeaves(b)
+	}
 	if err != nil {
-		return 0, 0, nil, r.err(op, lcfs.KindOf(err), err)
+		return h, nil, r.err(op, lcfs.KindOf(err), err)
 	}
-	h, leaves, err := parseLeaves(b)
-	if err != nil {
-		return 0, 0, nil, r.err(op, lcfs.KindOf(err), err)
+	if h != r.head(length, root) {
+		return h, nil, r.err(op, lcfs.Corrupt, errors.New("the leaves are of another replica"))
 	}
-	return h.Tree, h.Length, leaves, nil
+	return h, leaves, nil
 }

@@ -15,16 +15,17 @@ import (
 )
 
 const (
-	indexPace  = 15 * time.Second // between the updates of two folders' indexes
-	indexEntry = 8 + 8 + leavesHeadSize
-	indexID    = 8 + 8 + 56 + 16 // offset of the chunk's id in an entry
+	indexPace  = 15 * time.Second       // between the updates of two folders' indexes
+	indexEntry = 8 + 8 + leavesHeadSize // of a whole replica; that of a shard is longer
+	indexID    = 8 + 8 + 56 + 16        // offset of the chunk's id in an entry
 	maxIndex   = 64 << 20
 	// how long after a change the next change is sure to give the file another ctime; the clocks of
 	// filesystems are coarse
 	quiet = 2 * time.Second
 )
 
-// index caches the heads of the .leaves files in a folder, so that a start need not read each file.
+// index caches the heads of the .leaves and .shardleaves files in a folder, so that a start need
+// not read each file.
 // An entry is used only if its file still has the same inode number and ctime, which no program can
 // set. In every other case the file itself is read. Replicas that are being written are never
 // indexed.
@@ -54,11 +55,14 @@ func (d *disk) openIndex(n uint8, before time.Time) (*index, error) {
 		f.Close()
 	}
 	x.at = make(map[lcfs.ChunkID]int, len(x.old)/indexEntry)
-	for i := 0; i+indexEntry <= len(x.old); i += indexEntry {
+	for i := 0; i+indexEntry <= len(x.old); i += len(x.entry(i)) {
 		x.at[lcfs.ChunkID(binary.BigEndian.Uint64(x.old[i+indexID:]))] = i
 	}
 	return x, nil
 }
+
+// entry returns the entry of the index file at an offset. The file may end within it.
+func (x *index) entry(i int) []byte { return x.old[i:min(i+16+headSize(x.old[i+16:]), len(x.old))] }
 
 // stat returns the attributes of a file in the folder, without resolving the folder's path again.
 func (x *index) stat(id lcfs.ChunkID, ext string) (st unix.Stat_t, err error) {
@@ -75,22 +79,22 @@ func stamp(st *unix.Stat_t) (s [16]byte) {
 	return s
 }
 
-// head returns the fixed part of a .leaves file and its modification time. Kinds Corrupt,
-// VersionMismatch and those of the operating system.
-func (x *index) head(id lcfs.ChunkID) (h leavesHead, checked time.Time, err error) {
-	st, err := x.stat(id, leavesExt)
+// head returns the fixed part of a .leaves or .shardleaves file and its modification time. Kinds
+// Corrupt, VersionMismatch and those of the operating system.
+func (x *index) head(id lcfs.ChunkID, ext string) (h leavesHead, checked time.Time, err error) {
+	st, err := x.stat(id, ext)
 	if err != nil {
 		return h, checked, err
 	}
 	checked = time.Unix(st.Mtim.Unix())
 	if i, ok := x.at[id]; ok && [16]byte(x.old[i:]) == stamp(&st) {
-		if h, err = parseLeavesHead(x.old[i+16 : i+indexEntry]); err == nil {
-			x.entries = append(x.entries, x.old[i:i+indexEntry]...)
+		if h, err = parseLeavesHead(x.entry(i)[16:]); err == nil {
+			x.entries = append(x.entries, x.entry(i)...)
 			return h, checked, nil
 		}
 	}
 	x.read++
-	f, err := os.Open(x.d.leavesFile(id))
+	f, err := os.Open(x.d.file(id, ext))
 	if err != nil {
 		return h, checked, err
 	}
@@ -98,10 +102,12 @@ func (x *index) head(id lcfs.ChunkID) (h leavesHead, checked time.Time, err erro
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil { // the file may have been replaced by now
 		return h, checked, err
 	}
-	b := make([]byte, indexEntry)
-	if _, err := io.ReadFull(f, b[16:]); err != nil {
+	b := make([]byte, 16+shardHeadSize)
+	n, err := io.ReadAtLeast(f, b[16:], leavesHeadSize)
+	if err != nil {
 		return h, checked, err
 	}
+	b = b[:16+min(n, headSize(b[16:]))]
 	if h, err = parseLeavesHead(b[16:]); err != nil {
 		return h, checked, err
 	}
@@ -162,12 +168,12 @@ func keepIndex(s *Store, d *disk) {
 	}
 }
 
-// all indexes all .leaves files in the folder.
+// all indexes all .leaves and .shardleaves files in the folder.
 func (x *index) all() error {
 	files, err := x.dir.ReadDir(-1)
 	for _, f := range files {
-		if id, ext := parseName(f.Name()); ext == leavesExt && uint8(id) == x.n {
-			_, _, _ = x.head(id) // an unreadable file stays out of the index
+		if id, ext := parseName(f.Name()); (ext == leavesExt || ext == shardLeavesExt) && uint8(id) == x.n {
+			_, _, _ = x.head(id, ext) // an unreadable file stays out of the index
 		}
 	}
 	return err

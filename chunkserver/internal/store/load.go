@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/seal"
@@ -23,6 +24,9 @@ const (
 	loadAgain  = 2 * time.Second // pause before an unreadable folder is tried again
 	loadAtOnce = 4               // folders of one disk that load in parallel
 	lockedFor  = 1024            // replicas that present lists before it releases the lock
+	// A crash interrupts few replacements. More duplicates have another cause, and reading them
+	// all would delay the start.
+	maxSettled = 16
 )
 
 // folder is one of the 256 directories below chunks. No replica in it is used or changed until the
@@ -196,32 +200,51 @@ func (l loading) scan() error {
 		return err
 	}
 	slices.SortFunc(files, func(a, b fs.DirEntry) int { return strings.Compare(a.Name(), b.Name()) })
-	var last lcfs.ChunkID // of the last .chunk file, whose .leaves file comes next
+	var last string // the name of the leaves that belong to the last data file; they come next
+	var lone []string
 	for _, f := range files {
 		id, ext := parseName(f.Name())
 		switch {
 		case ext == "" || uint8(id) != l.n:
 			s.cfg.Log.Warn("file that does not belong here", "path", filepath.Join(d.folder(l.n), f.Name()))
-		case ext == chunkExt:
-			last = id
-			if err := l.chunk(id); err != nil {
+		case ext == chunkExt || ext == shardExt:
+			last = id.String() + extensionsOf(ext == shardExt).leaves
+			if err := l.chunk(id, ext == shardExt); err != nil {
 				return err
 			}
-		case last != id:
-			if _, err := os.Stat(d.chunkFile(id)); err != nil {
-				// its creation was interrupted
-				s.quarantine(d, id, errors.New("leaves without a chunk"))
-			}
+		case f.Name() != last:
+			lone = append(lone, f.Name())
 		}
 	}
+	for _, name := range lone {
+		l.loneLeaves(parseName(name))
+	}
 	return nil
+}
+
+// loneLeaves clears away leaves whose data file is missing: a creation, a replacement or an erasure
+// was interrupted.
+func (l loading) loneLeaves(id lcfs.ChunkID, name string) {
+	ext := extensionsOf(name == shardLeavesExt)
+	if _, err := os.Stat(l.d.file(id, ext.data)); err == nil {
+		return
+	}
+	l.s.mu.RLock()
+	r := l.s.replicas[id]
+	l.s.mu.RUnlock()
+	if r != nil {
+		if _, _, err := r.readLeaves(); err == nil && os.Remove(l.d.file(id, ext.leaves)) == nil {
+			return
+		}
+	}
+	l.s.quarantine(l.d, id, ext, errors.New("leaves without a chunk"))
 }
 
 // parseName splits the name of a chunk's file into id and extension. ext is "" for any other name.
 func parseName(name string) (id lcfs.ChunkID, ext string) {
 	ext = filepath.Ext(name)
 	id, err := lcfs.ParseChunkID(strings.TrimSuffix(name, ext))
-	if err != nil || ext != chunkExt && ext != leavesExt {
+	if err != nil || ext != chunkExt && ext != leavesExt && ext != shardExt && ext != shardLeavesExt {
 		return 0, ""
 	}
 	return id, ext
@@ -229,32 +252,34 @@ func parseName(name string) (id lcfs.ChunkID, ext string) {
 
 // chunk loads a replica, or quarantines its files if they are invalid. It fails if it cannot tell
 // now.
-func (l loading) chunk(id lcfs.ChunkID) error {
+func (l loading) chunk(id lcfs.ChunkID, shard bool) error {
 	s, d := l.s, l.d
-	r, damage, err := l.replica(id)
+	r, damage, err := l.replica(id, shard)
 	if classify(err) == sick {
 		s.noteScanError(d, err)
 	}
-	if err != nil && !undecided(err) {
+	if err != nil && !undecided(err) && shard {
+		r, err = l.bareShard(id, err)
+	} else if err != nil && !undecided(err) {
 		r, err = l.bare(id, err)
 	}
 	if undecided(err) {
 		return err
 	}
 	if err != nil {
-		s.quarantine(d, id, err)
+		s.quarantine(d, id, extensionsOf(shard), err)
 		return nil
 	}
 	s.mu.Lock()
 	old := s.replicas[id]
-	if old != nil && old.disk == d { // this is a second scan of the folder
+	if old != nil && old.disk == d && old.IsShard() == shard { // this is a second scan of the folder
 		s.mu.Unlock()
 		return nil
 	}
 	if d.failed.Load() && r.state == Good {
 		damage = errDiskFailed.Error()
 	}
-	if old != nil && old.Epoch > r.Epoch {
+	if old != nil && (old.Epoch > r.Epoch || old.Epoch == r.Epoch && old.rank(s.damaged[old]) > r.rank(damage)) {
 		old, r, damage = r, old, s.damaged[old]
 	}
 	s.replicas[id] = r
@@ -263,39 +288,71 @@ func (l loading) chunk(id lcfs.ChunkID) error {
 		s.damaged[r] = damage
 	}
 	s.mu.Unlock()
-	if old != nil { // a failed disk could not erase the older replica
-		s.quarantine(old.disk, id, fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
+	// a crash has interrupted a replacement, or a failed disk could not erase the older replica
+	if old != nil && (damage != "" || !s.endReplacement(old, r)) {
+		s.quarantine(old.disk, id, old.ext(), fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
 	}
 	return nil
+}
+
+// rank orders replicas of one epoch while they are loaded: a complete replica is better than an
+// incomplete one, and after that a whole replica is better than a shard.
+func (r *Replica) rank(damage string) (n int) {
+	if r.state == Good && damage == "" {
+		n += 2
+	}
+	if !r.IsShard() {
+		n++
+	}
+	return n
+}
+
+// endReplacement moves old into the trash if a crash has interrupted its replacement by r, and if r
+// is intact on its disk. One of the two must be a shard. It reports whether old is gone.
+func (s *Store) endReplacement(old, r *Replica) bool {
+	state, length, root := r.Status()
+	grown := old.Epoch == r.Epoch && !r.IsShard()
+	later := old.Epoch < r.Epoch && old.Epoch != 0 && old.Epoch>>48 == r.Epoch>>48
+	if !old.IsShard() && !r.IsShard() || !grown && !later || state != Good || old.Header != r.Header ||
+		old.disk.failed.Load() || s.settled.Add(1) > maxSettled {
+		return false
+	}
+	leaves, err := r.chunkLeaves(length, nil)
+	if err != nil || merkle.RootOf(r.tree, leaves) != root {
+		return false
+	}
+	// the last process may have died before this sync
+	return osdisk.SyncDir(r.disk.chunkDir(r.ID)) == nil && s.trash(old) == nil
 }
 
 // undecided reports whether an error concerns this machine's resources or the file's owner, and
 // says nothing of the file's content.
 func undecided(err error) bool { return isTransient(err) || errors.Is(err, fs.ErrPermission) }
 
-// replica builds a Replica from the head of its .leaves file. damage is not "" if the chunk file
-// has the wrong size.
-func (l loading) replica(id lcfs.ChunkID) (r *Replica, damage string, err error) {
-	head, checked, err := l.head(id)
+// replica builds a Replica from the head of its leaves. damage is not "" if the data file has the
+// wrong size.
+func (l loading) replica(id lcfs.ChunkID, shard bool) (r *Replica, damage string, err error) {
+	head, checked, err := l.head(id, extensionsOf(shard).leaves)
 	if err != nil {
 		return nil, "", err
 	}
-	if h, err := seal.ParseHeader(head.Header[:]); err != nil || h.Chunk != id {
-		return nil, "", lcfs.Errorf("read leaves", lcfs.Corrupt, "the leaves are of chunk %s", h.Chunk)
+	if h, err := seal.ParseHeader(head.Header[:]); err != nil || h.Chunk != id || head.Part.isShard() != shard {
+		return nil, "", lcfs.Errorf("read leaves", lcfs.Corrupt, "the leaves are of another replica, of chunk %s", h.Chunk)
 	}
-	st, err := l.stat(id, chunkExt)
+	st, err := l.stat(id, extensionsOf(shard).data)
 	if err != nil {
 		return nil, "", err
 	}
 	r = &Replica{store: l.s, disk: l.d, ID: id, Header: head.Header, Epoch: head.Epoch, tree: head.Tree,
-		state: head.State, root: head.Root}
+		state: head.State, root: head.Root, part: head.Part.stored()}
+	_, size := head.Part.Code.Range(head.Length, head.Part.Shard)
 	if head.State == Writing {
 		if st.Size < lcfs.ChunkHeaderSize || st.Size > lcfs.MaxChunkSize {
 			return nil, "", fmt.Errorf("the chunk file has %d bytes", st.Size)
 		}
 		r.state, head.Length = Frozen, uint32(st.Size)
-	} else if st.Size != int64(head.Length) {
-		damage = fmt.Sprintf("the chunk file has %d bytes instead of %d", st.Size, head.Length)
+	} else if st.Size != int64(size) {
+		damage = fmt.Sprintf("the chunk file has %d bytes instead of %d", st.Size, size)
 	}
 	r.length.Store(head.Length)
 	r.checked.Store(max(checked.Unix(), 0))
@@ -327,11 +384,25 @@ func (l loading) bare(id lcfs.ChunkID, why error) (*Replica, error) {
 	return r, nil
 }
 
-// quarantine moves a chunk's files into the quarantine folder. It deletes nothing.
-func (s *Store) quarantine(d *disk, id lcfs.ChunkID, why error) {
+// bareShard is bare for a shard. Its file tells neither the chunk's header nor the shard's number,
+// so it serves no reads; a copy to this server reuses the bytes that it can verify.
+func (l loading) bareShard(id lcfs.ChunkID, why error) (*Replica, error) {
+	st, err := l.stat(id, shardExt)
+	if err != nil || st.Size > lcfs.MaxChunkSize {
+		return nil, errors.Join(why, err)
+	}
+	l.s.cfg.Log.Error("shard without its leaves", "chunk", id, "disk", l.d.dir, "err", why)
+	r := &Replica{store: l.s, disk: l.d, ID: id, tree: merkle.BLAKE3, state: Frozen, part: &Part{}}
+	r.length.Store(uint32(st.Size))
+	return r, nil
+}
+
+// quarantine moves a replica's files into the quarantine folder. It deletes nothing.
+func (s *Store) quarantine(d *disk, id lcfs.ChunkID, files extensions, why error) {
 	s.cfg.Log.Error("chunk put into quarantine", "chunk", id, "disk", d.dir, "err", why)
 	stamp := fmt.Sprintf("%s-%d", id, time.Now().Unix())
-	for from, ext := range map[string]string{d.chunkFile(id): chunkExt, d.leavesFile(id): leavesExt} {
+	for _, ext := range []string{files.data, files.leaves} {
+		from := d.file(id, ext)
 		if err := os.Rename(from, d.path("quarantine", stamp+ext)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			s.cfg.Log.Error("quarantine", "path", from, "err", err)
 		}

@@ -23,7 +23,8 @@ const (
 	scanBuffer   = 1 << 20 // a multiple of lcfs.LeafSize
 )
 
-// Replica is one chunk on one disk. Replica is safe for concurrent use; appends must come in order.
+// Replica is one chunk, or one shard of it, on one disk. Replica is safe for concurrent use;
+// appends must come in order.
 type Replica struct {
 	ID     lcfs.ChunkID
 	Header [lcfs.ChunkHeaderSize]byte
@@ -32,9 +33,10 @@ type Replica struct {
 	store *Store
 	disk  *disk
 	tree  merkle.Algo
+	part  *Part // nil for a whole replica; zero for a shard whose .shardleaves file is lost
 	state State // guarded by mu; changed by setState
 
-	length  atomic.Uint32 // of the file; changed under mu
+	length  atomic.Uint32 // of the chunk; changed under mu
 	checked atomic.Int64  // when Check last found the replica intact, in Unix seconds; 0: never
 	file    atomic.Pointer[os.File]
 	// syncing is held during a sync: of two concurrent syncs, the kernel reports lost bytes to only
@@ -51,8 +53,7 @@ type Replica struct {
 	status sync.Mutex // also guards state and root: Status must not wait for a hanging disk
 }
 
-// Salt returns the chunk's salt. Parsing cannot fail: the header of every Replica was parsed
-// before.
+// Salt returns the chunk's salt. The salt is zero for a shard whose .shardleaves file is lost.
 func (r *Replica) Salt() lcfs.Salt {
 	h, _ := seal.ParseHeader(r.Header[:])
 	return h.Salt
@@ -356,7 +357,7 @@ func (r *Replica) leavesAt(n uint32) ([]lcfs.Hash, error) {
 	return leaves, nil
 }
 
-// Length returns how many bytes can be read.
+// Length returns how many bytes of the chunk can be read or, for a shard, the chunk's length.
 func (r *Replica) Length() uint32 { return r.length.Load() }
 
 // Status returns the state, the length and, for a Good replica, the root. A replica is not Good
@@ -367,10 +368,20 @@ func (r *Replica) Status() (State, uint32, lcfs.Hash) {
 	return r.state, r.length.Load(), r.root
 }
 
-// ReadAt fills p from offset off. Kinds: RangeInvalid if the replica is shorter, IO.
+// ReadAt fills p from offset off of the chunk. Kinds: as for Locate; IO.
 func (r *Replica) ReadAt(p []byte, off uint32) error {
+	at, err := r.Locate(off, uint32(len(p)))
+	if err != nil {
+		return err
+	}
+	return r.ReadFile(p, at)
+}
+
+// ReadFile fills p from offset off of the replica's file. Kinds: RangeInvalid if the file is
+// shorter, IO.
+func (r *Replica) ReadFile(p []byte, off uint32) error {
 	const op = "read"
-	if uint64(off)+uint64(len(p)) > uint64(r.length.Load()) {
+	if uint64(off)+uint64(len(p)) > uint64(r.Size()) {
 		return r.err(op, lcfs.RangeInvalid, nil)
 	}
 	for range 3 {
@@ -394,10 +405,10 @@ func (r *Replica) ReadAt(p []byte, off uint32) error {
 	return r.err(op, lcfs.Unavailable, os.ErrClosed)
 }
 
-// File checks that the replica has n bytes from off, starts prefetching them, and returns the file.
-// The store may close the file at any time, to limit its open files. Kinds as for ReadAt.
+// File checks that the replica's file has n bytes from off, starts prefetching them, and returns
+// the file. The store may close it at any time, to limit its open files. Kinds as for ReadFile.
 func (r *Replica) File(off, n uint32) (*os.File, error) {
-	if uint64(off)+uint64(n) > uint64(r.length.Load()) {
+	if uint64(off)+uint64(n) > uint64(r.Size()) {
 		return nil, r.err("read", lcfs.RangeInvalid, nil)
 	}
 	f, err := r.opened()
@@ -413,9 +424,13 @@ func (r *Replica) File(off, n uint32) (*os.File, error) {
 }
 
 // Share opens the replica's file again, read-only, for passing to another process. The caller must
-// close the file. Kinds: IO and those of the operating system.
+// close the file. Kinds: Invalid for a shard, whose offsets are not those of its chunk; IO and
+// those of the operating system.
 func (r *Replica) Share() (*os.File, error) {
-	f, err := os.Open(r.disk.chunkFile(r.ID))
+	if r.IsShard() {
+		return nil, r.err("open", lcfs.Invalid, errShard)
+	}
+	f, err := os.Open(r.dataFile())
 	if err != nil {
 		r.CheckSoon()
 		return nil, r.err("open", lcfs.KindOf(err), err)
@@ -428,7 +443,7 @@ func (r *Replica) opened() (*os.File, error) {
 	if f := r.file.Load(); f != nil {
 		return f, nil
 	}
-	f, err := os.Open(r.disk.chunkFile(r.ID))
+	f, err := os.Open(r.dataFile())
 	if err != nil {
 		r.CheckSoon()
 		return nil, err
@@ -463,7 +478,7 @@ func (s *Store) keepOpen(r *Replica) {
 	}
 }
 
-// Leaves reads the file up to the replica's length, and computes its leaves.
+// Leaves reads the file of a whole replica up to its length, and computes its leaves.
 func (r *Replica) Leaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	length := r.length.Load()
 	leaves := make([]lcfs.Hash, 0, merkle.LeafCount(int64(length)))

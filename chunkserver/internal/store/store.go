@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	chunkExt  = ".chunk"
-	leavesExt = ".leaves"
+	chunkExt       = ".chunk"
+	leavesExt      = ".leaves"
+	shardExt       = ".shard"
+	shardLeavesExt = ".shardleaves"
 
 	defaultMaxOpen = 512
 )
@@ -26,7 +28,9 @@ type Config struct {
 	Owner
 	Disks []string // directories that Format has prepared
 	Log   *slog.Logger
-	Fault *fault.Set // points: store.create, .sync, .finalize, .leaves, .copy, .erase
+	// Fault has the points store.create, .sync, .finalize, .leaves, .copy, .version, .place,
+	// .replace and .erase.
+	Fault *fault.Set
 	// TrashLife is how long an erased replica is kept, unless the disk is nearly full. 0 = one
 	// minute.
 	TrashLife time.Duration
@@ -49,6 +53,8 @@ type Store struct {
 	// loading counts the disks that are being loaded; loaded is closed when it reaches 0.
 	loading atomic.Int32
 	loaded  chan struct{}
+	// settled counts the replicas that loading has read in order to end a replacement.
+	settled atomic.Int32
 	// toCheck queues the replicas on which a read has failed.
 	toCheck chan *Replica
 	// maxOpen is how many files of finalized replicas stay open for reading.

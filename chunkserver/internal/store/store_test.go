@@ -469,7 +469,7 @@ func TestOwner(t *testing.T) {
 	other.CID[0]++
 	_, err = Check(dir, other)
 	want(t, "another cluster", err, lcfs.Exist)
-	check(t, os.WriteFile(filepath.Join(dir, VersionFile), []byte("lcfs chunkserver 2\n"), 0o600))
+	check(t, os.WriteFile(filepath.Join(dir, VersionFile), []byte("lcfs chunkserver 3\n"), 0o600))
 	want(t, "newer format", Format(dir, h.cfg.Owner), lcfs.VersionMismatch)
 	foreign := t.TempDir()
 	check(t, os.WriteFile(filepath.Join(foreign, "letter.txt"), nil, 0o600))
@@ -536,7 +536,8 @@ func TestManyFiles(t *testing.T) {
 		c := &chunk{Header: seal.Header{Chunk: id + 1, Salt: lcfs.NewSalt()}}
 		c.bytes = c.Header.Append(nil)
 		leaves := []lcfs.Hash{merkle.LeafHash(merkle.BLAKE3, c.bytes)}
-		cp, err := h.BeginCopy([64]byte(c.bytes), 5, merkle.BLAKE3, 64, c.root(64), leaves)
+		cp, err := h.BeginCopy(Target{Header: [64]byte(c.bytes), Epoch: 5, Tree: merkle.BLAKE3, Length: 64,
+			Root: c.root(64), Leaves: leaves})
 		check(t, err)
 		if id == 0 {
 			want(t, "wrong leaf", cp.Write(0, make([]byte, 64)), lcfs.Corrupt)
