@@ -218,6 +218,8 @@ func (s *scripter) command(f, rest []string) Command {
 		return &MarkStale{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2])}
 	case "trim":
 		return &EraseReplica{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]), serverIDs(opt["proven"])}
+	case "sweep":
+		return &Sweep{}
 	case "shard", "spare", "adopt":
 		return s.shardCommand(f, opt, num)
 	}
