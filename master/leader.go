@@ -86,7 +86,8 @@ func (l *leader) createParts() (err error) {
 	m := l.m
 	l.servers = chunkservers.New(chunkservers.Config{Term: l.term, Network: m.cfg.Network, Gossip: m.gossip.addr,
 		Copied: &m.self.Copied, Private: m.cfg.Private})
-	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied)
+	l.replicas = replicas.New(l.term, l.servers, &m.self.Copied,
+		replicas.Config{CodingLeast: m.cfg.CodingLeast, ShardDelay: m.cfg.ShardDelay})
 	l.mounts, err = mounts.New(mounts.Config{Term: l.term, Servers: l.servers, Chunks: l.replicas, Metrics: m.metrics,
 		Ports: l.servers, CheckMemory: l.rollback.checkMount, Fault: m.cfg.Fault,
 		ShutOut: func(machine string) bool { return l.admin.RefuseMachine(machine) }})

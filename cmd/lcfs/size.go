@@ -1,19 +1,12 @@
 package main
 
-import "fmt"
+import (
+	"fmt"
 
-// size formats a number of bytes for people, with three digits, or four just below the next unit.
-func size(n uint64) string {
-	f, unit := float64(n), 0
-	for ; f >= 1023.5 && unit < 5; unit++ {
-		f /= 1024
-	}
-	format := "%.3g %s"
-	if f >= 100 {
-		format = "%.0f %s" // %.3g would write 1000 as 1e+03
-	}
-	return fmt.Sprintf(format, f, []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}[unit])
-}
+	"lcfs/internal/status"
+)
+
+func size(n uint64) string { return status.Size(n) }
 
 // some formats a count with its noun, in the singular or the plural.
 func some(n int, what string) string {

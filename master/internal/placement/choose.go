@@ -29,14 +29,17 @@ type Server struct {
 	Kept  int64  // further free bytes, reserved for the growth of open chunks and for compaction
 	Open  int    // number of open chunks on the server
 	Doubt Doubt
+
+	Used   float64 // the used fraction of its disks, from 0 to 1
+	Shards bool    // the server can store and decode shards
 }
 
 // Wish holds the requirements for placing a chunk.
 type Wish struct {
-	Replicas int             // number of replicas wanted
-	Least    int             // fewest acceptable replicas, at least 1
-	Size     int64           // bytes that a replica may grow to
-	Except   []lcfs.ServerID // servers that have a replica already
+	Replicas int      // number of replicas wanted
+	Least    int      // fewest acceptable replicas, at least 1
+	Size     int64    // bytes that a replica may grow to
+	Zones    []string // the zone of each replica that the chunk has already
 }
 
 // Choose picks the servers for a chunk: as many as wanted, or all that are eligible. It spreads
@@ -50,16 +53,16 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	full := 0
 	for _, s := range servers {
 		switch {
-		case s.Doubt >= Suspect || slices.Contains(w.Except, s.ID):
+		case s.Doubt >= Suspect:
 		case s.Free < w.Size:
 			full++
 		default:
 			eligible[s.Doubt] = append(eligible[s.Doubt], s)
 		}
 	}
-	chosen := pick(rnd, nil, eligible[Trusted], w.Replicas)
-	chosen = pick(rnd, chosen, eligible[Avoided], w.Replicas)
-	chosen = pick(rnd, chosen, eligible[Shunned], w.Least)
+	chosen := pick(rnd, w.Zones, nil, eligible[Trusted], w.Replicas)
+	chosen = pick(rnd, w.Zones, chosen, eligible[Avoided], w.Replicas)
+	chosen = pick(rnd, w.Zones, chosen, eligible[Shunned], w.Least)
 	if n := len(chosen); n < w.Least && n+full >= w.Least {
 		return nil, lcfs.Errorf("place chunk", lcfs.NoSpace, "%d chunkservers are full, %d have room, %d are needed",
 			full, n, w.Least)
@@ -74,20 +77,34 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	return ids, nil
 }
 
-// pick moves servers of from to chosen until chosen has want servers or from is used up.
-func pick(rnd *rand.Rand, chosen, from []Server, want int) []Server {
+// pick moves servers of from to chosen until chosen has want servers or from is used up. taken
+// lists the zones of further replicas.
+func pick(rnd *rand.Rand, taken []string, chosen, from []Server, want int) []Server {
 	from = slices.Clone(from)
+	inZone := func(zone string) (n int) {
+		for _, s := range chosen {
+			if s.Zone == zone {
+				n++
+			}
+		}
+		for _, z := range taken {
+			if z == zone {
+				n++
+			}
+		}
+		return n
+	}
 	for len(chosen) < want && len(from) > 0 {
 		best := 0
 		for i := 1; i < len(from); i++ {
-			if inZone(chosen, from[i].Zone) < inZone(chosen, from[best].Zone) {
+			if inZone(from[i].Zone) < inZone(from[best].Zone) {
 				best = i
 			}
 		}
-		fewest := inZone(chosen, from[best].Zone)
+		fewest := inZone(from[best].Zone)
 		var sum float64
 		for i, s := range from {
-			if inZone(chosen, s.Zone) != fewest {
+			if inZone(s.Zone) != fewest {
 				continue
 			}
 			// Each server is drawn with a probability proportional to its weight.
@@ -100,13 +117,4 @@ func pick(rnd *rand.Rand, chosen, from []Server, want int) []Server {
 		from = slices.Delete(from, best, best+1)
 	}
 	return chosen
-}
-
-func inZone(servers []Server, zone string) (n int) {
-	for _, s := range servers {
-		if s.Zone == zone {
-			n++
-		}
-	}
-	return n
 }

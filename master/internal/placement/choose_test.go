@@ -52,8 +52,6 @@ func TestChoose(t *testing.T) {
 		{"avoided rather than fewer copies", "a b? c", Wish{Replicas: 3, Least: 1}, "a b c", nil},
 		{"fewer copies rather than shunned", "a b? c??", Wish{Replicas: 3, Least: 1}, "a b", nil},
 		{"shunned rather than nothing", "a??", Wish{Replicas: 3, Least: 1}, "a", nil},
-		{"no second replica", "a b", Wish{Replicas: 1, Least: 1, Except: ids("a")}, "b", nil},
-		{"nowhere else", "a", Wish{Replicas: 1, Least: 1, Except: ids("a")}, "", lcfs.Unavailable},
 		{"too few", "a b!", Wish{Replicas: 3, Least: 2}, "", lcfs.Unavailable},
 		{"too little room", "a b-", Wish{Replicas: 3, Least: 2}, "", lcfs.NoSpace},
 		{"no servers", "", Wish{Replicas: 3, Least: 1}, "", lcfs.Unavailable},

@@ -47,24 +47,24 @@ func (b *Backlog) Stuck() uint64 { return uint64(b.Waits[Room] + b.Waits[Retry] 
 // Backlog returns the repairs still to do.
 func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
 
-// count adds a chunk to the backlog if it is closed and lacks replicas.
+// count adds a chunk to the backlog if it is closed and its margin is too low.
 func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
-	lacks := r.wanted
-	var dead []state.Replica
-	for _, p := range c.Replicas {
-		switch {
-		case p.State != state.ReplicaGood && p.State != state.ReplicaWriting, p.Server == r.leaving:
-		case r.alive[p.Server]:
-			lacks--
-		default:
-			dead = append(dead, p)
-		}
-	}
+	lacks := r.Wanted - 1 - c.Margin(r.Counts)
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
+	var dead []state.Replica
+	for _, p := range c.Replicas {
+		if p.Has() && !r.alive[p.Server] && p.Server != r.leaving {
+			dead = append(dead, p)
+		}
+	}
+	size := int64(c.Length)
+	if c.Coded() {
+		size = c.Size(1)
+	}
 	b.Chunks++
-	b.Bytes += int64(lacks) * int64(c.Length)
+	b.Bytes += int64(lacks) * size
 	b.Waits[why]++
 	// blame the newest replicas; the servers of older ones may have been dead for long
 	slices.SortFunc(dead, func(x, y state.Replica) int { return cmp.Compare(y.Epoch, x.Epoch) })
@@ -86,5 +86,5 @@ func (r *repair) halfGone() bool {
 			}
 		}
 	}
-	return len(gone) > 1 && len(gone) >= len(r.candidates)
+	return len(gone) > 1 && len(gone) >= r.present
 }

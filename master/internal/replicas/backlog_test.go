@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -41,12 +40,8 @@ func TestHalfGone(t *testing.T) {
 	} {
 		r := newRepair(&Manager{})
 		r.m.backlog.Store(newBacklog())
-		r.alive, r.leaving = map[lcfs.ServerID]bool{}, c.leaving
-		for _, id := range c.alive {
-			r.alive[lcfs.ServerID(id)] = true
-			r.candidates = append(r.candidates, placement.Server{ID: lcfs.ServerID(id)})
-		}
-		r.wanted = min(3, len(r.candidates))
+		r.survey = surveyOf(3, c.alive)
+		r.leaving = c.leaving
 		for _, chunk := range c.chunks {
 			r.found.count(r, chunk, Half)
 		}

@@ -42,7 +42,7 @@ type Balance struct {
 
 // balance rebalances the chunkservers, for example after new ones have joined. A chunk on a full
 // server gets an extra replica on an emptier one. Once that replica is verified, trim erases the
-// least needed one, so the chunk never has fewer replicas than wanted. Repair takes priority.
+// least needed one, so the chunk never has less margin than wanted. Repair takes priority.
 type balance struct {
 	m     *Manager
 	moves map[lcfs.ChunkID]move
@@ -176,8 +176,9 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 			for _, e := range page {
 				after = e.Chunk
 				if mv, moves := b.moves[e.Chunk]; !moves || mv.from != id || mv.left {
-					c, _ := v.Chunk(e.Chunk)
-					bytes += int64(c.Length)
+					if c, _ := v.Chunk(e.Chunk); c.Replica(id) != nil {
+						bytes += c.Size(c.Replica(id).Shard)
+					}
 				}
 			}
 			n = len(page)
@@ -191,20 +192,17 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 
 // finish hands arrived chunks to trim, and forgets moves that have ended.
 func (b *balance) finish() {
-	wanted, zones := int(b.m.term.Cluster().Settings.Replicas), b.m.zones()
+	if len(b.moves) == 0 {
+		return
+	}
+	now := b.m.survey()
 	for id, mv := range b.moves {
-		var c state.Chunk
-		b.m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
-		stay := 0
-		for _, p := range c.Replicas {
-			if _, alive := zones[p.Server]; alive && p.State != state.ReplicaErasing {
-				stay++
-			}
-		}
+		c := b.m.chunk(id)
+		surplus := now.plan(&c, placement.Facts{}).Need == placement.Trimming
 		p := c.Replica(mv.to)
 		good := p != nil && p.State == state.ReplicaGood
 		switch {
-		case !good && (p == nil || p.State != state.ReplicaCopying), mv.settled() && stay <= wanted,
+		case !good && (p == nil || p.State != state.ReplicaCopying), mv.settled() && !surplus,
 			time.Since(mv.began) > moveLife:
 			delete(b.moves, id)
 			b.m.origins.Delete(id)
@@ -212,7 +210,7 @@ func (b *balance) finish() {
 			mv.arrived = time.Now()
 			b.moves[id] = mv
 			b.m.trims.offer(id)
-		case good && stay > wanted:
+		case good && surplus:
 			b.m.trims.offer(id)
 		case good:
 			mv.left = true
@@ -226,7 +224,7 @@ func (mv *move) settled() bool { return !mv.arrived.IsZero() && time.Since(mv.ar
 
 // even starts moves from full servers to emptier ones.
 func (b *balance) even(all []serverFill, setting string) {
-	pace, zones := paces[setting], b.m.zones()
+	pace, now := paces[setting], b.m.survey()
 	slices.SortFunc(all, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 	for i := range all {
 		to := &all[i]
@@ -241,7 +239,7 @@ func (b *balance) even(all []serverFill, setting string) {
 			slices.SortFunc(givers, func(a, b serverFill) int { return cmp.Compare(a.full(), b.full()) })
 			if from := &givers[len(givers)-1]; !from.gives(to) {
 				break
-			} else if b.begin(from, to, zones) {
+			} else if b.begin(from, to, &now) {
 				n++
 			} else {
 				givers = givers[:len(givers)-1]
@@ -252,33 +250,26 @@ func (b *balance) even(all []serverFill, setting string) {
 
 // begin starts moving one chunk between two servers, and reports whether it found a chunk worth
 // moving.
-func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bool {
-	wanted := int(b.m.term.Cluster().Settings.Replicas)
+func (b *balance) begin(from, to *serverFill, now *survey) bool {
 	var page []state.Chunk
 	b.m.term.View(func(v *state.View) { page = v.ChunksOn(from.id, b.after[from.id], term.PageSize) })
 	for i := range page {
 		c := &page[i]
 		b.after[from.id] = c.ID
-		if _, moving := b.moves[c.ID]; moving || !b.worthMoving(c, from.id, to.id, wanted, zones) {
+		_, converting := b.m.converter.chunks.Load(c.ID)
+		if _, moving := b.moves[c.ID]; moving || converting || !worthMoving(c, from.id, to.id, &now.Cluster) {
 			continue
 		}
-		if _, err := b.m.term.Propose(&state.AddReplica{Chunk: c.ID, Server: to.id}); err != nil {
-			return false
-		}
-		b.m.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
-		p, s := c.Replica(to.id), b.m.servers.Streams()[to.id]
-		if p == nil || s == nil {
-			return false
-		}
-		alive := make(map[lcfs.ServerID]bool, len(zones))
-		for id := range zones {
-			alive[id] = true
-		}
+		step := placement.Step{Action: placement.Add, Server: to.id, Shard: c.Replica(from.id).Shard}
+		size := c.Size(step.Shard)
 		b.m.origins.Store(c.ID, from.id)
-		s.Copy(c, *p, alive)
-		b.moves[c.ID] = move{from: from.id, to: to.id, length: int64(c.Length), began: time.Now()}
-		from.used -= int64(c.Length)
-		to.used += int64(c.Length)
+		if err := b.m.begin(c, step, c.Code, now); err != nil {
+			b.m.origins.Delete(c.ID)
+			return false
+		}
+		b.moves[c.ID] = move{from: from.id, to: to.id, length: size, began: time.Now()}
+		from.used -= size
+		to.used += size
 		return true
 	}
 	if len(page) < term.PageSize {
@@ -287,27 +278,28 @@ func (b *balance) begin(from, to *serverFill, zones map[lcfs.ServerID]string) bo
 	return false
 }
 
-// worthMoving reports whether a chunk is healthy, is mostly live data, and would span as many zones
-// after moving its replica between the two servers.
-func (b *balance) worthMoving(c *state.Chunk, from, to lcfs.ServerID, wanted int, zones map[lcfs.ServerID]string) bool {
-	if c.State != state.ChunkClosed || c.Synced < c.Length || c.Replica(to) != nil ||
-		len(c.Replicas) == lcfs.MaxReplicas || c.Live+c.Kept < int64(c.Length)/2 {
+// worthMoving reports whether a chunk is at rest, is mostly live data, and would lose its replica
+// on from once to has the same. The plan keeps that replica if the chunk's zones need it.
+func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) bool {
+	most := lcfs.MaxReplicas
+	if c.Coded() {
+		most = state.MaxCodedReplicas
+	}
+	if c.State != state.ChunkClosed || c.Synced < c.Length || c.Replica(to) != nil || len(c.Replicas) >= most ||
+		c.Live+c.Kept < int64(c.Length)/2 {
 		return false
 	}
-	good := 0
-	for _, p := range c.Replicas {
-		if _, alive := zones[p.Server]; !alive {
-			continue // the server may have been dead for long
-		}
-		if good++; p.State != state.ReplicaGood {
+	for _, s := range cl.Servers { // replicas on dead servers do not matter: they may be gone for long
+		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.Coded() && !s.Shards {
 			return false
 		}
 	}
-	if good != wanted {
+	if step := placement.Plan(c, cl, placement.Facts{}); step.Need != placement.Nothing || step.Margin+1 != cl.Replicas {
 		return false
 	}
 	with := *c
-	with.Replicas = append(slices.Clone(c.Replicas), state.Replica{Server: to, State: state.ReplicaGood})
-	victim, _ := b.m.leastNeeded(&with, zones, from)
-	return victim != nil && victim.Server == from
+	with.Replicas = append(slices.Clone(c.Replicas),
+		state.Replica{Server: to, State: state.ReplicaGood, Shard: c.Replica(from).Shard})
+	step := placement.Plan(&with, cl, placement.Facts{From: from})
+	return step.Action == placement.Erase && step.Server == from
 }

@@ -1,13 +1,17 @@
-// Package replicas keeps the wanted number of replicas of each chunk on live servers, and erases
-// all other replicas. It compares the state with the goal and gives the chunkservers their orders.
+// Package replicas keeps the wanted margin of each chunk on live servers, and erases all other
+// replicas. It compares the state with the goal and gives the chunkservers their orders.
+// placement.Plan decides what a chunk needs; the loops here add delays, retries and pace.
 //
 //   - place.go collects the candidates for a new chunk; package placement chooses among them.
 //   - work.go finalizes and verifies the replicas of closed chunks, and erases garbage.
-//   - repair.go copies chunks that have too few replicas. backlog.go counts the pending repairs and
+//   - step.go gathers the facts for a plan, and begins the copies of all loops.
+//   - repair.go copies chunks whose margin is too low. backlog.go counts the pending repairs and
 //     why they wait; copyrate.go measures the copy rate.
 //   - trim.go erases surplus replicas.
 //   - balance.go moves chunks from full servers to emptier ones, until their fill levels are close
 //     (serverfill.go).
+//   - convert.go turns whole replicas into shards, and back. coding.go has the settings, and says
+//     what holds conversions up; census.go counts the coded chunks.
 //   - drain.go moves all chunks off a server that is to leave.
 //   - compact.go asks mounts to compact chunks that are mostly garbage.
 //   - room.go has snapshots dropped when disks run full.
@@ -22,14 +26,16 @@
 //     would fill the remaining disks. If a dead server will not come back, the operator drains it;
 //     the leader then repairs its chunks, too.
 //   - A mount's complaint alone never lowers the number of replicas.
-//   - A surplus replica is erased only after the wanted number of other servers have just proven
-//     that their disks hold the chunk. Replicas on a server that is being drained do not count.
+//   - A surplus replica is erased or replaced only after other servers with the wanted margin have
+//     just proven that their disks hold the chunk. Replicas on a server that is being drained do
+//     not count.
 //
 // # Goroutines and locks
 //
-// Start launches the goroutines that trim, compact and rebalance until the term ends. The leader
-// calls Reconcile in a loop, from one goroutine. DrainServer and Scrub run in their callers'
-// goroutines, and end the goroutines that they start.
+// Start launches the goroutines that trim, compact, rebalance, count and convert until the term
+// ends; each conversion under way has one more. The leader calls Reconcile in a loop, from one
+// goroutine. DrainServer and Scrub run in their callers' goroutines, and end the goroutines that
+// they start.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -125,17 +126,13 @@ func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
 	}
 }
 
-// needing counts the chunks with fewer proven replicas on other servers than wanted. It closes the
-// open ones.
+// needing counts the chunks whose proven replicas on other servers lack the margin of so many
+// replicas. It closes the open ones.
 func (d *drain) needing(wanted int) (n uint64) {
 	d.each(func(c *state.Chunk, good []state.Replica) {
-		proven := 0
-		for _, p := range good {
-			if d.isProven(c, p) {
-				proven++
-			}
-		}
-		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven >= wanted {
+		isGood := func(p *state.Replica) bool { return slices.Contains(good, *p) }
+		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
+		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted {
 			return
 		}
 		n++
@@ -143,7 +140,7 @@ func (d *drain) needing(wanted int) (n uint64) {
 			if _, err := d.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
 				d.m.log.Warn("chunk on a server that is to leave not closed", "chunk", c.ID, "err", err)
 			}
-		} else if len(good) < wanted {
+		} else if c.Margin(isGood)+1 < wanted {
 			d.m.CheckSoon(c.ID)
 		}
 	})

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"cmp"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,7 @@ import (
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -25,16 +27,29 @@ type Servers interface {
 	PingServer(id lcfs.ServerID) error
 	// Prove has a server show that its disk holds a chunk as committed.
 	Prove(c *state.Chunk, p state.Replica, which uint32) error
+	// ParityRoots has a server verify its whole replica, and compute the roots of the parity shards.
+	ParityRoots(c *state.Chunk, p state.Replica, code erasure.Code) (state.Code, error)
+	// CheckDecoding decodes some leaves from the shards, and compares them with their hashes.
+	CheckDecoding(c *state.Chunk, shards []state.Replica) error
 }
 
 // Mounts is the interface to the mounts, which have the keys that compaction needs.
 type Mounts interface {
 	// Compact asks mounts to move the live bytes out of chunks, and reports whether any mount can.
 	Compact(*wire.Compact) bool
+	// WithoutShards names the mounts that have not said that they can decode shards.
+	WithoutShards() []string
 }
 
-// Manager places, repairs, moves and erases replicas, so that each chunk has the wanted number.
+// Config holds the limits of erasure coding that tests change. A zero field means the default.
+type Config struct {
+	CodingLeast uint32        // length of the smallest chunk that becomes shards
+	ShardDelay  time.Duration // see ShardDelay
+}
+
+// Manager places, repairs, moves and erases replicas, so that each chunk has the wanted margin.
 type Manager struct {
+	cfg     Config
 	term    *term.Term
 	log     *slog.Logger
 	servers Servers
@@ -47,6 +62,7 @@ type Manager struct {
 	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
 
 	compactor *compactor
+	converter *converter
 	opened    opened
 
 	backlog  atomic.Pointer[Backlog]
@@ -66,21 +82,24 @@ type Manager struct {
 
 // New returns a Manager that is not started yet. copied is the counter of the bytes that
 // chunkservers have copied.
-func New(t *term.Term, servers Servers, copied *atomic.Uint64) *Manager {
-	m := &Manager{term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
+func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Manager {
+	cfg.CodingLeast, cfg.ShardDelay = cmp.Or(cfg.CodingLeast, CodingLeast), cmp.Or(cfg.ShardDelay, ShardDelay)
+	m := &Manager{cfg: cfg, term: t, log: t.Log, servers: servers, trims: make(trims, maxTrims),
 		rate: copyRate{copied: copied}, urgent: map[lcfs.ChunkID]struct{}{}}
 	m.backlog.Store(newBacklog())
 	m.balanced.Store(&Balance{Setting: Paces[0]})
-	m.repair, m.compactor = newRepair(m), newCompactor(m)
+	m.repair, m.compactor, m.converter = newRepair(m), newCompactor(m), newConverter(m)
 	return m
 }
 
-// Start trims, compacts and rebalances until the term ends.
+// Start trims, compacts, rebalances and converts until the term ends.
 func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.mounts, m.snapshots = mounts, snapshots
 	m.term.Go(m.trim)
 	m.term.Go(m.compactor.run)
 	m.term.Go(m.balance)
+	m.term.Go(m.converter.count)
+	m.term.Go(m.converter.run)
 }
 
 // Damaged returns the number of chunks without an intact replica, as far as repair has scanned.

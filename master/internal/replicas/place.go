@@ -169,7 +169,8 @@ func (m *Manager) Candidates() []placement.Server {
 		if row.State != state.ServerAlive || !s.Here || row.ID == draining {
 			continue
 		}
-		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID]}
+		c := placement.Server{ID: row.ID, Zone: row.Zone, Free: lcfs.MaxChunkSize, Open: open[row.ID],
+			Used: fullness(s), Shards: s.Shards}
 		if s.Usage != nil { // nil until the server has reported its usage
 			c.Kept = promised[row.ID] + keptFree(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept
@@ -216,7 +217,8 @@ func (m *Manager) StatFS() *wire.StatFSReply {
 		}
 	}
 	if copies := uint64(min(alive, int(m.term.Cluster().Settings.Replicas))); copies > 1 {
-		r.Capacity /= copies
+		// With the room that shards have freed, the used bytes stay those of the files.
+		r.Capacity = (r.Capacity + m.converter.census.Load().Freed) / copies
 		r.Free /= copies
 		r.Available /= copies
 	}

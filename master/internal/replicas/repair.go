@@ -2,13 +2,12 @@ package replicas
 
 import (
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"time"
 
-	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 )
 
@@ -16,6 +15,9 @@ const (
 	// RepairDelay is the wait before a chunk with more than one live replica is copied: a dead
 	// server may come back.
 	RepairDelay = 10 * time.Second
+	// ShardDelay is the same for a chunk with shards. It is longer, as rebuilding a server's shards
+	// reads several times their size.
+	ShardDelay = 10 * time.Minute
 	// ThinLife is how long a chunk may stay open with fewer replicas than it could have had; its
 	// mount may have avoided servers for a reason.
 	ThinLife = time.Minute
@@ -34,7 +36,7 @@ const (
 	compareFor = time.Minute     // a chunk without a good replica counts as damaged after this time
 )
 
-// repair copies closed chunks that have too few replicas, and hands chunks with too many to trim.
+// repair copies closed chunks whose margin is too low, and hands those with a surplus to trim.
 // It scans such chunks a page at a time, as long as the state's counters show any. It examines the
 // chunks passed to CheckSoon first.
 type repair struct {
@@ -45,24 +47,18 @@ type repair struct {
 	found   *Backlog  // the backlog found by this scan
 	copying uint64    // COPYING replicas seen in this scan
 	seen    situation // at the start of this scan
-	risky   time.Time // when a chunk with at most one live replica last got a new one
+	risky   time.Time // when a chunk without a margin last got a new replica
 	grown   time.Time // when the achievable number of replicas last grew
 	number  int       // of this scan; chunks that it does not meet are forgotten
 	short   map[lcfs.ChunkID]*shortage
 	damaged map[lcfs.ChunkID]int // the number of the scan that last met the chunk
 
-	// As of this round.
-	replicas   int // the number that a chunk should have
-	wanted     int // the number that it can have on the present servers
-	alive      map[lcfs.ServerID]bool
-	leaving    lcfs.ServerID // the server that is being drained, or ""
-	candidates []placement.Server
-	streams    map[lcfs.ServerID]*chunkservers.Stream
+	survey // as of this round
 }
 
 // situation holds the counts whose change makes another scan worthwhile.
 type situation struct {
-	chunks           [lcfs.MaxReplicas + 1]uint64 // by number of live replicas
+	chunks           [lcfs.MaxReplicas + 1]uint64 // by margin
 	replicas, wanted int
 }
 
@@ -99,29 +95,17 @@ func (m *Manager) CheckSoon(id lcfs.ChunkID) {
 
 func (r *repair) round() {
 	m := r.m
-	r.candidates, r.streams, r.alive = m.Candidates(), m.servers.Streams(), map[lcfs.ServerID]bool{}
-	r.replicas = int(m.term.Cluster().Settings.Replicas)
-	before := r.wanted
-	if r.wanted = max(1, min(r.replicas, len(r.candidates))); r.wanted > before {
+	before := r.Wanted
+	if r.survey = m.survey(); r.Wanted > before {
 		r.grown = m.term.Now()
-	}
-	for i := range r.candidates {
-		if c := &r.candidates[i]; c.Doubt == placement.Shunned {
-			// a program cannot wait until the server's disks recover, but a copy can
-			c.Doubt = placement.Suspect
-		}
 	}
 	m.mu.Lock()
 	urgent := m.urgent
 	m.urgent = map[lcfs.ChunkID]struct{}{}
-	r.leaving = m.draining
 	m.mu.Unlock()
 	var first, page []state.Chunk
 	var list reason
 	m.term.View(func(v *state.View) {
-		for _, s := range v.Servers() {
-			r.alive[s.ID] = s.State == state.ServerAlive
-		}
 		n := v.Counters()
 		if r.scan.over() && r.due(&n) {
 			r.scan = r.wanting(v)
@@ -130,7 +114,7 @@ func (r *repair) round() {
 		}
 		if !r.scan.over() {
 			page, list = r.scan.next(v, repairPage)
-		} else if _, under := n.Healthy(uint8(r.wanted)); under == 0 && r.leaving == "" {
+		} else if _, under := n.Healthy(uint8(r.Wanted)); under == 0 && r.leaving == "" {
 			m.backlog.Store(newBacklog())
 		}
 	})
@@ -167,12 +151,12 @@ func (r *repair) round() {
 
 // due reports whether it is time for another scan.
 func (r *repair) due(n *state.Counters) bool {
-	_, under := n.Healthy(uint8(r.wanted))
+	_, under := n.Healthy(uint8(r.Wanted))
 	over := uint64(0)
-	if r.replicas < lcfs.MaxReplicas {
-		over, _ = n.Healthy(uint8(r.replicas + 1))
+	if r.Replicas < lcfs.MaxReplicas {
+		over, _ = n.Healthy(uint8(r.Replicas + 1))
 	}
-	rested, now := time.Since(r.rested), situation{n.Chunks, r.replicas, r.wanted}
+	rested, now := time.Since(r.rested), situation{n.Chunks, r.Replicas, r.Wanted}
 	due := rested > scanPause || (under+over+r.copying > 0 || r.leaving != "") &&
 		(r.acted || now != r.seen || rested > idlePause)
 	if due {
@@ -181,23 +165,18 @@ func (r *repair) due(n *state.Counters) bool {
 	return due
 }
 
-// visit examines a chunk and records whether it is damaged. A chunk is damaged if it has no intact
-// replica although its servers have had time to report their replicas and mend them from one
-// another.
+// visit examines a chunk and records whether it is damaged. A chunk is damaged if its intact
+// replicas do not give it, although its servers have had time to report their replicas and mend
+// them from one another.
 func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
-	copying := false
-	for _, p := range c.Replicas {
-		if p.State == state.ReplicaGood || p.State == state.ReplicaWriting {
-			delete(r.damaged, c.ID)
-			return why
-		}
-		copying = copying || p.State == state.ReplicaCopying && r.alive[p.Server]
-	}
-	if c.State != state.ChunkClosed || c.Length == 0 {
+	if c.State != state.ChunkClosed || c.Length == 0 || c.Margin((*state.Replica).Has) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
 	}
+	copying := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
+		return p.State == state.ReplicaCopying && r.alive[p.Server]
+	})
 	w := r.short[c.ID]
 	_, known := r.damaged[c.ID]
 	if !known && (copying || w != nil && w.failures(c) == 0 && r.m.term.Now().Sub(w.since) < compareFor) {
@@ -207,45 +186,30 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 	return why
 }
 
-// look repeats the orders for a chunk's unfinished copies, and starts new copies if the chunk has
-// too few replicas and no reason to wait.
+// look repeats the orders for a chunk's unfinished copies, and starts new copies if the chunk's
+// margin is too low and it has no reason to wait.
 func (r *repair) look(c *state.Chunk) WaitReason {
-	live, stale, copying := 0, 0, false
-	for _, p := range c.Replicas {
-		good := p.State == state.ReplicaGood || p.State == state.ReplicaWriting
-		switch {
-		case !r.alive[p.Server], p.Server == r.leaving:
-		case good:
-			live++
-		case p.State == state.ReplicaStale:
-			stale++
-		case p.State == state.ReplicaCopying:
-			live, copying = live+1, true
-			r.copying++ // the server may have been away when the order was first given
-			if s := r.streams[p.Server]; s != nil {
-				s.Copy(c, p, r.alive)
-			}
-		}
-	}
-	if r.outgrown(c, live, r.m.term.Now()) {
+	copying := r.repeatCopies(c)
+	step := r.plan(c, placement.Facts{})
+	if r.outgrown(c, step.Margin+1, r.m.term.Now()) {
 		r.acted = true // the mount continues in another chunk, and this one gets copied
 		if _, err := r.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
 			r.m.log.Warn("chunk with few replicas not closed", "chunk", c.ID, "err", err)
 		}
 		return Nothing
 	}
-	if c.State != state.ChunkClosed || live >= r.wanted {
-		if w := r.short[c.ID]; w != nil && copying {
+	w := r.short[c.ID]
+	if step.Need != placement.Repair {
+		if w != nil && copying {
 			w.met = r.number // the copies may fail, and then the count of attempts must go on
 		} else {
 			delete(r.short, c.ID)
 		}
-		if c.State == state.ChunkClosed && (live > r.replicas || live == r.replicas && stale > 0) {
+		if step.Need == placement.Trimming {
 			r.m.trims.offer(c.ID)
 		}
 		return Nothing
 	}
-	w := r.short[c.ID]
 	if w == nil {
 		w = &shortage{since: r.m.term.Now(), tried: map[lcfs.ServerID]int{}}
 		if len(r.short) < maxShort {
@@ -260,29 +224,44 @@ func (r *repair) look(c *state.Chunk) WaitReason {
 	switch {
 	case w.failures(c) > 0 && now.Before(w.retry):
 		return Retry
-	case live > 1 && r.halfGone() && c.Replica(r.leaving) == nil:
+	case step.Margin > 0 && r.halfGone() && c.Replica(r.leaving) == nil:
 		return Half
-	case live > 1 && now.Sub(r.risky) < riskFirst:
+	case step.Margin > 0 && now.Sub(r.risky) < riskFirst:
 		return Risky
 	}
-	for ; live < r.wanted; live++ {
-		if why, ok := r.place(c, w, live); !ok {
+	for range state.MaxCodedReplicas {
+		if why, ok := r.place(c, w); !ok {
 			return why
 		}
 	}
 	return Nothing
 }
 
+// repeatCopies gives the orders for a chunk's COPYING replicas again, since a server may have been
+// away when its order was first given. It reports whether a copy is under way.
+func (r *repair) repeatCopies(c *state.Chunk) (copying bool) {
+	for _, p := range c.Replicas {
+		if p.State == state.ReplicaCopying && r.alive[p.Server] && p.Server != r.leaving {
+			copying = true
+			r.copying++
+			if s := r.streams[p.Server]; s != nil {
+				s.Copy(c, p, r.alive)
+			}
+		}
+	}
+	return copying || len(r.growing(c)) > 0
+}
+
 // outgrown reports whether an open chunk has fewer replicas than a new chunk would get now.
 func (r *repair) outgrown(c *state.Chunk, live int, now time.Time) bool {
 	opened := time.Unix(0, c.Changed)
-	return c.State == state.ChunkOpen && live < r.wanted && (opened.Before(r.grown) || now.Sub(opened) > ThinLife) &&
+	return c.State == state.ChunkOpen && live < r.Wanted && (opened.Before(r.grown) || now.Sub(opened) > ThinLife) &&
 		r.eligible() > live
 }
 
 // eligible counts the chunkservers that could take a new chunk.
 func (r *repair) eligible() (n int) {
-	for _, s := range r.candidates {
+	for _, s := range r.Servers {
 		if s.Doubt < placement.Suspect && s.Free >= lcfs.MaxChunkSize {
 			n++
 		}
@@ -323,71 +302,81 @@ func (r *repair) mayFinish(c *state.Chunk, id lcfs.ServerID) bool {
 	return s != nil && s.Failure(c.ID) != lcfs.NotFound && s.FailedDisks() == 0
 }
 
-// place gives the chunk one more replica, on a server whose stale replica can be mended or else on
-// one with room. If ok is false, the chunk must wait for the reason why.
-func (r *repair) place(c *state.Chunk, w *shortage, live int) (why WaitReason, ok bool) {
-	wish := placement.Wish{Replicas: 1, Least: 1, Size: int64(c.Length)}
-	var mend []placement.Server
-	readable, writing, away := false, false, lcfs.ServerID("")
-	// Spare one stale replica of a stranded chunk: with a new epoch it could no longer be
-	// finalized.
-	spare := r.needsRedo(c)
+// place takes the next step of a repair. If ok is false, the chunk needs no more, or must wait for
+// the reason why.
+func (r *repair) place(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
+	step := r.plan(c, r.facts(c, w))
+	if step.Need != placement.Repair {
+		return Nothing, false
+	}
+	if why, wait := r.waits(c, w, step); wait {
+		return why, false
+	}
+	s := r.streams[step.Server]
+	if s == nil || s.Copying() >= maxCopies {
+		return Nothing, false
+	}
+	w.tried[step.Server]++
+	w.retry = time.Now().Add(min(firstRetry<<min(w.failures(c), 10), lastRetry))
+	if step.Margin <= 0 {
+		r.risky = time.Now()
+	}
+	if err := r.m.begin(c, step, c.Code, &r.survey); err != nil {
+		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", step.Server, "err", err)
+		return Nothing, false
+	}
+	r.acted = true
+	return Nothing, true
+}
+
+// facts tells the plan which stale replicas of a chunk should not be mended now.
+func (r *repair) facts(c *state.Chunk, w *shortage) (f placement.Facts) {
+	for _, p := range c.Replicas {
+		if p.State != state.ReplicaStale {
+			continue
+		}
+		if w.tried[p.Server]%2 == 1 {
+			f.Failed = append(f.Failed, p.Server)
+		}
+		// Spare one stale replica of a stranded chunk: with a new epoch it could no longer be
+		// finalized.
+		if f.Spared == "" && r.needsRedo(c) && r.mayFinish(c, p.Server) {
+			f.Spared = p.Server
+		}
+	}
+	return f
+}
+
+// waits reports whether a step of a repair has to wait, and why.
+func (r *repair) waits(c *state.Chunk, w *shortage, step placement.Step) (why WaitReason, wait bool) {
+	writing, away := false, lcfs.ServerID("")
 	for _, p := range c.Replicas {
 		if !r.alive[p.Server] && p.State != state.ReplicaErasing {
 			away = p.Server
 		}
-		readable = readable || r.alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaStale)
 		writing = writing || r.alive[p.Server] && p.State == state.ReplicaWriting
-		if stale := p.State == state.ReplicaStale; !stale || spare && r.mayFinish(c, p.Server) {
-			spare = spare && !stale
-			wish.Except = append(wish.Except, p.Server)
-			continue
-		}
-		for _, s := range r.candidates {
-			if s.ID == p.Server && w.tried[s.ID]%2 == 0 { // otherwise mending has just failed there
-				mend = append(mend, s)
-			}
-		}
 	}
-	target, err := placement.Choose(mend, wish, 0)
-	if !readable && writing { // the replica is about to be verified
-		return Nothing, false
-	} else if !readable {
-		return Source, false
+	readable := c.Margin(func(p *state.Replica) bool {
+		// a shard that is being mended still serves its intact leaves
+		return r.alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaStale ||
+			p.State == state.ReplicaCopying && p.Shard != erasure.Whole)
+	}) >= 0
+	until := w.since.Add(RepairDelay)
+	if c.Coded() && c.Replica(r.leaving) == nil {
+		until = w.since.Add(r.m.cfg.ShardDelay)
 	}
-	if until := w.since.Add(RepairDelay); err != nil && away != "" && live > 1 && r.m.term.Now().Before(until) {
+	// Growing doubles the room that a chunk takes, so it waits even if the chunk has no margin.
+	patient := step.Action == placement.Grow || step.Action != placement.Mend && step.Margin > 0
+	switch {
+	case !readable && writing: // the replica is about to be verified
+		return Nothing, true
+	case !readable:
+		return Source, true
+	case patient && away != "" && r.m.term.Now().Before(until):
 		r.found.Server, r.found.Until = away, until
-		return Return, false
+		return Return, true
+	case step.Full:
+		return Room, true
 	}
-	if err != nil {
-		target, err = placement.Choose(r.candidates, wish, rand.Uint64())
-	}
-	if lcfs.KindOf(err) == lcfs.NoSpace {
-		return Room, false
-	}
-	if err != nil || r.streams[target[0]] == nil || r.streams[target[0]].Copying() >= maxCopies {
-		return Nothing, false
-	}
-	w.tried[target[0]]++
-	w.retry = time.Now().Add(min(firstRetry<<min(w.failures(c), 10), lastRetry))
-	r.acted = true
-	if live <= 1 {
-		r.risky = time.Now()
-	}
-	if _, err := r.m.term.Propose(&state.AddReplica{Chunk: c.ID, Server: target[0]}); err != nil {
-		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", target[0], "err", err)
-		return Nothing, false
-	}
-	r.m.term.View(func(v *state.View) { *c, _ = v.Chunk(c.ID) })
-	p := c.Replica(target[0])
-	if p == nil || p.State != state.ReplicaCopying {
-		return Nothing, false
-	}
-	r.streams[target[0]].Copy(c, *p, r.alive)
-	for i := range r.candidates {
-		if s := &r.candidates[i]; s.ID == target[0] {
-			s.Free -= lcfs.MaxChunkSize
-		}
-	}
-	return Nothing, true
+	return Nothing, step.Action == placement.None
 }

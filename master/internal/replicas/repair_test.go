@@ -10,11 +10,23 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// surveyOf describes a cluster whose live servers have the names of these letters, and room.
+func surveyOf(replicas int, alive string) survey {
+	s := survey{Cluster: placement.Cluster{Replicas: replicas, Wanted: min(replicas, len(alive))},
+		present: len(alive), alive: map[lcfs.ServerID]bool{}}
+	for _, id := range alive {
+		s.alive[lcfs.ServerID(id)] = true
+		s.Servers = append(s.Servers, placement.Server{ID: lcfs.ServerID(id), Free: lcfs.MaxChunkSize, Shards: true})
+		s.Zones = append(s.Zones, "")
+	}
+	return s
+}
+
 // TestSlowCopiesFail has repair meet a chunk while two attempts to mend it are running. When both
 // have failed, repair pauses and counts the chunk as damaged.
 func TestSlowCopiesFail(t *testing.T) {
 	r := newRepair(&Manager{term: &term.Term{}})
-	r.replicas, r.wanted, r.alive = 2, 2, map[lcfs.ServerID]bool{"a": true, "b": true}
+	r.survey = surveyOf(2, "ab")
 	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Length: 100, Synced: 100, Replicas: []state.Replica{
 		{Server: "a", State: state.ReplicaCopying}, {Server: "b", State: state.ReplicaCopying}}}
 	r.short[c.ID] = &shortage{since: time.Now(), retry: time.Now().Add(time.Hour),
@@ -36,10 +48,7 @@ func TestSlowCopiesFail(t *testing.T) {
 // not if there could not be more when it was opened.
 func TestOutgrown(t *testing.T) {
 	grown := time.Unix(1000, 0)
-	r := &repair{wanted: 3, grown: grown}
-	for range 3 {
-		r.candidates = append(r.candidates, placement.Server{Free: lcfs.MaxChunkSize})
-	}
+	r := &repair{survey: surveyOf(3, "abc"), grown: grown}
 	for _, c := range []struct {
 		opened, passed time.Duration // since more can be made · since it was opened
 		live           int
@@ -56,7 +65,7 @@ func TestOutgrown(t *testing.T) {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}
-	r.candidates[0].Free = 0
+	r.Servers[0].Free = 0
 	if r.outgrown(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
 		t.Error("the next chunk would have no more")
 	}

@@ -1,6 +1,8 @@
 package replicas
 
 import (
+	"slices"
+
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
@@ -24,10 +26,11 @@ type reason uint8
 
 const (
 	anyReason reason = iota // the list has every chunk
-	byNumber                // the chunk has too few or too many live replicas
+	byNumber                // the chunk's margin is lower or higher than wanted
 	byState                 // a replica is COPYING or STALE
 	byServer                // a replica is on the server that is being drained
 	byDead                  // the chunk has much garbage
+	byCode                  // the chunk has shards
 )
 
 func everyChunk() list {
@@ -68,7 +71,7 @@ func (r *repair) wanting(v *state.View) chunkScan {
 	}
 	var lists []list
 	for n := range lcfs.MaxReplicas + 1 {
-		if n < r.wanted || n > r.replicas {
+		if n < r.Wanted || n > r.Replicas {
 			lists = append(lists, class(byNumber, state.Class(n)))
 		}
 	}
@@ -86,14 +89,11 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 	if why != byState && why != byServer {
 		return false
 	}
-	live, odd := 0, false
-	for _, p := range c.Replicas {
-		if r.alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaWriting) {
-			live++
-		}
-		odd = odd || p.State == state.ReplicaCopying || p.State == state.ReplicaStale
-	}
-	return live < r.wanted || live > r.replicas || why == byServer && odd
+	live := 1 + c.Margin(func(p *state.Replica) bool { return p.Has() && r.alive[p.Server] })
+	odd := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
+		return p.State == state.ReplicaCopying || p.State == state.ReplicaStale
+	})
+	return live < r.Wanted || live > r.Replicas || why == byServer && odd
 }
 
 // withDead begins a scan of the chunks with much garbage.

@@ -50,7 +50,7 @@ func (m *Manager) Scrub(ctx context.Context, send func(*wire.ScrubProgress) erro
 	s := newScrubbing(ctx, m)
 	var n state.Counters
 	m.term.View(func(v *state.View) { n = v.Counters() })
-	var total uint64
+	total := m.converter.census.Load().moreReplicas
 	for live, chunks := range n.Chunks {
 		total += uint64(live) * chunks
 	}
@@ -148,7 +148,7 @@ func (s *scrubbing) one(r *scrubbed) {
 	kind := lcfs.KindOf(err)
 	switch {
 	case err == nil:
-		s.bytes.Add(uint64(r.chunk.Length))
+		s.bytes.Add(uint64(r.chunk.Size(r.replica.Shard)))
 	case kind == lcfs.Corrupt || kind == lcfs.IO:
 		s.damaged.Add(1)
 	default:

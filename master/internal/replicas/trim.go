@@ -1,10 +1,11 @@
 package replicas
 
 import (
-	"cmp"
 	"slices"
 
+	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -36,33 +37,16 @@ func (m *Manager) trim() {
 	}
 }
 
-// trimOne erases one replica of a chunk, once the wanted number of other servers have proven in
-// this term that their disks hold the committed root. Without those proofs the state refuses the
-// command.
+// trimOne erases one replica of a chunk, if the chunk has a surplus.
 func (m *Manager) trimOne(id lcfs.ChunkID) error {
-	var c state.Chunk
-	m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
-	victim, proven := m.surplus(&c, m.zones(), int(m.term.Cluster().Settings.Replicas))
-	if victim == nil {
+	if _, busy := m.converter.chunks.Load(id); busy { // the conversion trims the chunk itself
 		return nil
 	}
-	_, err := m.term.Propose(&state.EraseReplica{Chunk: c.ID, Server: victim.Server, Epoch: victim.Epoch,
-		Proven: proven})
-	m.term.Wake()
-	return err
-}
-
-// zones returns the zone of each live server.
-func (m *Manager) zones() map[lcfs.ServerID]string {
-	zones := map[lcfs.ServerID]string{}
-	m.term.View(func(v *state.View) {
-		for _, s := range v.Servers() {
-			if s.State == state.ServerAlive {
-				zones[s.ID] = s.Zone
-			}
-		}
-	})
-	return zones
+	c, now := m.chunk(id), m.survey()
+	if step := now.plan(&c, placement.Facts{From: m.origin(id)}); step.Need == placement.Trimming {
+		return m.eraseSurplus(&c, step.Server, &now)
+	}
+	return nil
 }
 
 // origin returns the server that a chunk is moving away from, or "".
@@ -72,59 +56,62 @@ func (m *Manager) origin(id lcfs.ChunkID) lcfs.ServerID {
 	return s
 }
 
-// surplus returns a surplus replica, or nil, and the servers that have proven that they hold the
-// chunk. alive maps the live servers to their zones.
-func (m *Manager) surplus(c *state.Chunk, alive map[lcfs.ServerID]string,
-	wanted int) (*state.Replica, []lcfs.ServerID) {
-	victim, others := m.leastNeeded(c, alive, m.origin(c.ID))
-	if victim == nil || c.State != state.ChunkClosed || len(others) < wanted {
-		return nil, nil
+// eraseSurplus erases a chunk's replica on a server, once the other replicas are proven.
+func (m *Manager) eraseSurplus(c *state.Chunk, id lcfs.ServerID, now *survey) error {
+	proven, err := m.proveOthers(c, id, &now.Cluster)
+	if err != nil {
+		return err
 	}
-	var proven []lcfs.ServerID
-	for _, p := range others {
-		if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
-			m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
-		} else if proven = append(proven, p.Server); len(proven) == wanted {
-			if slices.Contains(proven, m.Draining()) { // a replica on a draining server does not count
-				return nil, nil
-			}
-			return victim, proven
+	epoch := c.Replica(id).Epoch
+	var cmd state.Command = &state.TrimReplica{Chunk: c.ID, Server: id, Epoch: epoch, Proven: proofs(proven)}
+	if !c.Coded() { // older masters know only this command
+		erase := &state.EraseReplica{Chunk: c.ID, Server: id, Epoch: epoch}
+		for _, p := range proven {
+			erase.Proven = append(erase.Proven, p.Server)
 		}
+		cmd = erase
 	}
-	return nil, nil
+	_, err = m.term.Propose(cmd)
+	m.term.Wake()
+	return err
 }
 
-// leastNeeded returns the replica to give up, and the good replicas that would remain. It prefers a
-// STALE replica, then one in the zone with the most replicas, then the one on the server from, then
-// the one on the fullest server. victim is nil if no live server has a replica.
-func (m *Manager) leastNeeded(c *state.Chunk, alive map[lcfs.ServerID]string, from lcfs.ServerID) (
-	victim *state.Replica, others []state.Replica) {
-	zones := map[string]int{}
-	full := map[lcfs.ServerID]float64{}
-	var choice []state.Replica
-	known := m.servers.ListServers()
+// proveOthers has servers other than id prove that their disks hold a chunk, until the proven
+// replicas have the full margin. Without those proofs the state lets no replica go. If the last
+// whole replica is to go, the leader also decodes leaves from the shards.
+func (m *Manager) proveOthers(c *state.Chunk, id lcfs.ServerID, cl *placement.Cluster) ([]state.Replica, error) {
+	const op = "prove replicas"
+	var proven []state.Replica
+	enough := func() bool {
+		leaving := m.Draining() // the drain may have begun meanwhile
+		return c.Margin(func(p *state.Replica) bool { return p.Server != leaving && slices.Contains(proven, *p) }) >=
+			cl.Replicas-1
+	}
 	for _, p := range c.Replicas {
-		if zone, ok := alive[p.Server]; ok && (p.State == state.ReplicaGood || p.State == state.ReplicaStale) {
-			choice = append(choice, p)
-			if p.State == state.ReplicaGood {
-				zones[zone]++
-			}
-			if full[p.Server] = fullness(known[p.Server]); p.Server == from {
-				full[from] = 2 // above any real fullness
-			}
+		if p.Server == id || p.State != state.ReplicaGood || !cl.Counts(&p) || enough() {
+			continue
+		}
+		if err := m.servers.Prove(c, p, wire.LeavesProven); err != nil {
+			m.log.Warn("replica not proven", "chunk", c.ID, "server", p.Server, "err", err)
+		} else {
+			proven = append(proven, p)
 		}
 	}
-	if len(choice) == 0 {
-		return nil, nil
+	if !enough() {
+		return nil, lcfs.Errorf(op, lcfs.Unavailable, "too few other servers have shown that they hold the chunk")
 	}
-	slices.SortFunc(choice, func(a, b state.Replica) int {
-		return cmp.Or(cmp.Compare(b.State, a.State), // STALE is greater than GOOD
-			cmp.Compare(zones[alive[b.Server]], zones[alive[a.Server]]), cmp.Compare(full[b.Server], full[a.Server]))
-	})
-	for _, p := range choice[1:] {
-		if p.State == state.ReplicaGood {
-			others = append(others, p)
+	isWhole := func(p state.Replica) bool { return p.Shard == erasure.Whole }
+	if p := c.Replica(id); isWhole(*p) && p.State == state.ReplicaGood && !slices.ContainsFunc(proven, isWhole) {
+		if err := m.servers.CheckDecoding(c, proven); err != nil {
+			return nil, m.converter.noteFault(c.ID, err)
 		}
 	}
-	return &choice[0], others
+	return proven, nil
+}
+
+func proofs(proven []state.Replica) (list []state.Proof) {
+	for _, p := range proven {
+		list = append(list, state.Proof{Server: p.Server, Epoch: p.Epoch})
+	}
+	return list
 }

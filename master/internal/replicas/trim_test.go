@@ -1,73 +1,141 @@
 package replicas
 
 import (
+	"errors"
+	"fmt"
+	"log/slog"
 	"testing"
 
-	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/wire"
 )
 
-// honest are chunkservers that have what the log says, each with some room.
-type honest struct {
+// witnesses are chunkservers that have what the log says, except for these faults.
+type witnesses struct {
 	Servers
-	free map[lcfs.ServerID]uint64
+	rotten      lcfs.ServerID // cannot prove its replica
+	badMemory   lcfs.ServerID // computes other parity
+	undecodable bool
 }
 
-func (h honest) ListServers() map[lcfs.ServerID]chunkservers.Info {
-	out := map[lcfs.ServerID]chunkservers.Info{}
-	for id, free := range h.free {
-		out[id] = chunkservers.Info{Here: true, Usage: &wire.Usage{Free: free}}
+func (w witnesses) Prove(_ *state.Chunk, p state.Replica, _ uint32) error {
+	if p.Server == w.rotten {
+		return lcfs.Corrupt
 	}
-	return out
+	return nil
 }
 
-func (h honest) Prove(*state.Chunk, state.Replica, uint32) error { return nil }
-
-// TestTrimWhileDraining: what a server has that is to leave does not make another's replica
-// superfluous.
-func TestTrimWhileDraining(t *testing.T) {
-	m := &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"cs-0": 100, "cs-1": 0}}}
-	c := &state.Chunk{State: state.ChunkClosed, Replicas: []state.Replica{
-		{Server: "cs-0", State: state.ReplicaGood}, {Server: "cs-1", State: state.ReplicaGood}}}
-	alive := map[lcfs.ServerID]string{"cs-0": "", "cs-1": ""}
-	if victim, proven := m.surplus(c, alive, 1); victim == nil || victim.Server != "cs-1" || len(proven) != 1 {
-		t.Fatalf("%v is not needed, as %v have it: want the one without room", victim, proven)
+func (w witnesses) ParityRoots(_ *state.Chunk, p state.Replica, code erasure.Code) (state.Code, error) {
+	k := state.Code{Code: code}
+	if p.Server == w.badMemory {
+		k.Roots[0][0] = 1
 	}
-	m.draining = "cs-0"
-	if victim, proven := m.surplus(c, alive, 1); victim != nil {
-		t.Errorf("%v goes, and %v have the chunk", victim, proven)
+	return k, w.Prove(nil, p, 0)
+}
+
+func (w witnesses) CheckDecoding(*state.Chunk, []state.Replica) error {
+	if w.undecodable {
+		return lcfs.Corrupt
+	}
+	return nil
+}
+
+func managerOf(w witnesses) *Manager {
+	m := &Manager{servers: w, log: slog.New(slog.DiscardHandler)}
+	m.converter = newConverter(m)
+	return m
+}
+
+// chunkOf returns a closed chunk with these good replicas on the servers a, b, c and so on. Shards
+// have the code 2+1.
+func chunkOf(shards ...erasure.Shard) *state.Chunk {
+	c := &state.Chunk{State: state.ChunkClosed, Length: 1 << 20, Synced: 1 << 20, Live: 1 << 20}
+	for i, s := range shards {
+		c.Replicas = append(c.Replicas, state.Replica{Server: lcfs.ServerID(rune('a' + i)), State: state.ReplicaGood, Shard: s})
+		if s != erasure.Whole {
+			c.Code.Code = erasure.Code{Data: 2, Parity: 1}
+		}
+	}
+	return c
+}
+
+// TestProveOthers asks whether the replica on server a may go.
+func TestProveOthers(t *testing.T) {
+	for _, c := range []struct {
+		what     string
+		chunk    *state.Chunk
+		servers  witnesses
+		draining lcfs.ServerID
+		proven   string // "": the replica stays
+	}{
+		{"a third replica", chunkOf(0, 0, 0), witnesses{}, "", "bc"},
+		{"no more proofs than needed", chunkOf(0, 0, 0, 0), witnesses{}, "", "bc"},
+		{"another is rotten", chunkOf(0, 0, 0), witnesses{rotten: "b"}, "", ""},
+		{"a drain has just begun", chunkOf(0, 0, 0), witnesses{}, "c", ""},
+		{"a whole replica and two shards", chunkOf(0, 0, 1, 2), witnesses{undecodable: true}, "", "bcd"},
+		{"all shards", chunkOf(0, 1, 2, 3), witnesses{}, "", "bcd"},
+		{"one shard twice", chunkOf(0, 1, 2, 2), witnesses{}, "", ""},
+		{"a shard is rotten", chunkOf(0, 1, 2, 3), witnesses{rotten: "d"}, "", ""},
+		{"the shards do not decode", chunkOf(0, 1, 2, 3), witnesses{undecodable: true}, "", ""},
+	} {
+		m, now := managerOf(c.servers), surveyOf(2, "abcd")
+		m.draining = c.draining
+		proven, err := m.proveOthers(c.chunk, "a", &now.Cluster)
+		got := ""
+		for _, p := range proven {
+			got += fmt.Sprint(p.Server)
+		}
+		if got != c.proven || (err == nil) != (got != "") {
+			t.Errorf("%s: proven on %q, want %q: %v", c.what, got, c.proven, err)
+		}
+	}
+}
+
+// TestAgreeOnParity: the parity roots of one server are not enough.
+func TestAgreeOnParity(t *testing.T) {
+	o := &outlook{survey: surveyOf(2, "abcd"), policy: policy{code: erasure.Code{Data: 2, Parity: 1}}}
+	if code, err := managerOf(witnesses{}).converter.agreeOnParity(chunkOf(0, 0), o); err != nil || code.Code != o.code {
+		t.Errorf("two sound servers: %v, %v", code, err)
+	}
+	v := managerOf(witnesses{badMemory: "b"}).converter
+	if _, err := v.agreeOnParity(chunkOf(0, 0), o); !errors.Is(err, lcfs.Corrupt) || v.fault.Load() == nil {
+		t.Errorf("servers that differ: %v", err)
+	}
+	if _, err := managerOf(witnesses{rotten: "a"}).converter.agreeOnParity(chunkOf(0, 0), o); err == nil {
+		t.Error("a rotten replica does not stop the conversion")
+	}
+	if _, err := v.agreeOnParity(chunkOf(0), o); err == nil {
+		t.Error("one server's roots are enough")
 	}
 }
 
 // TestWorthMoving: a chunk moves from a full server to an empty one unless another replica would go
 // for it, as where only that keeps it in two zones, or if it is not whole, or mostly dead.
 func TestWorthMoving(t *testing.T) {
-	b := &balance{m: &Manager{servers: honest{free: map[lcfs.ServerID]uint64{"full": 1, "half": 50, "empty": 100}}}}
-	chunk := func() *state.Chunk {
-		return &state.Chunk{State: state.ChunkClosed, Length: 100, Synced: 100, Live: 90, Replicas: []state.Replica{
-			{Server: "full", State: state.ReplicaGood}, {Server: "half", State: state.ReplicaGood}}}
-	}
 	for _, c := range []struct {
 		what   string
 		want   bool
-		zones  [3]string // of full, half and empty
+		zones  [3]string // of the servers a, b and d
 		change func(*state.Chunk)
 	}{
 		{"all is well", true, [3]string{}, func(*state.Chunk) {}},
 		{"it stays in both zones", true, [3]string{"a", "b", "a"}, func(*state.Chunk) {}},
 		{"both replicas would be in one zone", false, [3]string{"a", "b", "b"}, func(*state.Chunk) {}},
 		{"mostly dead", false, [3]string{}, func(c *state.Chunk) { c.Live = 10 }},
-		{"kept by snapshots", true, [3]string{}, func(c *state.Chunk) { c.Live, c.Kept = 10, 80 }},
+		{"kept by snapshots", true, [3]string{}, func(c *state.Chunk) { c.Live, c.Kept = 10, 900_000 }},
 		{"a replica is missing", false, [3]string{}, func(c *state.Chunk) { c.Replicas = c.Replicas[:1] }},
 		{"a replica is bad", false, [3]string{}, func(c *state.Chunk) { c.Replicas[1].State = state.ReplicaStale }},
+		{"a shard", true, [3]string{"x", "y", "x"}, func(c *state.Chunk) { *c = *chunkOf(1, 2, 3) }},
+		{"two shards would be in one zone", false, [3]string{"x", "y", "y"}, func(c *state.Chunk) { *c = *chunkOf(1, 2, 3) }},
+		{"half converted", false, [3]string{}, func(c *state.Chunk) { *c = *chunkOf(1, 0, 0) }},
 		{"open", false, [3]string{}, func(c *state.Chunk) { c.State = state.ChunkOpen }},
 	} {
-		k := chunk()
+		k, now := chunkOf(0, 0), surveyOf(2, "abcd")
 		c.change(k)
-		zones := map[lcfs.ServerID]string{"full": c.zones[0], "half": c.zones[1], "empty": c.zones[2]}
-		if got := b.worthMoving(k, "full", "empty", 2, zones); got != c.want {
+		now.Coding = true
+		now.Servers[0].Zone, now.Servers[1].Zone, now.Servers[3].Zone = c.zones[0], c.zones[1], c.zones[2]
+		if got := worthMoving(k, "a", "d", &now.Cluster); got != c.want {
 			t.Errorf("%s: moves %v", c.what, got)
 		}
 	}

@@ -1,0 +1,127 @@
+package replicas
+
+import (
+	"slices"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/erasure"
+)
+
+// The pause between two counts: at least so long, and so many times the duration of a count.
+const (
+	busyCount, busyShare = time.Second, 10
+	idleCount, idleShare = 5 * time.Second, 100
+)
+
+// census sums up the forms of all chunks.
+type census struct {
+	status.Coding
+	policy       policy
+	unfreed      uint64 // further bytes on the disks if all chunks were whole
+	moreReplicas uint64 // replicas beyond those that the state's counters suggest
+}
+
+// count takes a census now and then, until the term ends.
+func (v *converter) count() {
+	for {
+		began, now := time.Now(), v.m.survey()
+		n := v.m.takeCensus(&now, v.m.policy(&now))
+		v.census.Store(n)
+		pause := max(idleCount, idleShare*time.Since(began))
+		if n.Left > 0 {
+			pause = max(busyCount, busyShare*time.Since(began))
+			signal(v.due)
+		}
+		select {
+		case <-v.m.term.Done():
+			return
+		case <-v.changed:
+			signal(v.due)
+		case <-time.After(pause):
+		}
+	}
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// eachConvertible calls f for the chunks whose form may have to change, until f returns false.
+func (m *Manager) eachConvertible(p *policy, f func(*state.Chunk) bool) {
+	scan := chunkScan{lists: []list{class(byCode, state.ClassCoded)}}
+	if p.on {
+		scan = chunkScan{lists: []list{everyChunk()}}
+	}
+	for !scan.over() && !m.term.Over() {
+		var page []state.Chunk
+		m.term.View(func(v *state.View) { page, _ = scan.next(v, term.PageSize) })
+		for i := range page {
+			if c := &page[i]; c.State != state.ChunkDoomed && c.Length > 0 && !f(c) {
+				return
+			}
+		}
+	}
+}
+
+func (m *Manager) takeCensus(now *survey, p policy) *census {
+	n := &census{Coding: status.Coding{Counted: true}, policy: p}
+	m.eachConvertible(&p, func(c *state.Chunk) bool {
+		n.add(c, now)
+		return true
+	})
+	return n
+}
+
+func (n *census) add(c *state.Chunk, now *survey) {
+	length := uint64(c.Length)
+	var wholes, shards, stored uint64
+	for i := range c.Replicas {
+		if p := &c.Replicas[i]; p.Has() && now.alive[p.Server] {
+			if stored += uint64(c.Size(p.Shard)); p.Shard == erasure.Whole {
+				wholes++
+			} else {
+				shards++
+			}
+		}
+	}
+	if !c.Coded() || shards == 0 && wholes > 0 { // a shard on a dead server, or in erasure, keeps the code
+		n.addWhole(c)
+		return
+	}
+	replicated := length * uint64(now.Replicas)
+	n.unfreed += replicated - min(replicated, stored)
+	n.moreReplicas += shards - min(shards, uint64(c.Code.Parity)+1)
+	if wholes > 0 || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 {
+		n.Left += length
+	}
+	if wholes == 0 {
+		stored = length + uint64(c.Code.Parity)*uint64(c.Code.Span(c.Length)) // even if a server is away
+		n.Chunks++
+		n.Bytes += length
+		n.Stored += stored
+		n.Freed += replicated - min(replicated, stored)
+	}
+}
+
+func (n *census) addWhole(c *state.Chunk) {
+	if !n.policy.on {
+		return
+	}
+	why := n.policy.whyWhole(c)
+	if why == "" {
+		n.Left += uint64(c.Length)
+		return
+	}
+	i := slices.IndexFunc(n.Uncoded, func(u status.Uncoded) bool { return u.Why == why })
+	if i < 0 {
+		i, n.Uncoded = len(n.Uncoded), append(n.Uncoded, status.Uncoded{Why: why})
+	}
+	n.Uncoded[i].Chunks++
+	n.Uncoded[i].Bytes += uint64(c.Length)
+}

@@ -1,0 +1,174 @@
+package replicas
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/placement"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+)
+
+// The cluster settings for erasure coding.
+const (
+	OptionCoding      = "coding"
+	OptionCodingAfter = "coding-after" // how long a chunk has been closed before it becomes shards
+
+	DefaultCodingAfter = 24 * time.Hour
+	codingOn           = "on"
+)
+
+// Codings lists the values of OptionCoding. The first is the default.
+var Codings = []string{"off", codingOn}
+
+// CodingLeast is the length of the smallest chunk that becomes shards. Each shard costs two files
+// and a place in the chunk's row.
+const CodingLeast = 8 << 20
+
+// policy says which chunks should become shards now.
+type policy struct {
+	on     bool
+	code   erasure.Code // zero if coding is off, or the cluster allows no code
+	least  uint32
+	before int64 // a chunk must have been closed by this time
+	fast   bool  // no limit on the pace
+}
+
+func (m *Manager) policy(now *survey) policy {
+	p := policy{on: now.Coding, least: m.cfg.CodingLeast}
+	if p.on {
+		p.code = now.Code()
+	}
+	after := DefaultCodingAfter
+	m.term.View(func(v *state.View) {
+		if d, err := time.ParseDuration(state.Option(v, OptionCodingAfter)); err == nil {
+			after = d
+		}
+		p.fast = state.Option(v, OptionBalance) == "fast"
+	})
+	p.before = m.term.Now().Add(-after).UnixNano()
+	return p
+}
+
+// whyWhole returns the reason why a chunk without shards stays whole, one of the constants
+// status.Uncoded…, or "" if the chunk should become shards.
+func (p *policy) whyWhole(c *state.Chunk) string {
+	switch {
+	case !p.code.Valid():
+		return status.UncodedCluster
+	case c.State != state.ChunkClosed || c.Synced < c.Length || c.Changed > p.before:
+		return status.UncodedYoung
+	case c.Length < p.least || !p.code.Fits(c.Length):
+		return status.UncodedSmall
+	case worthwhile(c, false) && c.Kept == 0: // with bytes of snapshots it would wait for long
+		return status.UncodedGarbage
+	}
+	return ""
+}
+
+// mergeable reports whether a chunk would become shards if it were not too small. It goes by the
+// policy of the last census.
+func (m *Manager) mergeable(c *state.Chunk) bool {
+	return !c.Coded() && m.converter.census.Load().policy.whyWhole(c) == status.UncodedSmall
+}
+
+// Coding describes erasure coding. The figures are those of the last census.
+func (m *Manager) Coding() status.Coding {
+	s, now := m.converter.census.Load().Coding, m.survey()
+	s.Setting, s.Uncoded = Codings[0], append([]status.Uncoded{}, s.Uncoded...)
+	if code := now.Code(); code.Valid() {
+		s.Code = code.String()
+	}
+	if now.Coding {
+		s.Setting = codingOn
+		s.Hindrance, s.Remedy = m.hindrance(&now)
+	}
+	if fault := m.converter.fault.Load(); fault != nil && s.Hindrance == "" && s.Left > 0 {
+		s.Hindrance, s.Remedy = *fault, "the chunk keeps a whole replica; run 'lcfs scrub', and test the servers' memory"
+	}
+	return s
+}
+
+// CodingChanged makes the leader look at the chunks at once, after a change of the settings.
+func (m *Manager) CodingChanged() { signal(m.converter.changed) }
+
+// hindrance says why no further chunks can become shards now, and how to change that. what is ""
+// if they can.
+func (m *Manager) hindrance(now *survey) (what, remedy string) {
+	code := now.Code()
+	if !code.Valid() {
+		return whyNoCode(now)
+	}
+	var old, zones []string
+	for _, s := range now.Servers {
+		if zones = append(zones, s.Zone); now.streams[s.ID] == nil {
+			return fmt.Sprintf("%s has not reported to the leader yet", s.ID), "wait until it has"
+		} else if !s.Shards {
+			old = append(old, string(s.ID))
+		}
+	}
+	switch mounts := m.mounts.WithoutShards(); {
+	case len(old) > 0:
+		return "chunkservers of an older release cannot store shards: " + some(old), "upgrade these chunkservers"
+	case len(mounts) > 0:
+		return "mounts are of an older release, or have not answered the leader yet: " + some(mounts),
+			"upgrade or unmount these mounts"
+	case placement.CodeFor(zones, now.Replicas) != code:
+		return fmt.Sprintf("too few chunkservers are alive for the code %s", code),
+			"start the dead chunkservers, or drain them"
+	}
+	return "", ""
+}
+
+func whyNoCode(now *survey) (what, remedy string) {
+	parity, servers := now.Replicas-1, len(now.Zones)
+	least := 2 + parity + 1 // two data shards, and a free server
+	switch {
+	case parity < 1 || parity > erasure.MaxParity:
+		return fmt.Sprintf("no code stands for replicas=%d", now.Replicas), "coding needs replicas=2 or replicas=3"
+	case servers < least:
+		remedy = fmt.Sprintf("add chunkservers until there are %d", least)
+		if placement.CodeFor(now.Zones, 2).Valid() {
+			remedy += ", or run 'lcfs set replicas=2', which survives the loss of one server only"
+		}
+		return fmt.Sprintf("coding with replicas=%d needs %d chunkservers, and there are %d", now.Replicas, least,
+			servers), remedy
+	}
+	return "the chunkservers are in too few zones: a chunk's shards would not survive the loss of one",
+		"add chunkservers in another zone"
+}
+
+// some lists the first few names.
+func some(names []string) string {
+	const most = 5
+	names = slices.Sorted(slices.Values(names))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
+// RoomForReplicas checks that all coded chunks would fit as so many whole replicas. Kind NoSpace.
+func (m *Manager) RoomForReplicas(replicas int) error {
+	now := m.survey()
+	now.Replicas = replicas
+	needed := m.takeCensus(&now, policy{}).unfreed
+	var free []uint64
+	for _, s := range now.Servers {
+		free = append(free, uint64(max(s.Free, 0)))
+	}
+	var room uint64
+	if n := min(len(free), now.Replicas); n > 0 {
+		room = placement.Room(free, n) * uint64(n)
+	}
+	if needed > room {
+		return lcfs.Errorf("turn coding off", lcfs.NoSpace,
+			"whole replicas need %s more on the chunkservers, which have room for %s; delete files or add disks first",
+			status.Size(needed), status.Size(room))
+	}
+	return nil
+}

@@ -1,0 +1,240 @@
+package replicas
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lcfs/master/internal/placement"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	// For each group of so many servers, the leader converts convertAtOnce chunks at a time, and at
+	// most convertRate bytes a second: programs come first. With balance=fast it converts twice as
+	// many chunks at a time, at any rate.
+	groupSize     = 4
+	convertAtOnce = 2
+	convertRate   = 64 << 20
+
+	maxSteps    = 4 * erasure.MaxShards // of one chunk in one pass
+	copyEvery   = 25 * time.Millisecond // between two looks at a copy under way
+	copyLate    = 10 * time.Minute      // a pass then leaves the chunk to repair
+	surveyLife  = time.Second           // how long a pass trusts its picture of the cluster
+	failedPause = 10 * time.Second      // after a pass in which a conversion has failed
+)
+
+// converter takes chunks from whole replicas to shards, and back. A conversion is a row of the
+// plan's steps, and each step leaves the chunk safe. So a conversion may stop anywhere, and the
+// next pass or the next leader goes on from the chunk's row.
+type converter struct {
+	m       *Manager
+	changed chan struct{} // signals that a setting has changed
+	due     chan struct{} // signals that a pass may find work
+
+	census atomic.Pointer[census]
+	chunks sync.Map               // the ids of the chunks that are being converted
+	fault  atomic.Pointer[string] // the last wrong parity that the leader has seen
+}
+
+func newConverter(m *Manager) *converter {
+	v := &converter{m: m, changed: make(chan struct{}, 1), due: make(chan struct{}, 1)}
+	v.census.Store(&census{})
+	return v
+}
+
+// run converts chunks until the term ends.
+func (v *converter) run() {
+	for {
+		select {
+		case <-v.m.term.Done():
+			return
+		case <-v.due:
+		}
+		if failed := v.pass(); failed {
+			v.sleep(failedPause)
+		}
+	}
+}
+
+// sleep waits for d, and reports whether the term goes on.
+func (v *converter) sleep(d time.Duration) bool {
+	select {
+	case <-v.m.term.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// outlook holds the conditions for conversions at one moment.
+type outlook struct {
+	survey
+	policy
+	at     time.Time
+	paused bool // a repair or a drain comes first
+}
+
+func (v *converter) look() *outlook {
+	m := v.m
+	o := &outlook{survey: m.survey(), at: time.Now()}
+	o.policy = m.policy(&o.survey)
+	m.term.View(func(view *state.View) {
+		o.paused = !state.HeldRangesKnown(view) || view.ClusterVersion() < state.Release3
+	})
+	o.paused = o.paused || o.leaving != "" || m.repairs()
+	if !o.on {
+		return o
+	}
+	if what, _ := m.hindrance(&o.survey); what != "" {
+		o.code = erasure.Code{} // chunks that have shards go on
+	}
+	known := m.servers.ListServers()
+	for i := range o.Servers { // like compaction, coding frees more than it takes
+		o.Servers[i].Free += keptFree(known[o.Servers[i].ID].Usage.GetCapacity())
+	}
+	return o
+}
+
+// next returns the next step for a chunk.
+func (o *outlook) next(c *state.Chunk) placement.Step {
+	var f placement.Facts
+	if !c.Coded() && o.whyWhole(c) == "" {
+		f.Code = o.code
+	}
+	return o.plan(c, f)
+}
+
+// pass converts each chunk that needs it, and reports whether a conversion has failed.
+func (v *converter) pass() bool {
+	var running sync.WaitGroup
+	var busy atomic.Int64
+	var failed atomic.Bool
+	o, turn := v.look(), time.Now()
+	on := o.policy
+	v.m.eachConvertible(&on, func(c *state.Chunk) bool {
+		if time.Since(o.at) > surveyLife {
+			o = v.look()
+		}
+		if o.paused || o.next(c).Need != placement.Conversion {
+			return !o.paused
+		}
+		groups := int64(max(1, o.present/groupSize))
+		if o.fast {
+			groups, turn = 2*groups, time.Now()
+		}
+		for busy.Load() >= groups*convertAtOnce || time.Now().Before(turn) {
+			if !v.sleep(copyEvery) {
+				return false
+			}
+		}
+		// The time that a look at the clock has lost is made up for; a longer pause is not.
+		if late := time.Now().Add(-2 * copyEvery); turn.Before(late) {
+			turn = late
+		}
+		turn = turn.Add(time.Duration(c.Length) * time.Second / time.Duration(groups*convertRate))
+		busy.Add(1)
+		running.Go(func() {
+			defer busy.Add(-1)
+			if err := v.convert(c.ID); err != nil && !v.m.term.Over() {
+				v.m.log.Warn("chunk not converted", "chunk", c.ID, "err", err)
+				failed.Store(true)
+			}
+		})
+		return true
+	})
+	running.Wait()
+	return failed.Load()
+}
+
+// convert takes the steps of one chunk until the chunk is at rest or needs a repair.
+func (v *converter) convert(id lcfs.ChunkID) (err error) {
+	m := v.m
+	v.chunks.Store(id, nil)
+	defer m.CheckSoon(id)
+	defer v.chunks.Delete(id)
+	for range maxSteps {
+		c, o := m.chunk(id), v.look()
+		switch step := o.next(&c); step.Need {
+		case placement.Trimming:
+			err = m.eraseSurplus(&c, step.Server, &o.survey)
+		case placement.Conversion:
+			err = v.copy(&c, step, o)
+		default:
+			return nil
+		}
+		if err != nil && m.chunk(id).State == state.ChunkClosed { // else its files have been deleted
+			return err
+		}
+	}
+	return nil
+}
+
+// copy makes the replica of a step, and waits until the replica is good.
+func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err error) {
+	m, code := v.m, c.Code
+	if !c.Coded() {
+		if code, err = v.agreeOnParity(c, o); err != nil {
+			return err
+		}
+	}
+	if err := m.begin(c, step, code, &o.survey); err != nil {
+		return err
+	}
+	stream := o.streams[step.Server]
+	for began := time.Now(); v.sleep(copyEvery) && time.Since(began) < copyLate; {
+		grows := stream.Grows(c.ID) // before the row, which changes first
+		row := m.chunk(c.ID)
+		p := row.Replica(step.Server)
+		if p != nil && p.State == state.ReplicaGood && p.Shard == step.Shard {
+			return nil
+		}
+		if p == nil || p.State != state.ReplicaCopying && !grows || m.servers.Streams()[step.Server] != stream {
+			break
+		}
+	}
+	return lcfs.Errorf("copy", lcfs.Unavailable, "%s has not made its replica", step.Server)
+}
+
+// agreeOnParity has every server with a whole replica compute the roots of the parity shards, and
+// returns the code with these roots if all agree. No hash that a mount has committed covers the
+// parity, so a server with bad memory would otherwise go unnoticed.
+func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code, err error) {
+	const op = "compute parity"
+	codes, errs := make([]state.Code, len(c.Replicas)), make([]error, len(c.Replicas))
+	var asking sync.WaitGroup
+	for i, p := range c.Replicas {
+		if o.Counts(&p) {
+			asking.Go(func() { codes[i], errs[i] = v.m.servers.ParityRoots(c, p, o.code) })
+		}
+	}
+	asking.Wait()
+	answers := 0
+	for i, code := range codes {
+		switch {
+		case errs[i] != nil:
+			return agreed, errs[i]
+		case !code.Valid(): // the server was not asked
+		case answers > 0 && code != agreed:
+			return agreed, v.noteFault(c.ID, lcfs.Errorf(op, lcfs.Corrupt, "its servers compute different parity"))
+		default:
+			agreed, answers = code, answers+1
+		}
+	}
+	if answers < 2 {
+		return agreed, lcfs.Errorf(op, lcfs.Unavailable, "fewer than two servers have the chunk")
+	}
+	return agreed, nil
+}
+
+// noteFault keeps an error for the status if it shows wrong parity. It returns the error.
+func (v *converter) noteFault(id lcfs.ChunkID, err error) error {
+	if lcfs.KindOf(err) == lcfs.Corrupt {
+		text := fmt.Sprintf("the parity of chunk %s has failed its check", id)
+		v.fault.Store(&text)
+	}
+	return err
+}

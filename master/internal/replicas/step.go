@@ -1,0 +1,122 @@
+package replicas
+
+import (
+	"math/rand/v2"
+
+	"lcfs/master/internal/chunkservers"
+	"lcfs/master/internal/placement"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+)
+
+// survey describes the cluster at one moment, for planning steps and for taking them.
+type survey struct {
+	placement.Cluster
+	present int                    // servers with a stream, except the one that is being drained
+	alive   map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
+	leaving lcfs.ServerID          // the server that is being drained, or ""
+	streams map[lcfs.ServerID]*chunkservers.Stream
+}
+
+func (m *Manager) survey() survey {
+	s := survey{alive: map[lcfs.ServerID]bool{}, leaving: m.Draining(), streams: m.servers.Streams()}
+	candidates := map[lcfs.ServerID]placement.Server{}
+	for _, c := range m.Candidates() {
+		if c.Doubt == placement.Shunned {
+			c.Doubt = placement.Suspect // a program cannot wait until the server's disks recover, but a copy can
+		}
+		candidates[c.ID] = c
+	}
+	m.term.View(func(v *state.View) {
+		s.Coding = state.Option(v, OptionCoding) == codingOn
+		for _, row := range v.Servers() {
+			s.alive[row.ID] = row.State == state.ServerAlive
+			if row.Role != lcfs.RoleChunkserver || row.ID == s.leaving || !s.alive[row.ID] && row.State != state.ServerDead {
+				continue
+			}
+			s.Zones = append(s.Zones, row.Zone)
+			if c, ok := candidates[row.ID]; ok && s.alive[row.ID] {
+				s.Servers = append(s.Servers, c)
+				s.present++
+			} else if s.alive[row.ID] {
+				s.Servers = append(s.Servers, placement.Server{ID: row.ID, Zone: row.Zone, Doubt: placement.Suspect})
+			}
+		}
+	})
+	s.Replicas = int(m.term.Cluster().Settings.Replicas)
+	s.Wanted = max(1, min(s.Replicas, s.present))
+	return s
+}
+
+// plan returns the next step for a chunk. It adds the growing shards and a seed to the facts.
+func (s *survey) plan(c *state.Chunk, f placement.Facts) placement.Step {
+	f.Growing, f.Seed = s.growing(c), rand.Uint64()
+	return placement.Plan(c, &s.Cluster, f)
+}
+
+// growing returns the servers that are making whole replicas of their shards of a chunk. The state
+// does not know them.
+func (s *survey) growing(c *state.Chunk) (ids []lcfs.ServerID) {
+	for _, p := range c.Replicas {
+		if stream := s.streams[p.Server]; p.Shard != erasure.Whole && stream != nil && stream.Grows(c.ID) {
+			ids = append(ids, p.Server)
+		}
+	}
+	return ids
+}
+
+// chunk returns a chunk's row, or the zero Chunk.
+func (m *Manager) chunk(id lcfs.ChunkID) (c state.Chunk) {
+	m.term.View(func(v *state.View) { c, _ = v.Chunk(id) })
+	return c
+}
+
+// begin starts the copy of a step that adds, mends, replaces or grows a replica. It brings c up to
+// date, and takes the room from the server in now. code is the code of a new shard.
+func (m *Manager) begin(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
+	const op = "place replica"
+	s := now.streams[step.Server]
+	if s == nil {
+		return lcfs.Errorf(op, lcfs.Unavailable, "%s takes no orders now", step.Server)
+	}
+	if step.Action == placement.Grow {
+		if s.Grow(c, *c.Replica(step.Server), now.alive); !s.Grows(c.ID) {
+			return lcfs.Errorf(op, lcfs.Busy, "%s has other orders, or has just failed to do this", step.Server)
+		}
+	} else {
+		if err := m.logPlacement(c, step, code, now); err != nil {
+			return err
+		}
+		*c = m.chunk(c.ID)
+		p := c.Replica(step.Server)
+		if p == nil || p.State != state.ReplicaCopying {
+			return lcfs.Errorf(op, lcfs.NotFound, "the chunk or its new replica is gone")
+		}
+		s.Copy(c, *p, now.alive)
+	}
+	for i := range now.Servers {
+		if to := &now.Servers[i]; to.ID == step.Server {
+			to.Free -= lcfs.MaxChunkSize
+		}
+	}
+	return nil
+}
+
+// logPlacement records a COPYING replica in the state.
+func (m *Manager) logPlacement(c *state.Chunk, step placement.Step, code state.Code, now *survey) error {
+	var cmd state.Command = &state.AddReplica{Chunk: c.ID, Server: step.Server} // older masters know only this one
+	if step.Shard != erasure.Whole {
+		place := &state.PlaceReplica{Chunk: c.ID, Server: step.Server, Shard: step.Shard, Code: code}
+		if step.Action == placement.Replace {
+			proven, err := m.proveOthers(c, step.Server, &now.Cluster)
+			if err != nil {
+				return err
+			}
+			place.Proven = proofs(proven)
+		}
+		cmd = place
+	}
+	_, err := m.term.Propose(cmd)
+	return err
+}
