@@ -13,7 +13,7 @@ type Cluster struct {
 	Wanted   int  // Replicas, or fewer if the present servers are fewer; at least 1
 	Coding   bool // the setting
 
-	// Servers are the live servers. One that cannot take orders now is Suspect.
+	// Servers are the live servers. A server that cannot take orders now is Suspect.
 	Servers []Server
 	// Zones has the zone of each chunkserver, dead ones included.
 	Zones []string

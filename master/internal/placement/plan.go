@@ -221,7 +221,9 @@ func (p *planner) addShard() Step {
 	if r != nil {
 		return Step{Action: Replace, Server: r.Server, Shard: last}
 	}
-	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool { return p.isFree(s, r) && p.zoneTakes(s) })
+	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
+		return p.isFree(s, r) && p.zoneTakes(s)
+	})
 	// If only the zones of whole replicas lack shards, one more whole replica frees such a place.
 	if step.Action == None && p.c.Coded() &&
 		slices.ContainsFunc(p.c.Replicas, func(r state.Replica) bool { return replaceable(&r) }) {

@@ -294,12 +294,13 @@ func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) 
 			return false
 		}
 	}
-	if step := placement.Plan(c, cl, placement.Facts{}); step.Need != placement.Nothing || step.Margin+1 != cl.Replicas {
+	step := placement.Plan(c, cl, placement.Facts{})
+	if step.Need != placement.Nothing || step.Margin+1 != cl.Replicas {
 		return false
 	}
 	with := *c
 	with.Replicas = append(slices.Clone(c.Replicas),
 		state.Replica{Server: to, State: state.ReplicaGood, Shard: c.Replica(from).Shard})
-	step := placement.Plan(&with, cl, placement.Facts{From: from})
+	step = placement.Plan(&with, cl, placement.Facts{From: from})
 	return step.Action == placement.Erase && step.Server == from
 }

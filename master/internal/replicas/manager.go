@@ -27,7 +27,7 @@ type Servers interface {
 	PingServer(id lcfs.ServerID) error
 	// Prove has a server show that its disk holds a chunk as committed.
 	Prove(c *state.Chunk, p state.Replica, which uint32) error
-	// ParityRoots has a server verify its whole replica, and compute the roots of the parity shards.
+	// ParityRoots has a server verify its whole replica, and compute the parity roots.
 	ParityRoots(c *state.Chunk, p state.Replica, code erasure.Code) (state.Code, error)
 	// CheckDecoding decodes some leaves from the shards, and compares them with their hashes.
 	CheckDecoding(c *state.Chunk, shards []state.Replica) error

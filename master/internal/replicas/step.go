@@ -32,7 +32,8 @@ func (m *Manager) survey() survey {
 		s.Coding = state.Option(v, OptionCoding) == codingOn
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
-			if row.Role != lcfs.RoleChunkserver || row.ID == s.leaving || !s.alive[row.ID] && row.State != state.ServerDead {
+			member := row.State == state.ServerAlive || row.State == state.ServerDead
+			if !member || row.Role != lcfs.RoleChunkserver || row.ID == s.leaving {
 				continue
 			}
 			s.Zones = append(s.Zones, row.Zone)

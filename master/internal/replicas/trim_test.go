@@ -52,7 +52,8 @@ func managerOf(w witnesses) *Manager {
 func chunkOf(shards ...erasure.Shard) *state.Chunk {
 	c := &state.Chunk{State: state.ChunkClosed, Length: 1 << 20, Synced: 1 << 20, Live: 1 << 20}
 	for i, s := range shards {
-		c.Replicas = append(c.Replicas, state.Replica{Server: lcfs.ServerID(rune('a' + i)), State: state.ReplicaGood, Shard: s})
+		id := lcfs.ServerID(rune('a' + i))
+		c.Replicas = append(c.Replicas, state.Replica{Server: id, State: state.ReplicaGood, Shard: s})
 		if s != erasure.Whole {
 			c.Code.Code = erasure.Code{Data: 2, Parity: 1}
 		}
@@ -95,7 +96,8 @@ func TestProveOthers(t *testing.T) {
 // TestAgreeOnParity: the parity roots of one server are not enough.
 func TestAgreeOnParity(t *testing.T) {
 	o := &outlook{survey: surveyOf(2, "abcd"), policy: policy{code: erasure.Code{Data: 2, Parity: 1}}}
-	if code, err := managerOf(witnesses{}).converter.agreeOnParity(chunkOf(0, 0), o); err != nil || code.Code != o.code {
+	code, err := managerOf(witnesses{}).converter.agreeOnParity(chunkOf(0, 0), o)
+	if err != nil || code.Code != o.code {
 		t.Errorf("two sound servers: %v, %v", code, err)
 	}
 	v := managerOf(witnesses{badMemory: "b"}).converter
