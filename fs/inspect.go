@@ -10,6 +10,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/client"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -42,12 +43,38 @@ type ChunkInfo struct {
 	Length   uint32        `json:"length"`
 	Root     string        `json:"root"`
 	Replicas []ReplicaInfo `json:"replicas"`
+	Code     string        `json:"code,omitempty"` // of its shards, such as "4+1"; "" = it has none
 }
 
-// ReplicaInfo is one chunkserver's copy of a chunk.
+// ReplicaInfo is one chunkserver's copy of a chunk, or its shard.
 type ReplicaInfo struct {
 	Server string `json:"server"`
 	State  string `json:"state"`
+	Shard  string `json:"shard,omitempty"` // such as "data 1 of 4" or "parity 1 of 1"; "" = all bytes
+}
+
+// shardOf returns the shard that a replica is. A number outside every code stays outside.
+func shardOf(r *wire.Replica) erasure.Shard { return erasure.Shard(min(r.Shard, erasure.MaxShards+1)) }
+
+// shardName returns the name of the shard that a replica is, and "" for a whole replica.
+func shardName(row *wire.ChunkRow, r *wire.Replica) string {
+	if shardOf(r) == erasure.Whole {
+		return ""
+	}
+	return row.Code.Erasure(row.Length).Name(shardOf(r))
+}
+
+// describeChunk returns a chunk's row as `lcfs info` shows it.
+func describeChunk(row *wire.ChunkRow) ChunkInfo {
+	c := ChunkInfo{ID: lcfs.ChunkID(row.Id).String(), State: meta.ChunkState(row.State).String(),
+		Length: row.Length, Root: fmt.Sprintf("%x", row.Root)}
+	if code := row.Code.Erasure(row.Length); code.Valid() {
+		c.Code = code.String()
+	}
+	for _, r := range row.Replicas {
+		c.Replicas = append(c.Replicas, ReplicaInfo{r.Server, meta.ReplicaState(r.State).String(), shardName(row, r)})
+	}
+	return c
 }
 
 // types maps the type bits of an inode to a name.
@@ -136,12 +163,7 @@ func (in *inspector) Info(ctx context.Context, path string) (*Info, error) {
 		return nil, err
 	}
 	for _, row := range rows {
-		c := ChunkInfo{ID: lcfs.ChunkID(row.Id).String(), State: meta.ChunkState(row.State).String(),
-			Length: row.Length, Root: fmt.Sprintf("%x", row.Root)}
-		for _, r := range row.Replicas {
-			c.Replicas = append(c.Replicas, ReplicaInfo{r.Server, meta.ReplicaState(r.State).String()})
-		}
-		info.Chunks = append(info.Chunks, c)
+		info.Chunks = append(info.Chunks, describeChunk(row))
 	}
 	return info, nil
 }

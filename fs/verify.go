@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
@@ -18,7 +19,7 @@ import (
 // a request queued at a server's only disk does not time out.
 const verifyPerServer = 4
 
-// Verification is the result of Verify.
+// Verification is the result of Verify. A shard counts as a replica.
 type Verification struct {
 	Files   int      `json:"files"`
 	Chunks  int      `json:"chunks"`
@@ -27,8 +28,8 @@ type Verification struct {
 	Missing int      `json:"missing"` // replicas that did not answer, or are not written yet
 	Faults  []string `json:"faults"`  // one line for each replica that is not good
 
-	Lost []lcfs.ChunkID `json:"lost"` // chunks of which no chunkserver has a good replica
-	// chunks with no good replica found, but with a replica on a server that does not answer now
+	Lost []lcfs.ChunkID `json:"lost"` // chunks with neither a good whole replica nor enough good shards
+	// chunks that would be lost, but may be complete with a server that does not answer now
 	Away []lcfs.ChunkID `json:"away,omitempty"`
 }
 
@@ -44,7 +45,8 @@ func (r *Verification) Add(other Verification) {
 }
 
 // Verify has every replica of the chunks read from disk, and checks it against the committed root.
-// It also checks the root's authenticator. It skips chunks that no longer exist.
+// A parity shard is checked by its server, against the shard's own root. Verify also checks the
+// root's authenticator. It skips chunks that no longer exist.
 func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verification, error) {
 	result := &Verification{}
 	for _, id := range chunks {
@@ -61,39 +63,52 @@ func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verifi
 		if err != nil {
 			return nil, err
 		}
-		result.Chunks++
-		in.verifyChunk(ctx, row, result)
+		result.addChunk(row, in.verifyReplicas(ctx, row))
 	}
 	return result, nil
 }
 
-// verifyChunk verifies the replicas of one chunk and adds the findings to result.
-func (in *inspector) verifyChunk(ctx context.Context, row *wire.ChunkRow, result *Verification) {
-	id, good, away := lcfs.ChunkID(row.Id), false, false
-	if len(row.Replicas) == 0 {
-		result.Faults = append(result.Faults, fmt.Sprintf("chunk %s: no chunkserver has a copy any more", id))
-	}
-	for i, err := range in.verifyReplicas(ctx, row) {
-		kind := lcfs.KindOf(err)
+// addChunk adds the findings for one chunk to r. errs has the result for each of its replicas.
+func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
+	id, code := lcfs.ChunkID(row.Id), row.Code.Erasure(row.Length)
+	var good, present []erasure.Shard // present: also replicas that are damaged, or may be
+	away := false
+	r.Chunks++
+	for i, err := range errs {
+		replica, kind := row.Replicas[i], lcfs.KindOf(err)
+		if kind != lcfs.NotFound {
+			present = append(present, shardOf(replica))
+		}
 		switch {
 		case err == nil:
-			good = true
-			result.Good++
+			good = append(good, shardOf(replica))
+			r.Good++
 			continue
 		case kind == lcfs.Corrupt:
-			result.Damaged++
+			r.Damaged++
 		default:
 			away = away || kind != lcfs.NotFound
-			result.Missing++
+			r.Missing++
 		}
-		result.Faults = append(result.Faults, fmt.Sprintf("chunk %s on %s: %v", id, row.Replicas[i].Server, err))
+		what := "chunk " + id.String()
+		if name := shardName(row, replica); name != "" {
+			what += " (shard: " + name + ")"
+		}
+		r.Faults = append(r.Faults, fmt.Sprintf("%s on %s: %v", what, replica.Server, err))
+	}
+	tooFew := code.Margin(present) < 0
+	if len(errs) == 0 {
+		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: no chunkserver has a copy any more", id))
+	} else if tooFew && code.Valid() {
+		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: fewer than %d of its %d shards are left", id, code.Data,
+			code.Shards()))
 	}
 	switch {
-	case good:
-	case away:
-		result.Away = append(result.Away, id)
+	case code.Margin(good) >= 0:
+	case away && !tooFew:
+		r.Away = append(r.Away, id)
 	default:
-		result.Lost = append(result.Lost, id)
+		r.Lost = append(r.Lost, id)
 	}
 }
 

@@ -141,7 +141,7 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 		id: cfg.Keys, lastSeen: cfg.LastKeyring, log: cfg.Log, memory: shared, rekeyed: make(chan struct{}, 1)}}
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
-		DialFailed: v.prober.Doubt})
+		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.names.DoubtChunk(id) }})
 	return v
 }
 

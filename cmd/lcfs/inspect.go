@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -97,7 +98,8 @@ func infoCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "info PATH", Short: "Show where a file's bytes are",
-		Long:    "Shows the extents of a file, the chunks that hold them, and for each chunk its length, root and replicas.",
+		Long: `Shows the extents of a file, the chunks that hold them, and for each chunk its length, root and replicas.
+For a chunk with shards, it shows the code, and the shard that each server has.`,
 		Example: "  lcfs info /mnt/data/film.mkv", Args: exactly(1, "one PATH"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			p, q, err := serving(cmd.Context(), args[0])
@@ -137,9 +139,17 @@ func printInfo(w io.Writer, info fs.Info) error {
 		return err
 	}
 	for _, c := range info.Chunks {
-		fmt.Fprintf(w, "chunk %s, %s, %d bytes, root %s\n", c.ID, c.State, c.Length, c.Root)
+		fmt.Fprintf(w, "chunk %s, %s, %d bytes, root %s", c.ID, c.State, c.Length, c.Root)
+		if c.Code != "" {
+			fmt.Fprintf(w, ", code %s", c.Code)
+		}
+		fmt.Fprintln(w)
 		for _, r := range c.Replicas {
-			fmt.Fprintf(w, "  %s: %s\n", r.Server, r.State)
+			fmt.Fprintf(w, "  %s: %s", r.Server, r.State)
+			if c.Code != "" {
+				fmt.Fprintf(w, ", %s", cmp.Or(r.Shard, "whole"))
+			}
+			fmt.Fprintln(w)
 		}
 	}
 	return nil
@@ -153,7 +163,7 @@ func verifyCommand() *cobra.Command {
 		Long: `Makes every chunkserver read its replicas of the file's chunks from disk, and checks them against the
 root that was committed when the data was written. For a directory, the command checks all names and files below it.
 It lists the files with bytes that have no intact replica left, and the files that cannot be checked now because no
-server with a replica answers.
+server with a replica answers. A shard counts as a replica; a chunk with shards is intact if enough of them are.
 
 Exit status 0: all replicas are intact; 3: fewer replicas than wanted can be reached; 4: a replica or a file's record
 is damaged, or some bytes have no replica left.`,

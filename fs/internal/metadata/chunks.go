@@ -12,6 +12,7 @@ import (
 const (
 	chunkAge  = 10 * time.Minute
 	maxChunks = 1 << 14
+	doubtAge  = 5 * time.Second // of a row that a chunkserver contradicts
 )
 
 // chunkCache holds chunk rows. Guarded by DB.mu.
@@ -33,6 +34,17 @@ func (c *chunkCache) put(rows []*wire.ChunkRow) {
 // NotFound if the chunk does not exist.
 func (v *DB) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
 	return v.fetch.chunk(ctx, id, fresh)
+}
+
+// DoubtChunk drops a chunk's row from the cache, unless the masters have just sent it.
+func (v *DB) DoubtChunk(id lcfs.ChunkID) {
+	f := v.fetch
+	f.cache.mu.Lock()
+	defer f.cache.mu.Unlock()
+	if time.Since(f.chunks.read[id]) > doubtAge {
+		delete(f.chunks.rows, id)
+		delete(f.chunks.read, id)
+	}
 }
 
 func (f *fetcher) chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
