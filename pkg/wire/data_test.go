@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/pki"
@@ -41,8 +42,61 @@ func TestGoldenFrames(t *testing.T) {
 	}
 }
 
+func TestFramesWithForms(t *testing.T) {
+	const middle = "00000000" + "0000000000000001" + "0000000000000007" + "0000000000010000" + "00000200"
+	form := func(data, parity uint8, s erasure.Shard) erasure.Form {
+		return erasure.Form{Code: erasure.Code{Data: data, Parity: parity}, Shard: s}
+	}
+	for _, c := range []struct {
+		op    DataOp
+		form  erasure.Form
+		bytes string // "" = refused
+	}{
+		{OpReadParity, form(6, 2, 8), "09000000" + middle + "06020800"},
+		{OpParityRoots, form(4, 1, 0), "0a000000" + middle + "04010000"},
+		{OpReply, form(2, 1, 1), "40000000" + middle + "02010100"},
+		{OpParityRoots + 1, erasure.Form{}, ""},
+		{OpReadParity, form(4, 1, 6), ""},
+		{OpReadParity, form(0, 0, 1), ""},
+		{OpReadParity, form(1, 1, 2), ""},
+		{OpReadParity, form(7, 1, 8), ""},
+		{OpParityRoots, form(4, 0, 0), ""},
+		{OpParityRoots, form(4, 3, 0), ""},
+	} {
+		f := Frame{Op: c.op, ID: 1, Chunk: 7, Offset: 1 << 16, Count: 512, Form: c.form}
+		b := f.Append(nil)
+		got, err := ParseFrame(b)
+		if c.bytes == "" {
+			if !errors.Is(err, lcfs.Corrupt) {
+				t.Errorf("operation %d with %+v: %v", c.op, c.form, err)
+			}
+			continue
+		}
+		if hex.EncodeToString(b) != c.bytes+"0000000000000000" || err != nil || got != f {
+			t.Errorf("%+v is written as %x, and read as %+v, %v", f, b, got, err)
+		}
+		b[39] = 1
+		if _, err := ParseFrame(b); !errors.Is(err, lcfs.Corrupt) {
+			t.Errorf("with the reserved byte set: %v", err)
+		}
+	}
+}
+
+func TestCodeOfPeer(t *testing.T) {
+	const length = 10 * lcfs.LeafSize
+	if got := (&Code{Data: 4, Parity: 2}).Erasure(length); got != (erasure.Code{Data: 4, Parity: 2}) {
+		t.Errorf("4+2 becomes %v", got)
+	}
+	for _, c := range []*Code{nil, {Data: 5, Parity: 1}, {Data: 256 + 2, Parity: 1}, {Data: 2, Parity: 256 + 1}} {
+		if got := c.Erasure(length); got != (erasure.Code{}) {
+			t.Errorf("%v becomes %v", c, got)
+		}
+	}
+}
+
 func FuzzFrame(f *testing.F) {
 	f.Add(testFrame.Append(nil))
+	f.Add((&Frame{Op: OpReadParity, Form: erasure.Form{Code: erasure.Code{Data: 2, Parity: 1}, Shard: 3}}).Append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if got, err := ParseFrame(b); err == nil && !bytes.Equal(got.Append(nil), b[:FrameHeaderSize]) {
 			t.Errorf("%+v is written otherwise than it was read", got)
