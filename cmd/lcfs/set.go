@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -18,6 +19,8 @@ var settings = [][2]string{
 	{"min-replicas", "nothing is written with fewer chunkservers than this"},
 	{"erase-after", "how long the bytes of deleted files stay, for programs that still read them"},
 	{"balance", "how chunks move from full chunkservers to empty ones: gentle, fast or off"},
+	{"coding", "on: old chunks become shards, which are as safe as the copies and take less room; or off"},
+	{"coding-after", "how long a chunk has to be closed before it becomes shards: 0 to 365d"},
 }
 
 func setCommand() *cobra.Command {
@@ -26,7 +29,8 @@ func setCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "set [KEY=VALUE…]", Short: "Show or change settings of the cluster",
 		Long:    "Shows the settings of the cluster, or changes some for good. Run this on a master.\n\n" + settingsHelp(),
-		Example: "  lcfs set\n  lcfs set replicas=3", Args: between(0, 10, "KEY=VALUE"),
+		Example: "  lcfs set\n  lcfs set replicas=3\n  lcfs set coding=on coding-after=7d\n  lcfs set coding=off",
+		Args:    between(0, 10, "KEY=VALUE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			values := map[string]string{}
 			for _, arg := range args {
@@ -34,7 +38,7 @@ func setCommand() *cobra.Command {
 				if !ok {
 					return misused(cmd, "%q is not KEY=VALUE", arg)
 				}
-				values[key] = value
+				values[strings.ToLower(strings.TrimSpace(key))] = value
 			}
 			c, done, err := a.local()
 			if err != nil {
@@ -45,12 +49,13 @@ func setCommand() *cobra.Command {
 			defer cancel()
 			r, err := c.Set(ctx, &wire.SetRequest{Values: values})
 			if err != nil {
-				return fail("change settings", wire.FromStatus(err), "'lcfs set --help' says what each means")
+				return refusedSettings(wire.FromStatus(err))
 			}
 			switch {
 			case asJSON:
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(r.Values)
 			case len(args) > 0:
+				announceCoding(ctx, cmd.OutOrStdout(), c, values, r.Values)
 				return nil
 			case len(r.Values) == 0:
 				return fail("show the settings", errors.New("the master is of an older release"), "run this version of lcfs on it")
@@ -69,10 +74,21 @@ func setCommand() *cobra.Command {
 	return cmd
 }
 
+// refusedSettings adds the remedy to the masters' refusal.
+func refusedSettings(err error) error {
+	remedy := "'lcfs set --help' says what each means"
+	if lcfs.KindOf(err) == lcfs.VersionMismatch {
+		remedy = "run this version of lcfs on all masters; 'lcfs status' shows which ones answer"
+	}
+	return fail("change settings", err, remedy)
+}
+
 func settingsHelp() string {
 	var b strings.Builder
 	for _, s := range settings {
 		fmt.Fprintf(&b, "  %-13s %s\n", s[0], s[1])
 	}
-	return strings.TrimSuffix(b.String(), "\n")
+	return b.String() + `
+Erasure coding needs 4 chunkservers with replicas=2, and 5 with replicas=3. A byte then takes 1.5 or 2 bytes on the
+disks, and less with more chunkservers. With coding=off the shards become copies again, if there is room for them.`
 }

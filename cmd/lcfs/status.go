@@ -148,6 +148,7 @@ func (s *statusReport) print(w io.Writer) error {
 		func(c status.Chunkserver) bool { return c.State == status.Left })
 	s.printHeadline(w)
 	s.printCopies(w)
+	s.printCoding(w)
 	s.printSpace(w)
 	if s.Snapshots.Total > 0 {
 		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total,
@@ -227,17 +228,17 @@ func (s *statusReport) chunks() string {
 			parts = append(parts, fmt.Sprintf("%d with %s", n, copies))
 		}
 	}
-	if c.Wanted == 1 {
-		add(c.Healthy, "one copy")
-	} else {
-		add(c.Healthy, fmt.Sprintf("all %d copies", c.Wanted))
-	}
+	add(c.Healthy, s.describeLevel(c.Wanted))
 	for live := min(c.Wanted, len(c.ByReplicas)) - 1; live > 0; live-- {
-		add(c.ByReplicas[live], fmt.Sprintf("%d of %d copies", live, c.Wanted))
+		add(c.ByReplicas[live], s.describeLevel(live))
 	}
-	add(c.ByReplicas[0], "none that can be read")
+	lost, damaged := "none that can be read", "on all"
+	if s.Coding.HasShards() {
+		lost, damaged = "too little left to be read", "beyond repair"
+	}
+	add(c.ByReplicas[0], lost)
 	if c.Damaged > 0 {
-		parts = append(parts, fmt.Sprintf("%d damaged on all", c.Damaged))
+		parts = append(parts, fmt.Sprintf("%d damaged %s", c.Damaged, damaged))
 	}
 	switch len(parts) {
 	case 0:
@@ -249,6 +250,22 @@ func (s *statusReport) chunks() string {
 		return strings.Replace(parts[0], " with", " chunks with", 1)
 	}
 	return fmt.Sprintf("%d chunks, %s", c.Total, strings.Join(parts, ", "))
+}
+
+// describeLevel completes "chunks with" for an index of Chunks.ByReplicas. With shards the index
+// counts no copies, but the servers whose loss would make a chunk unreadable.
+func (s *statusReport) describeLevel(level int) string {
+	switch wanted := s.Chunks.Wanted; {
+	case s.Coding.HasShards() && level == 1:
+		return "no server to spare"
+	case s.Coding.HasShards():
+		return some(level-1, "server") + " to spare"
+	case level < wanted:
+		return fmt.Sprintf("%d of %d copies", level, wanted)
+	case wanted == 1:
+		return "one copy"
+	}
+	return fmt.Sprintf("all %d copies", level)
 }
 
 // printCopies prints the progress of repair and rebalancing, and why repairs wait.

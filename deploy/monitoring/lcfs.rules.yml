@@ -98,9 +98,17 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} chunks have too few copies, and none are being made"
+          summary: "{{ $value }} chunks have too few copies or shards, and none are being made"
           description: >-
             'lcfs status' says what they wait for: mostly a disk with room, or another chunkserver, as each copy needs one of its own.
+
+      - alert: LcfsCodingHeldUp
+        expr: max(lcfs_cluster_coding_held_up) > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: Erasure coding is on, but lcfs codes no chunks
+          description: The data is safe, but new data keeps all its copies. 'lcfs status' has the reason and the remedy.
 
       - alert: LcfsNearlyFull
         expr: max(sum without (server, zone) (lcfs_cluster_server_used_bytes) / sum without (server, zone) (lcfs_cluster_server_capacity_bytes)) > 0.85

@@ -90,6 +90,20 @@ tests:
       - { alertname: LcfsPortClosed, eval_time: 15m }
       - { alertname: LcfsServerRunsTwice, eval_time: 15m }
 
+  - name: coding is held up for an hour, and later for good
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_coding_held_up{instance="a"}', values: "1x60 0x60 1x400" }
+    alert_rule_test:
+      - { alertname: LcfsCodingHeldUp, eval_time: 7h }
+      - alertname: LcfsCodingHeldUp
+        eval_time: 8h30m
+        exp_alerts:
+          - exp_labels: { severity: warning }
+            exp_annotations:
+              summary: Erasure coding is on, but lcfs codes no chunks
+              description: The data is safe, but new data keeps all its copies. 'lcfs status' has the reason and the remedy.
+
   - name: no master at all
     interval: 1m
     input_series:

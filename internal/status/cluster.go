@@ -79,7 +79,8 @@ type Reason struct {
 // Chunks counts the chunks of the volume.
 type Chunks struct {
 	// ByReplicas counts the chunks with 0, 1, 2 … readable replicas. The last element includes
-	// chunks with more.
+	// chunks with more. For a chunk with shards the index is 1 + the number of servers that it can
+	// lose.
 	ByReplicas      []uint64 `json:"by_copies"`
 	Wanted          int      `json:"wanted_copies"`
 	Total           uint64   `json:"total"`

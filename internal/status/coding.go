@@ -19,6 +19,13 @@ type Coding struct {
 	Uncoded []Uncoded `json:"uncoded"` // the chunks that stay whole although Setting is "on"
 }
 
+// On reports whether the setting is "on".
+func (c *Coding) On() bool { return c.Setting == "on" }
+
+// HasShards reports whether chunks are stored as shards, or may be before the next pass ends. The
+// number of a chunk's replicas then says nothing about its safety.
+func (c *Coding) HasShards() bool { return c.Chunks > 0 || c.Left > 0 || c.On() && !c.Counted }
+
 // Uncoded counts the chunks that stay whole for one reason.
 type Uncoded struct {
 	Why    string `json:"why"` // one of the constants below

@@ -7,9 +7,9 @@
 //     may make every call. Other members may make only the calls in openToMembers.
 //  2. Service (service.go) answers from this master's state, or finds the leader. A master that
 //     does not lead forwards the call, at most once (forward.go).
-//  3. Leader does the work during one term: settings.go, drain.go, remove.go. Package access makes
-//     tokens and replaces the authority, package snapshots manages snapshots, and package report
-//     gathers the status.
+//  3. Leader does the work during one term: settings.go (with age.go), drain.go, remove.go. Package
+//     access makes tokens and replaces the authority, package snapshots manages snapshots, and
+//     package report gathers the status.
 //
 // backup.go writes and opens backups of the masters' state.
 //

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,7 +16,7 @@ import (
 
 // options lists the settings whose value is one of a few words. The first word is the default. The
 // state stores them by name (state.Option), so a new one needs only a line here.
-var options = map[string][]string{replicas.OptionBalance: replicas.Paces}
+var options = map[string][]string{replicas.OptionBalance: replicas.Paces, replicas.OptionCoding: replicas.Codings}
 
 // Settings returns all settings of the cluster by name.
 func (l *Leader) Settings() map[string]string {
@@ -28,55 +29,100 @@ func (l *Leader) Settings() map[string]string {
 				values[name] = allowed[0]
 			}
 		}
+		values[replicas.OptionCodingAfter] = cmp.Or(state.Option(v, replicas.OptionCodingAfter),
+			replicas.DefaultCodingAfter.String())
 	})
 	return values
 }
 
 // ChangeSettings checks the given settings and then changes them. Kinds: Invalid; VersionMismatch
-// if a master does not know a setting.
+// if a master does not know a setting; NoSpace if shards would become replicas that do not fit.
 func (l *Leader) ChangeSettings(values map[string]string) error {
-	const op = "change settings"
 	l.Term.ReadCluster()
 	old := l.Term.Cluster().Settings
-	s := old
-	var changes []state.Command
+	next := change{settings: old, options: map[string]string{}}
 	for key, value := range values {
-		var err error
-		switch allowed := options[key]; {
-		case key == "replicas":
-			s.Replicas, err = parseCount(value)
-		case key == "min-replicas":
-			s.MinReplicas, err = parseCount(value)
-		case key == "erase-after":
-			var d time.Duration
-			d, err = time.ParseDuration(value)
-			s.EraseAfter = int64(d)
-		case allowed == nil:
-			return lcfs.Errorf(op, lcfs.Invalid, "%q is not a setting: there are %s", key,
-				strings.Join(slices.Sorted(maps.Keys(l.Settings())), ", "))
-		case !slices.Contains(allowed, value):
-			return lcfs.Errorf(op, lcfs.Invalid, "%s=%s: want %s", key, value, strings.Join(allowed, ", "))
-		default:
-			changes = append(changes, &state.SetOption{Name: key, Value: value})
-		}
-		if err != nil {
-			want := map[bool]string{true: "a time such as 20s", false: "a number"}[key == "erase-after"]
-			return lcfs.Errorf(op, lcfs.Invalid, "%s cannot be %q: want %s", key, value, want)
+		if err := l.parseSetting(&next, key, strings.ToLower(strings.TrimSpace(value))); err != nil {
+			return err
 		}
 	}
-	if len(changes) > 0 && !l.Term.ClusterReaches(state.Release2) {
-		return lcfs.Errorf(op, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+	if err := l.checkChange(&next); err != nil {
+		return err
 	}
-	if s != old { // propose this change first, as the state may refuse it
-		changes = slices.Insert(changes, 0, state.Command(&state.PutSettings{Settings: s}))
+	var commands []state.Command
+	if next.settings != old { // propose this change first, as the state may refuse it
+		commands = append(commands, &state.PutSettings{Settings: next.settings})
 	}
-	for _, c := range changes {
+	// in reverse order, so that coding-after is in force before coding begins
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(next.options))) {
+		commands = append(commands, &state.SetOption{Name: name, Value: next.options[name]})
+	}
+	for _, c := range commands {
 		if _, err := l.Term.Propose(c); err != nil {
 			return err
 		}
 	}
 	l.Term.ReadCluster()
+	if len(commands) > 0 {
+		l.Replicas.CodingChanged()
+	}
 	l.Term.Wake()
+	return nil
+}
+
+const opSet = "change settings"
+
+// change holds the settings that one call asks for.
+type change struct {
+	settings state.Settings
+	options  map[string]string
+}
+
+// parseSetting adds one setting to a change.
+func (l *Leader) parseSetting(next *change, key, value string) error {
+	var err error
+	ok, want := true, "a number"
+	switch allowed := options[key]; {
+	case key == "replicas":
+		next.settings.Replicas, err = parseCount(value)
+	case key == "min-replicas":
+		next.settings.MinReplicas, err = parseCount(value)
+	case key == "erase-after":
+		var d time.Duration
+		d, err = time.ParseDuration(value)
+		next.settings.EraseAfter, want = int64(d), "a time such as 20s"
+	case key == replicas.OptionCodingAfter:
+		var d time.Duration
+		d, ok = parseAge(value)
+		next.options[key], want = d.String(), wantAge
+	case allowed == nil:
+		return lcfs.Errorf(opSet, lcfs.Invalid, "%q is not a setting: there are %s", key,
+			strings.Join(slices.Sorted(maps.Keys(l.Settings())), ", "))
+	case !slices.Contains(allowed, value):
+		return lcfs.Errorf(opSet, lcfs.Invalid, "%s=%s: want %s", key, value, strings.Join(allowed, ", "))
+	default:
+		next.options[key] = value
+	}
+	if err != nil || !ok {
+		return lcfs.Errorf(opSet, lcfs.Invalid, "%s cannot be %q: want %s", key, value, want)
+	}
+	return nil
+}
+
+// checkChange refuses a change that the masters or the disks do not allow.
+func (l *Leader) checkChange(next *change) error {
+	coding, version := next.options[replicas.OptionCoding], state.Release2
+	if coding == "on" {
+		version = state.Release3
+	}
+	if len(next.options) > 0 && !l.Term.ClusterReaches(version) {
+		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+	}
+	// A code stands for one value of replicas: with another value, shards become replicas first.
+	uncodes := coding == "off" || next.settings.Replicas != l.Term.Cluster().Settings.Replicas
+	if uncodes && l.Settings()[replicas.OptionCoding] == "on" {
+		return l.Replicas.RoomForReplicas(int(next.settings.Replicas))
+	}
 	return nil
 }
 

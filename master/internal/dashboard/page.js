@@ -51,14 +51,38 @@ const prose = text => text.split(/\B'([^']+)'\B/).map((part, i) => (i % 2 ? el("
 const about = s => (s < 90 ? "a minute" : s < 5400 ? `${Math.round(s / 60)} minutes` : `${Math.round(s / 3600)} hours`);
 const left = (size, seconds) => (size ? `, ${bytes(size)}` : "") + (seconds ? `, for about ${about(seconds)}` : "");
 
-// work describes the running repair and rebalancing.
-function work({ recopies: copies, balance }) {
+// hasShards reports whether counting copies would mislead, as status.Coding.HasShards does. An older leader has no coding.
+const hasShards = ({ coding: c }) => !!c && (c.chunks > 0 || c.left > 0 || c.setting === "on" && !c.counted);
+
+// safety describes a cluster in which no chunk lacks anything.
+function safety(s) {
+  const spare = s.chunks.wanted_copies - 1;
+  return hasShards(s) && spare > 0 ? `Every chunk survives the loss of any ${spare > 1 ? `${spare} chunkservers` : "chunkserver"}.` :
+    hasShards(s) ? "Every chunk can be read." : "Every chunk has all its copies.";
+}
+
+const uncoded = { young: "newer than coding-after", small: "in small chunks", garbage: "in chunks that are mostly garbage",
+  cluster: "for lack of a code" };
+
+// conversion describes the chunks that change their form, and those that stay whole.
+function conversion(c) {
+  const whole = (c?.uncoded ?? []).filter(u => u.bytes > 0).map(u => `${bytes(u.bytes)} ${uncoded[u.why] ?? `(${u.why})`}`);
+  return [
+    c?.left > 0 && (c.setting === "on" ? !c.hindrance && `Chunks become ${c.code} shards: ${bytes(c.left)} left.` :
+      `Shards become copies again: ${bytes(c.left)} left.`),
+    whole.length > 0 && `Not coded: ${whole.join(", ")}.`,
+  ];
+}
+
+// work describes the running repair, rebalancing and coding.
+function work({ recopies: copies, balance, coding }) {
   const waits = copies.waits ?? []; // an older leader does not say
   const now = copies.left_chunks - waits.reduce((n, w) => n + w.chunks, 0);
   return [
-    now > 0 && `New copies are being made of ${some(now, "chunk")}${left(copies.left_bytes, copies.seconds_left)}.`,
+    now > 0 && `New copies${hasShards({ coding }) ? " or shards" : ""} are being made of ${some(now, "chunk")}${left(copies.left_bytes, copies.seconds_left)}.`,
     ...waits.map(w => `${some(w.chunks, "chunk")} not copied yet (${w.why}).`),
     balance.moving > 0 && `Chunks move to emptier servers${left(balance.left_bytes, balance.seconds_left)}.`,
+    ...conversion(coding),
   ].filter(x => x);
 }
 
@@ -67,7 +91,7 @@ const isNew = s => s.chunkservers.length === 0 && s.chunks.total === 0 && !s.wit
 
 // health returns the headline, the sentences below it (remedies and running work), and further hints.
 function health(s) {
-  if (s.health === "HEALTHY") return ["All is well.", ["Every chunk has all its copies.", ...work(s)], s.reasons];
+  if (s.health === "HEALTHY") return ["All is well.", [safety(s), ...work(s)], s.reasons];
   if (isNew(s)) {
     return ["This cluster is new.", ["It needs a chunkserver to keep the bytes of files: 'lcfs token create --role " +
       "chunkserver' on this machine makes a token, and 'lcfs chunkserver --join - --disk DIR', here or elsewhere, " +
@@ -139,7 +163,8 @@ function facts(s, mounts) {
   const complete = total === healthy ? `all ${number(total)}` : `${number(healthy)} of ${number(total)}`;
   return [["Space used", `${sum("used")} of ${sum("capacity")}`],
     ...(s.space ? [["Free for files", bytes(s.space.free)]] : []),
-    ["Chunks with all copies", s.chunks.unknown ? "not known yet" : complete],
+    ...(s.coding?.chunks > 0 ? [["Coded", bytes(s.coding.bytes)], ["Freed by coding", bytes(s.coding.freed)]] : []),
+    [hasShards(s) ? "Chunks as safe as wanted" : "Chunks with all copies", s.chunks.unknown ? "not known yet" : complete],
     ["Mounts", number(mounts)]].map(([name, value]) => el("div", el("dt", name), el("dd", value)));
 }
 
@@ -163,7 +188,7 @@ function draw(now) {
   show("master", now.master, m => [m]);
   show("reasons", others, all => all.map(r =>
     el("li", sentence(r.what, r.server), el("div.soft", ...prose(sentence(r.remedy))))));
-  show("facts", [led, s.chunkservers, s.chunks, s.space, now.mounts],
+  show("facts", [led, s.chunkservers, s.chunks, s.space, s.coding, now.mounts],
     () => (led && s.chunkservers.length > 0 ? facts(s, now.mounts) : []));
   show("masters", [led, s.masters.sort(byName)], () => s.masters.map(m => master(m, led)));
   show("chunkservers", [led, s.chunkservers], () => s.chunkservers.map(c => chunkserver(c, led)));

@@ -82,6 +82,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	f.settings()
 	f.copies()
 	f.balance()
+	f.coding()
 	f.health()
 	return f.list
 }
@@ -322,19 +323,22 @@ func (f *facts) copies() {
 	if known := f.known[subject]; known != "" {
 		_, _ = fmt.Sscanf(known, "missing\n%d %d", &since, &most) // on an error both stay 0
 	}
-	missing := int64(f.Missing)
+	missing, what := int64(f.Missing), "copies"
+	if f.Coding.HasShards() {
+		what = "copies or shards"
+	}
 	switch {
 	case missing > 0 && since == 0:
 		fact.value = fmt.Sprintf("missing\n%d %d", f.now.Add(-stays).Unix(), missing)
 		fact.after = stays
-		fact.event = event("copies-missing", "", "", "copies of %s are missing", some(f.Missing, "chunk"))
+		fact.event = event("copies-missing", "", "", "%s of %s are missing", what, some(f.Missing, "chunk"))
 	case missing > 0:
 		fact.value = f.known[subject]
 		if missing > most+most/4 {
 			fact.value = fmt.Sprintf("missing\n%d %d", since, missing)
 		}
 	case since != 0:
-		fact.event = event("copies-made", "", "", "all missing copies have been made, of %s in %s",
+		fact.event = event("copies-made", "", "", "all missing %s have been made, of %s in %s", what,
 			some(uint64(most), "chunk"), about(f.now.Sub(time.Unix(since, 0))))
 	}
 	f.list = append(f.list, fact)

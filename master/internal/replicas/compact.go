@@ -43,9 +43,11 @@ type compactor struct {
 
 func newCompactor(m *Manager) *compactor { return &compactor{m: m, refused: make(chan struct{}, 1)} }
 
-// run compacts until the term ends.
+// run compacts until the term ends. While there is room and nothing to compact, it merges small
+// chunks.
 func (c *compactor) run() {
 	m, asked, scan := c.m, map[lcfs.ChunkID]time.Time{}, &deadScan{c: c}
+	small := &merger{c: c, stuck: map[lcfs.ChunkID]setback{}}
 	for wait := compactSoon; ; {
 		select {
 		case <-m.term.Done():
@@ -66,9 +68,12 @@ func (c *compactor) run() {
 		}
 		if asks == nil || !m.mounts.Compact(asks) {
 			c.pause(lookShare * time.Since(began))
+			if began = time.Now(); !tight && small.step() {
+				wait = max(askAgain, time.Since(began)) // programs get at least half of the time
+			}
 			continue
 		}
-		if !m.LowOnSpace() || !c.emptied(chunks, asks) {
+		if !m.LowOnSpace() || !c.emptied(chunks, asks, m.mounts.Compact) {
 			for _, id := range chunks {
 				asked[id] = time.Now()
 			}
@@ -90,7 +95,7 @@ func (c *compactor) pause(d time.Duration) {
 // empty chunks erased. If nothing moves, it repeats the request: another mount may have got a
 // directory's lease and have data to flush there. It returns false after compactLate without
 // progress.
-func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done bool) {
+func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(*wire.Compact) bool) (done bool) {
 	if len(asks.Windows) == 0 {
 		return false
 	}
@@ -114,7 +119,7 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact) (done boo
 			c.demand.nears(now)
 		} else if now.Sub(asked) > askAgain {
 			asked = now
-			c.m.mounts.Compact(c.windows(chunks))
+			ask(c.windows(chunks))
 		}
 		before = live
 	}
@@ -239,6 +244,9 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 	}
 	uses := map[state.Window]bool{}
 	for _, id := range chunks {
+		if len(uses) == maxWindows {
+			break
+		}
 		c.m.term.View(func(v *state.View) {
 			for _, w := range state.WindowsUsingChunk(v, id, state.Window{}, maxWindows-len(uses)) {
 				uses[w] = true

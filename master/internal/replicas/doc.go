@@ -14,6 +14,7 @@
 //     what holds conversions up; census.go counts the coded chunks.
 //   - drain.go moves all chunks off a server that is to leave.
 //   - compact.go asks mounts to compact chunks that are mostly garbage.
+//   - merge.go asks a mount to merge chunks that are too small to become shards.
 //   - room.go has snapshots dropped when disks run full.
 //   - scrub.go has all replicas read back from the disks.
 //

@@ -39,6 +39,8 @@ type Mounts interface {
 	Compact(*wire.Compact) bool
 	// WithoutShards names the mounts that have not said that they can decode shards.
 	WithoutShards() []string
+	// Merge is Compact with all windows for one mount; another turn chooses another mount.
+	Merge(c *wire.Compact, turn int) bool
 }
 
 // Config holds the limits of erasure coding that tests change. A zero field means the default.

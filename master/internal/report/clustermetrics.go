@@ -34,7 +34,8 @@ type clusterMetrics struct {
 	mountCount, mountTime, mountRead, wrote    emitter
 	mountErrors                                emitter
 
-	tally *tally.Metrics
+	coding codingMetrics
+	tally  *tally.Metrics
 }
 
 func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
@@ -49,19 +50,21 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 		"server", "role", "host", "addr")
 	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
 	c.describeReach()
+	c.describeCoding()
 	c.closed = c.gauge("lcfs_cluster_master_unreachable",
 		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
 		"When a certificate ends, which renews itself long before; of clients, the first that does.", "name", "role")
 	c.chunks = c.gauge("lcfs_cluster_chunks",
-		"Chunks by the number of copies that can be read; the last number also has those with more.", "copies")
+		"Chunks by the number of copies that can be read; the last number also has those with more. "+
+			"A coded chunk counts as the copies that survive as many losses.", "copies")
 	c.wanted = c.gauge("lcfs_cluster_wanted_copies", "Copies of each chunk that there should be.")
 	c.missing = c.gauge("lcfs_cluster_under_replicated_chunks", "Chunks with fewer copies than that.")
 	c.damaged = c.gauge("lcfs_cluster_damaged_chunks",
 		"Chunks that are damaged on all copies: 'lcfs verify' names the files.")
 	c.capacity = c.gauge("lcfs_cluster_server_capacity_bytes", "Size of a chunkserver's disks.", "server", "zone")
 	c.used = c.gauge("lcfs_cluster_server_used_bytes", "What is used on a chunkserver's disks.", "server", "zone")
-	c.replicas = c.gauge("lcfs_cluster_server_chunks", "Chunks of which a chunkserver has a copy.", "server", "zone")
+	c.replicas = c.gauge("lcfs_cluster_server_chunks", "Chunks of which a chunkserver has a copy or a shard.", "server", "zone")
 	c.failed = c.gauge("lcfs_cluster_server_failed_disks",
 		"Disks of a chunkserver that get nothing new, for a while or until they are repaired.", "server", "zone")
 	c.masterFree = c.gauge("lcfs_cluster_master_disk_free_bytes",
@@ -121,6 +124,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	c.collectServers(ch, s)
 	c.collectReach(ch, s)
 	c.collectChunks(ch, s)
+	c.coding.collect(ch, &s.Coding)
 	c.collectMounts(ch, s.Mounts)
 	c.tally.Collect(r.Mounts.Tally(), ch)
 }

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -21,14 +22,20 @@ type forecast struct {
 	mu   sync.Mutex
 	full time.Time
 	at   time.Time // when full was computed
+	// from is when shards last turned into replicas. That fills the disks fast and then ends, so
+	// earlier samples say nothing about the future.
+	from time.Time
 }
 
-func (f *forecast) get(t *term.Term) time.Time {
+func (f *forecast) get(t *term.Term, coding *status.Coding) time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if now := time.Now(); now.Sub(f.at) >= state.SampleEvery {
+	now := time.Now()
+	if !coding.On() && coding.HasShards() {
+		f.full, f.from = time.Time{}, now
+	} else if now.Sub(f.at) >= state.SampleEvery {
 		var day []events.Minute
-		t.View(func(v *state.View) { day = events.Minutes(v, now.Add(-24*time.Hour)) })
+		t.View(func(v *state.View) { day = events.Minutes(v, now.Add(-min(24*time.Hour, now.Sub(f.from)))) })
 		f.full, f.at = fullOn(day), now
 	}
 	return f.full

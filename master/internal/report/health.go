@@ -26,13 +26,14 @@ type diagnosis struct {
 	fullOn    time.Time       // when the chunkservers' disks will be full; zero: not soon
 	private   bool            // the cluster belongs to one mount, on one machine
 	rollback  []status.Reason // about changes that the masters have lost
+	oldMounts []string        // the places of the mounts that cannot decode shards
 }
 
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
 		d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(), d.checkCertificates(),
-		d.checkCrashes())
+		d.checkCrashes(), d.checkCoding())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -54,19 +55,19 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	add := func(health, remedy, what string, args ...any) {
 		out = append(out, status.Reason{Health: health, What: fmt.Sprintf(what, args...), Remedy: remedy})
 	}
-	waits := &d.backlog.Waits
+	waits, words := &d.backlog.Waits, d.words()
 	comparing := min(uint64(waits[replicas.Compare]), d.Chunks.ByReplicas[0])
 	if comparing > 0 {
 		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", plural(comparing, "chunk"))
 	}
 	if lost := d.Chunks.ByReplicas[0] - comparing; lost > 0 {
 		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
-			"%s without a copy that can be read", plural(lost, "chunk"))
+			"%s %s", plural(lost, "chunk"), words.lost)
 	}
 	few := uint64(0)
 	for live := 1; live < min(d.Chunks.Wanted, d.alive()); live++ {
 		if few += d.Chunks.ByReplicas[live]; live == 1 && few > 0 {
-			add(status.AtRisk, "wait until they are copied", "%s with only one copy", plural(few, "chunk"))
+			add(status.AtRisk, words.wait, "%s %s", plural(few, "chunk"), words.last)
 		}
 	}
 	switch {
@@ -75,13 +76,13 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	case waits[replicas.Half] > 0:
 		add(status.Degraded, "bring them back, or run 'lcfs drain SERVER' for one that will not come: then copies begin",
 			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
-				"only chunks with a single copy left are copied")
+				"only chunks %s", words.half)
 	case few > d.Chunks.ByReplicas[1]:
-		add(status.Degraded, "wait until they are copied", "%s with fewer copies than the %d wanted",
-			plural(few-d.Chunks.ByReplicas[1], "chunk"), d.Chunks.Wanted)
+		add(status.Degraded, words.wait, "%s %s", plural(few-d.Chunks.ByReplicas[1], "chunk"), words.few)
 	}
 	if d.Chunks.Damaged > 0 {
-		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s damaged on all copies", plural(d.Chunks.Damaged, "chunk"))
+		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", plural(d.Chunks.Damaged, "chunk"),
+			words.damaged)
 	}
 	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
 		add(status.Healthy, "run 'lcfs set balance=gentle' to rebalance them",

@@ -229,7 +229,7 @@ func TestWaits(t *testing.T) {
 	} {
 		m := &replicas.Backlog{Chunks: 3, Bytes: 1000, Server: "c4", Until: now.Add(7 * time.Second)}
 		m.Waits[why] = 2
-		s := describeBacklog(m, 100, now)
+		s := describeBacklog(m, 100, now, false)
 		got := ""
 		for _, w := range s.Waits {
 			got += w.Why

@@ -97,6 +97,7 @@ func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
 	r.recallPorts(s)
 	s.Chunks = countChunks(&n, r.Term.Cluster().Settings.Replicas)
 	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
+	s.Coding = r.Replicas.Coding()
 	backlog := r.Replicas.Backlog()
 	r.addRepair(s, backlog)
 	r.Self.NameServers(s, r.Term.Hosts())
@@ -105,8 +106,11 @@ func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
 	if y := r.Snapshots.Yielded(); time.Since(y.Last) < yieldedFor {
 		s.Snapshots.Yielded = y.Count
 	}
-	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term), private: r.Self.Private,
+	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding), private: r.Self.Private,
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons()}
+	if s.Coding.Chunks > 0 {
+		d.oldMounts = r.Mounts.WithoutShards()
+	}
 	s.Health, s.Reasons = d.judge()
 	hideUnreported(s)
 	return s

@@ -1,0 +1,122 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/wire"
+)
+
+// announceCoding says what changed settings mean for erasure coding. all has the present settings.
+// It says nothing about replicas in a cluster without coding, and nothing if the status is not to
+// be had: the settings are changed anyway.
+func announceCoding(ctx context.Context, w io.Writer, c wire.AdminClient, changed, all map[string]string) {
+	_, coding := changed["coding"]
+	_, age := changed["coding-after"]
+	_, replicas := changed["replicas"]
+	if !coding && !age && !replicas {
+		return
+	}
+	var s status.Cluster
+	if b, err := statusOf(ctx, c, false); err != nil || json.Unmarshal(b, &s) != nil {
+		return
+	}
+	after, _ := time.ParseDuration(all["coding-after"])
+	switch {
+	case s.Coding.On():
+		fmt.Fprint(w, describeCodingOn(&s, after))
+		if replicas && s.Coding.Chunks > 0 {
+			fmt.Fprintln(w, "Chunks that were coded for another value of replicas become copies first, which takes room "+
+				"for a while. Then they get the present code, if there is one.")
+		}
+	case age:
+		fmt.Fprintln(w, "Coding is off: coding-after counts once you run 'lcfs set coding=on'.")
+	}
+	if k := &s.Coding; !k.On() && k.Chunks > 0 {
+		fmt.Fprintf(w, "%s in shards become copies again, which take %s more; 'lcfs status' shows the progress.\n",
+			size(k.Bytes), size(max(k.Bytes*uint64(s.Chunks.Wanted), k.Stored)-k.Stored))
+	}
+}
+
+// describeCodingOn says which chunks become shards, or why none does.
+func describeCodingOn(s *status.Cluster, after time.Duration) (text string) {
+	k := &s.Coding
+	var data, parity int
+	if n, _ := fmt.Sscanf(k.Code, "%d+%d", &data, &parity); n == 2 && data > 0 {
+		which := "Closed chunks"
+		if after > 0 {
+			which = "Chunks that have been closed for " + describeAge(after)
+		}
+		text = fmt.Sprintf("%s become %s shards in the background; 'lcfs status' shows the progress.\n"+
+			"A byte then takes %.3g bytes on the disks instead of %d, and any %s may be lost, as with copies.\n",
+			which, plain(k.Code), float64(data+parity)/float64(data), s.Chunks.Wanted, some(parity, "chunkserver"))
+	}
+	if k.Hindrance != "" {
+		text += fmt.Sprintf("Coding is held up, as %s; %s.\n", plain(k.Hindrance), plain(k.Remedy))
+	}
+	return text
+}
+
+// describeAge formats a duration exactly, in the largest unit that divides it.
+func describeAge(d time.Duration) string {
+	for _, unit := range []struct {
+		name string
+		is   time.Duration
+	}{{"day", 24 * time.Hour}, {"hour", time.Hour}, {"minute", time.Minute}, {"second", time.Second}} {
+		if d%unit.is == 0 {
+			return some(int(d/unit.is), unit.name)
+		}
+	}
+	return d.String()
+}
+
+// uncodedReasons completes "1 GiB" for each value of status.Uncoded.Why.
+var uncodedReasons = map[string]string{
+	status.UncodedYoung:   "newer than coding-after",
+	status.UncodedSmall:   "in small chunks",
+	status.UncodedGarbage: "in chunks that are mostly garbage",
+	status.UncodedCluster: "for lack of a code",
+}
+
+// printCoding prints how much is coded, what is left, and what stays whole. It prints nothing if
+// coding is off and no chunk has shards.
+func (s *statusReport) printCoding(w io.Writer) {
+	k := &s.Coding
+	if !k.On() && !k.HasShards() {
+		return
+	}
+	fmt.Fprintf(w, "coding: %s", plain(k.Setting))
+	if k.On() && k.Code != "" {
+		fmt.Fprintf(w, ", %s", plain(k.Code))
+	}
+	switch {
+	case !k.Counted:
+		fmt.Fprint(w, "; the leader is counting the chunks")
+	case k.Chunks == 0:
+		fmt.Fprint(w, "; nothing is coded")
+	default:
+		fmt.Fprintf(w, "; %s in shards take %s, which frees %s", size(k.Bytes), size(k.Stored), size(k.Freed))
+	}
+	if k.Left > 0 && k.On() {
+		fmt.Fprintf(w, "; %s left to code", size(k.Left))
+	} else if k.Left > 0 {
+		fmt.Fprintf(w, "; %s left to turn into copies", size(k.Left))
+	}
+	fmt.Fprintln(w)
+	var whole []string
+	for _, u := range k.Uncoded {
+		if why, known := uncodedReasons[u.Why]; u.Bytes > 0 && known {
+			whole = append(whole, size(u.Bytes)+" "+why)
+		} else if u.Bytes > 0 { // a newer master
+			whole = append(whole, fmt.Sprintf("%s (%s)", size(u.Bytes), plain(u.Why)))
+		}
+	}
+	if len(whole) > 0 {
+		fmt.Fprintf(w, "  not coded: %s\n", strings.Join(whole, ", "))
+	}
+}

@@ -1,0 +1,150 @@
+package replicas
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	mergeBytes  = lcfs.WindowSize // live bytes of a full batch
+	mergeChunks = 1 << 16         // chunks of a full batch
+	mergeAtOnce = 256             // most chunks in one request
+	// A chunk that a mount has failed to empty is left out for mergeAgain, and four times as long
+	// after each further failure.
+	mergeAgain = time.Minute
+	mergeRest  = 100 // after a scan in vain, the next one waits this many times as long as it took
+)
+
+// merger has the live bytes of small chunks moved into large ones, which can become shards. It
+// scans all chunks, and hands one batch after another to a mount, which appends them all to its
+// open chunk for resealed bytes.
+//
+// Merging comes to rest: a scan moves nothing unless it finds enough bytes for a chunk that can be
+// coded, one mount gets all of them, and chunks that do not empty are left out for longer and
+// longer. Only the compactor's goroutine uses the merger.
+type merger struct {
+	c     *compactor
+	turn  int // chooses the mount; rises after a failure
+	stuck map[lcfs.ChunkID]setback
+	next  time.Time // no scan begins before
+
+	scan  chunkScan
+	took  time.Duration // of the scan so far
+	moved bool          // a batch of this scan has moved
+	batch mergeBatch
+}
+
+// setback says until when a chunk is left out, and how long that pause is.
+type setback struct {
+	until time.Time
+	pause time.Duration
+}
+
+// mergeBatch lists small chunks whose bytes move together.
+type mergeBatch struct {
+	chunks []lcfs.ChunkID
+	live   int64
+}
+
+func (b *mergeBatch) full() bool { return b.live >= mergeBytes || len(b.chunks) >= mergeChunks }
+
+// step goes on with the scan, and merges a batch if one is ready. It reports whether the scan has
+// more to do.
+func (g *merger) step() (more bool) {
+	if k := g.c.m.Coding(); !k.On() || k.Hindrance != "" || time.Now().Before(g.next) {
+		g.scan = chunkScan{}
+		return false
+	}
+	if g.scan.over() {
+		g.scan, g.took, g.moved, g.batch = chunkScan{lists: []list{everyChunk()}}, 0, false, mergeBatch{}
+		maps.DeleteFunc(g.stuck, func(_ lcfs.ChunkID, s setback) bool {
+			return time.Since(s.until) > max(s.pause, 24*time.Hour)
+		})
+	}
+	began := time.Now()
+	g.collect()
+	g.took += time.Since(began)
+	if !g.batch.full() && !g.scan.over() {
+		return true
+	}
+	// The rest of a scan follows the earlier batches, however small it is: their chunk is still open.
+	if !g.batch.full() && !g.moved && g.batch.live < int64(g.c.m.cfg.CodingLeast) {
+		g.next = time.Now().Add(mergeRest * g.took)
+		return false
+	}
+	for chunks := range slices.Chunk(g.batch.chunks, mergeAtOnce) {
+		if !g.move(chunks) {
+			g.scan = chunkScan{}
+			return false
+		}
+	}
+	g.moved, g.batch = true, mergeBatch{}
+	return !g.scan.over()
+}
+
+// collect adds the small chunks of the next pages to the batch, until that is full.
+func (g *merger) collect() {
+	m, pins := g.c.m, g.c.m.pins()
+	for n := 0; n < noPages && !g.scan.over() && !m.term.Over(); n++ {
+		var page []state.Chunk
+		before := g.scan
+		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
+		for i := range page {
+			c := &page[i]
+			if !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) {
+				continue
+			}
+			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live
+			if g.batch.full() {
+				g.scan = chunkScan{lists: before.lists, after: c.ID}
+				return
+			}
+		}
+	}
+}
+
+// worthMerging reports whether moving a chunk's live bytes takes no more room than they have now.
+// Snapshots would keep the old bytes, and clones that share bytes would each get their own.
+func worthMerging(c *state.Chunk, p pins) bool {
+	free, _ := p.wins(c, false)
+	return free && c.Live > 0 && c.Live <= int64(c.Length)
+}
+
+// move has a mount empty some chunks, and reports whether it did.
+func (g *merger) move(chunks []lcfs.ChunkID) bool {
+	m := g.c.m
+	ask := func(r *wire.Compact) bool { return m.mounts.Merge(r, g.turn) }
+	for !m.term.Over() && !g.c.lacksSpace() {
+		asks := g.c.windows(chunks)
+		if len(asks.Windows) == 0 {
+			return true
+		}
+		if !ask(asks) {
+			return false
+		}
+		if !g.c.emptied(chunks, asks, ask) {
+			g.leaveOut(chunks)
+			return false
+		}
+	}
+	return false
+}
+
+// leaveOut keeps the chunks that are not empty out of the next scans, which try another mount.
+func (g *merger) leaveOut(chunks []lcfs.ChunkID) {
+	g.turn++
+	g.c.m.term.View(func(v *state.View) {
+		for _, id := range chunks {
+			if row, _ := v.Chunk(id); row.Live > 0 {
+				pause := max(mergeAgain, 4*g.stuck[id].pause)
+				g.stuck[id] = setback{time.Now().Add(pause), pause}
+			}
+		}
+	})
+}

@@ -1,0 +1,86 @@
+package report
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lcfs/internal/status"
+)
+
+// checkCoding says why no chunks are coded, and names the mounts that cannot decode shards. Both
+// findings are only hints: the data is as safe as wanted.
+func (d *diagnosis) checkCoding() (out []status.Reason) {
+	if k := &d.Coding; k.On() && k.Hindrance != "" {
+		out = append(out, about("", status.Healthy, "coding is held up, as "+k.Hindrance, k.Remedy))
+	}
+	if n := len(d.oldMounts); n > 0 && d.Coding.Chunks > 0 {
+		who := strings.Join(d.oldMounts[:min(n, namedServers)], ", ")
+		if n > namedServers {
+			who += fmt.Sprintf(" and %d more", n-namedServers)
+		}
+		out = append(out, about("", status.Healthy,
+			"an older lcfs runs "+who+": programs there get input/output errors for coded chunks while a chunkserver is away",
+			"update lcfs there, and mount again"))
+	}
+	return out
+}
+
+// chunkWords has the parts of reasons that speak of replicas.
+type chunkWords struct{ lost, last, few, wait, half, damaged string }
+
+// words returns the words that are true for this cluster. A chunk with shards has no copies to
+// count, only servers that it can spare.
+func (d *diagnosis) words() chunkWords {
+	if d.Coding.HasShards() {
+		return chunkWords{lost: "with too few copies or shards left to be read", last: "with no server to spare",
+			few:  fmt.Sprintf("with fewer servers to spare than the %d wanted", d.Chunks.Wanted-1),
+			wait: "wait until they are repaired", half: "with no server to spare are repaired",
+			damaged: "damaged beyond repair"}
+	}
+	return chunkWords{lost: "without a copy that can be read", last: "with only one copy",
+		few:  fmt.Sprintf("with fewer copies than the %d wanted", d.Chunks.Wanted),
+		wait: "wait until they are copied", half: "with a single copy left are copied",
+		damaged: "damaged on all copies"}
+}
+
+// codingMetrics show status.Coding.
+type codingMetrics struct{ on, held, chunks, bytes, stored, freed, left, uncoded emitter }
+
+func (c *clusterMetrics) describeCoding() {
+	c.coding = codingMetrics{
+		on:     c.gauge("lcfs_cluster_coding_enabled", "1 while the setting coding is on."),
+		held:   c.gauge("lcfs_cluster_coding_held_up", "1 while coding is on and no chunk can be coded: see 'lcfs status'."),
+		chunks: c.gauge("lcfs_cluster_coded_chunks", "Chunks that are stored as shards."),
+		bytes:  c.gauge("lcfs_cluster_coded_bytes", "Length of the chunks that are stored as shards."),
+		stored: c.gauge("lcfs_cluster_coded_stored_bytes", "Bytes that coded chunks take on the disks."),
+		freed:  c.gauge("lcfs_cluster_coding_freed_bytes", "Bytes that whole copies of the coded chunks would take beyond that."),
+		left: c.gauge("lcfs_cluster_coding_left_bytes",
+			"Length of the chunks that are due to become shards, or copies again."),
+		uncoded: c.gauge("lcfs_cluster_uncoded_bytes", "Length of the chunks that stay whole although coding is on.", "why"),
+	}
+}
+
+// collect leaves the figures out until the leader has counted: zeros would look like a loss.
+func (m *codingMetrics) collect(ch chan<- prometheus.Metric, k *status.Coding) {
+	is := map[bool]float64{true: 1}
+	m.on(ch, is[k.On()])
+	m.held(ch, is[k.On() && k.Hindrance != ""])
+	if !k.Counted {
+		return
+	}
+	m.chunks(ch, float64(k.Chunks))
+	m.bytes(ch, float64(k.Bytes))
+	m.stored(ch, float64(k.Stored))
+	m.freed(ch, float64(k.Freed))
+	m.left(ch, float64(k.Left))
+	whole := map[string]uint64{status.UncodedYoung: 0, status.UncodedSmall: 0, status.UncodedGarbage: 0,
+		status.UncodedCluster: 0}
+	for _, u := range k.Uncoded {
+		whole[u.Why] += u.Bytes
+	}
+	for why, bytes := range whole {
+		m.uncoded(ch, float64(bytes), why)
+	}
+}
