@@ -113,11 +113,10 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	}
 	master.Reached()
 	hello := &wire.Attach{Boot: c.s.store.Boot(), Addr: c.s.Addr(), Gossip: gossipAddr, Zone: c.s.cfg.Zone,
-		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process,
-		Shards: true}
+		Version: version, Usage: c.usage(), Servers: c.s.told, Host: status.ThisHost(), Process: c.s.process}
 	newest := c.s.store.NewestLeader()
 	hello.Incarnation, hello.Term, hello.Proof = newest.Incarnation, newest.Term, newest.Proof[:]
-	hello.Position = &wire.LogPosition{}
+	hello.Shards, hello.Position = true, &wire.LogPosition{}
 	if err := proto.Unmarshal(c.s.store.Position.Get(), hello.Position); err != nil {
 		c.s.log.Warn("the stored position of the masters' log is invalid", "err", err)
 		hello.Position = nil

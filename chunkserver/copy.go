@@ -65,6 +65,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 		bad, err = s.fetch(ctx, c, sources, int(o.Length))
 	} else {
 		bad, err = s.fetchCoded(ctx, c, o, old)
+		s.counts.bad.Add(int64(len(bad))) // at least one leaf each
 	}
 	if err != nil {
 		c.Abort()

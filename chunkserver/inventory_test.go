@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/merkle"
 	"lcfs/pkg/meta"
@@ -34,6 +35,20 @@ func put(t *testing.T, s *store.Store, id lcfs.ChunkID, epoch lcfs.Epoch, finali
 	return root
 }
 
+// putShard gives a store the second shard of a chunk, and returns its part of the range's sum.
+func putShard(t *testing.T, s *store.Store, id lcfs.ChunkID) uint64 {
+	t.Helper()
+	leaves := []lcfs.Hash{{}, merkle.LeafHash(merkle.BLAKE3, []byte{1})}
+	target := store.Target{Epoch: 7, Tree: merkle.BLAKE3, Length: lcfs.LeafSize + 1, Leaves: leaves,
+		Root: merkle.RootOf(merkle.BLAKE3, leaves), Part: store.Part{Form: erasure.Form{Code: twoAndOne, Shard: 2}}}
+	seal.Header{Chunk: id, Suite: 1}.Append(target.Header[:0])
+	c, err := s.BeginCopy(target)
+	check(t, err)
+	check(t, c.Write(0, []byte{1}))
+	check(t, c.Finish())
+	return meta.ShardSum(meta.ReplicaSum(id, 7, target.Length, target.Root), 2)
+}
+
 // TestHeldRanges: a leader that takes ranges gets these, and the replicas of those that it asks
 // for.
 func TestHeldRanges(t *testing.T) {
@@ -55,8 +70,8 @@ func TestHeldRanges(t *testing.T) {
 	first := lcfs.ChunkID(1<<48 + 1<<14)
 	want := map[uint64]string{}
 	for r := range 3 {
-		var sum uint64
-		for k := range 4 {
+		sum := putShard(t, s, first+lcfs.ChunkID(r<<14+3))
+		for k := range 3 {
 			id, epoch := first+lcfs.ChunkID(r<<14+k), lcfs.Epoch(7+k)
 			if root := put(t, s, id, epoch, k > 0); k > 0 {
 				sum += meta.ReplicaSum(id, epoch, lcfs.ChunkHeaderSize, root)

@@ -20,7 +20,7 @@ import (
 // counts holds the counters of the data plane since the start.
 type counts struct {
 	appended, read, syncs atomic.Int64 // bytes, bytes, number
-	// leaves that copies fetched from other servers: intact ones, and wrong ones
+	// leaves that copies fetched from other servers or computed: intact ones, and wrong ones
 	fetched, bad atomic.Int64
 	checked      atomic.Int64 // bytes read back
 }
@@ -52,7 +52,7 @@ func (s *Server) registry() *prometheus.Registry {
 	counter("lcfs_chunkserver_appended_bytes_total", "Bytes written to chunks.", &s.counts.appended)
 	counter("lcfs_chunkserver_read_bytes_total", "Bytes read from chunks by others.", &s.counts.read)
 	counter("lcfs_chunkserver_syncs_total", "Syncs answered with a receipt.", &s.counts.syncs)
-	counter("lcfs_chunkserver_fetched_leaves_total", "Leaves that copies took from other servers, verified.",
+	counter("lcfs_chunkserver_fetched_leaves_total", "Leaves that copies fetched or computed.",
 		&s.counts.fetched)
 	counter("lcfs_chunkserver_bad_leaves_total", "Leaves that other servers had wrong.", &s.counts.bad)
 	counter("lcfs_chunkserver_checked_bytes_total", "Bytes read back from the disks and hashed.", &s.counts.checked)

@@ -235,7 +235,7 @@ func (c *Copy) Finish() (err error) {
 }
 
 // place moves the copy's files to their final names, durably.
-func (c *Copy) place(old *Replica) (err error) {
+func (c *Copy) place(old *Replica) error {
 	r := c.replica
 	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk.makeChunkDir(r.ID)); err != nil {
 		return err
@@ -245,52 +245,62 @@ func (c *Copy) place(old *Replica) (err error) {
 			return err
 		}
 	}
-	_, err = os.Lstat(r.dataFile())
-	if errors.Is(err, os.ErrNotExist) && (r.IsShard() || old != nil && old.IsShard()) {
-		return c.placeBeside()
-	}
-	// The leaves come last, or a crash would leave the new epoch on the old bytes.
-	if old != nil && old.dataFile() == r.dataFile() && old.Part() != r.Part() {
-		old.resetChecked() // its leaves will not match the file
-		defer func() {
-			if err != nil {
-				old.CheckSoon()
-			}
-		}()
+	if r.IsShard() || old != nil && old.IsShard() {
+		return c.placeCoded(old)
 	}
 	if err := os.Rename(r.temporary(), r.dataFile()); err != nil {
 		return err
 	}
-	return c.writeLeaves() // syncs the directory
+	return r.writeLeaves(c.Length, c.Root, c.leaves) // syncs the directory
 }
 
-// placeBeside is place for names that are free. The leaves come first: a crash then leaves no bytes
-// of which a start cannot tell whether they are garbage.
-func (c *Copy) placeBeside() error {
-	r := c.replica
-	err := c.writeLeaves()
-	if err == nil {
-		err = r.store.cfg.Fault.At("store.place")
+// placeCoded is place for a replica that is a shard or replaces one. Both files are complete before
+// either is moved, because the old file may have other bytes than the new one.
+func (c *Copy) placeCoded(old *Replica) (err error) {
+	r, leaves := c.replica, c.Leaves
+	if c.Part.isParity() {
+		leaves = slices.Concat(leaves, c.leaves)
 	}
-	if err == nil {
-		err = os.Rename(r.temporary(), r.dataFile())
+	staged := r.disk.path("tmp", filepath.Base(r.leavesFile()))
+	defer os.Remove(staged)
+	if err := r.writeLeavesIn(r.disk.path("tmp"), c.Length, c.Root, leaves); err != nil {
+		return err
 	}
-	if err == nil {
-		err = osdisk.SyncDir(r.disk.chunkDir(r.ID))
+	// Over an earlier file the leaves come last, or a crash would leave the new epoch on old bytes.
+	// Otherwise they come first: a start cannot tell whether bytes without leaves are garbage.
+	moves := [][2]string{{r.temporary(), r.dataFile()}, {staged, r.leavesFile()}}
+	_, err = os.Lstat(r.dataFile())
+	free := errors.Is(err, os.ErrNotExist)
+	if free {
+		slices.Reverse(moves)
 	}
-	if err != nil {
+	overwrites := old != nil && old.dataFile() == r.dataFile()
+	if overwrites && old.Part() != r.Part() {
+		old.resetChecked() // between the moves, its leaves do not match the file
+	}
+	for _, move := range moves {
+		if err = r.move(move[0], move[1]); err != nil {
+			break
+		}
+	}
+	if err != nil && overwrites {
+		old.CheckSoon()
+	} else if err != nil && free {
 		os.Remove(r.dataFile())
 		os.Remove(r.leavesFile())
 	}
 	return err
 }
 
-func (c *Copy) writeLeaves() error {
-	leaves := c.Leaves
-	if c.Part.isParity() {
-		leaves = slices.Concat(leaves, c.leaves)
+// move renames a file into the replica's folder, durably.
+func (r *Replica) move(from, to string) error {
+	if err := r.store.cfg.Fault.At("store.place"); err != nil {
+		return err
 	}
-	return c.replica.writeLeaves(c.Length, c.Root, leaves)
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return osdisk.SyncDir(r.disk.chunkDir(r.ID))
 }
 
 // retire takes the replica that r has replaced out of use, and frees its space. old.mu is held.

@@ -19,8 +19,8 @@ func TestCopyFails(t *testing.T) {
 		check(t, err)
 		h.faults.Fail(point, 1, nil)
 		for _, fails := range []bool{true, false} {
-			copied, err := h.BeginCopy(Target{Header: [64]byte(c.bytes), Epoch: 6, Tree: merkle.BLAKE3, Length: uint32(length),
-				Root: c.root(length), Leaves: leaves})
+			copied, err := h.BeginCopy(Target{Header: [64]byte(c.bytes), Epoch: 6, Tree: merkle.BLAKE3,
+				Length: uint32(length), Root: c.root(length), Leaves: leaves})
 			check(t, err)
 			if n := copied.Reuse(r); n != len(leaves) {
 				t.Errorf("%s: %d leaves of %d are there", point, n, len(leaves))

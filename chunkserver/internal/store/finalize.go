@@ -171,13 +171,16 @@ func (r *Replica) head(length uint32, root lcfs.Hash) leavesHead {
 }
 
 func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
+	return r.writeLeavesIn(r.disk.chunkDir(r.ID), length, root, leaves)
+}
+
+func (r *Replica) writeLeavesIn(dir string, length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
 	head := r.head(length, root)
 	content := appendLeaves(head.append(nil), leaves)
 	if err := r.store.cfg.Fault.At("store.leaves"); err != nil {
 		return err
 	}
-	if err := replaceFile(r.disk.path("tmp"), r.disk.chunkDir(r.ID), r.ID.String()+r.ext().leaves, content,
-		never); err != nil {
+	if err := replaceFile(r.disk.path("tmp"), dir, r.ID.String()+r.ext().leaves, content, never); err != nil {
 		return err
 	}
 	r.checked.Store(0)

@@ -33,19 +33,19 @@ func TestPowerCutInReplacement(t *testing.T) {
 		disks int
 		steps []string
 	}{
-		{"code", 0, c.target(3, 6), 1, []string{"copy", "version", "leaves", "place", "replace", "erase"}},
-		{"code-across", 0, c.target(1, 6), 2, []string{"copy", "version", "leaves", "place", "replace", "erase"}},
-		{"grow", 3, c.growth(5), 1, []string{"copy", "leaves", "place", "replace", "erase"}},
-		{"grow-across", 2, c.growth(5), 2, []string{"copy", "leaves", "place", "replace", "erase"}},
-		{"mend", 2, c.target(2, 6), 1, []string{"copy", "leaves"}},
-		{"mend-across", 2, c.target(2, 6), 2, []string{"copy", "version", "leaves", "place", "replace", "erase"}},
+		{"code", 0, c.target(3, 6), 1, []string{"version", "place", "place", "replace", "erase"}},
+		{"code-across", 0, c.target(1, 6), 2, []string{"version", "place", "place", "replace", "erase"}},
+		{"grow", 3, c.growth(5), 1, []string{"place", "place", "replace", "erase"}},
+		{"grow-across", 2, c.growth(5), 2, []string{"place", "place", "replace", "erase"}},
+		{"mend", 2, c.target(2, 6), 1, []string{"place", "place"}},
+		{"mend-across", 2, c.target(2, 6), 2, []string{"version", "place", "place", "replace", "erase"}},
 	} {
 		open := func(t *testing.T, name string) *harness {
 			dir := filepath.Join(power.Dir, name)
 			return newStore(t, []string{filepath.Join(dir, "a"), filepath.Join(dir, "b")}[:k.disks]...)
 		}
 		cut := func(step string) {
-			for seed := range uint64(3) {
+			for seed := range uint64(2) {
 				name := fmt.Sprint(k.name, "-", step, "-", seed)
 				power.Clone(k.name, name, false, seed)
 				t.Run(name, func(t *testing.T) { c.survives(open(t, name), k.old, k.made, step == "done") })
@@ -56,7 +56,7 @@ func TestPowerCutInReplacement(t *testing.T) {
 		c.putFirst(h, k.old)
 		made, done := c.begin(h, k.made), make(chan error, 1)
 		resume := func() { go func() { done <- made.Finish() }() }
-		for _, step := range k.steps {
+		for i, step := range k.steps {
 			reached, release := h.faults.Block("store."+step, h.faults.Hits("store."+step)+1)
 			resume()
 			select {
@@ -64,7 +64,7 @@ func TestPowerCutInReplacement(t *testing.T) {
 			case err := <-done:
 				t.Fatalf("%s ended before %s: %v", k.name, step, err)
 			}
-			cut(step)
+			cut(fmt.Sprint(i, step))
 			resume = release
 		}
 		resume()

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
 	"lukechampine.com/blake3"
 
 	"lcfs/pkg/erasure"
@@ -205,6 +206,42 @@ func TestLateCopies(t *testing.T) {
 	release()
 	check(t, errors.Join(<-done, <-done))
 	h.has("chunks/01")
+}
+
+// TestReplacementFails: an error at any step leaves the earlier replica good. The exception is a
+// shard whose file another shard has taken: it counts as unproven, and the next copy uses the file.
+func TestReplacementFails(t *testing.T) {
+	t.Parallel()
+	c := sample
+	for _, k := range []struct {
+		old  erasure.Shard
+		made Target
+	}{{0, c.target(1, 6)}, {1, c.growth(5)}, {1, c.target(1, 6)}, {1, c.target(3, 6)}} {
+		h := newStore(t)
+		c.put(h, k.old, 5)
+		fail := func(point string, hit int) {
+			h.faults.Fail(point, h.faults.Hits(point)+hit, unix.ENOSPC)
+			want(t, point, c.begin(h, k.made).Finish(), lcfs.NoSpace)
+			h.has("tmp")
+			h.restart()
+		}
+		for _, point := range []string{"store.copy", "store.leaves", "store.place"} {
+			fail(point, 1)
+			c.is(h, k.old, 5)
+		}
+		if fail("store.place", 2); k.made.Part.Shard != 3 {
+			c.is(h, k.old, 5)
+			continue
+		}
+		r, _ := h.Get(1)
+		made, err := h.BeginCopy(k.made)
+		check(t, err)
+		if r.Proven(time.Hour) || made.Reuse(r) == 0 {
+			t.Error("the file of the other shard is trusted, or not used")
+		}
+		check(t, made.Finish())
+		c.is(h, 3, 6)
+	}
 }
 
 func TestWrongParity(t *testing.T) {
