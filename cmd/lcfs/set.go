@@ -19,7 +19,7 @@ var settings = [][2]string{
 	{"min-replicas", "nothing is written with fewer chunkservers than this"},
 	{"erase-after", "how long the bytes of deleted files stay, for programs that still read them"},
 	{"balance", "how chunks move from full chunkservers to empty ones: gentle, fast or off"},
-	{"coding", "on: old chunks become shards, which are as safe as the copies and take less room; or off"},
+	{"coding", "on or off: old chunks become shards, as safe as copies in less room"},
 	{"coding-after", "how long a chunk has to be closed before it becomes shards: 0 to 365d"},
 }
 

@@ -73,7 +73,7 @@ func (g *merger) step() (more bool) {
 	if !g.batch.full() && !g.scan.over() {
 		return true
 	}
-	// The rest of a scan follows the earlier batches, however small it is: their chunk is still open.
+	// Even a small rest follows the earlier batches of a scan: their chunk is still open.
 	if !g.batch.full() && !g.moved && g.batch.live < int64(g.c.m.cfg.CodingLeast) {
 		g.next = time.Now().Add(mergeRest * g.took)
 		return false
