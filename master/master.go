@@ -303,3 +303,12 @@ func (m *Master) String() string { return fmt.Sprintf("%s at %s", m.self.ID, m.s
 // StateSum returns the index of the newest log entry in a master's state, and a checksum of all
 // changes up to that entry. Masters with the same index and different sums have different states.
 func StateSum(m *Master) (index, sum uint64) { return m.self.State.Sum(math.MaxUint64) }
+
+// Chunk is the row of a chunk in a master's state.
+type Chunk = state.Chunk
+
+// Chunks returns the first few thousand chunks of a master's state, for tests.
+func Chunks(m *Master) (rows []Chunk) {
+	m.self.State.View(func(v *state.View) { rows = v.Chunks(0, state.MaxList) })
+	return rows
+}

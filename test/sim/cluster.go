@@ -30,6 +30,7 @@ type cluster struct {
 	rots     bool // disks may change what was written
 	masters  []*process
 	servers  []*process
+	leaving  []*process // chunkservers that are being drained, or have been
 	mounts   []*mount // all that there ever were
 	// processes that run, and those that have been killed and do not know it yet
 	zombies sync.WaitGroup
@@ -51,7 +52,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, replicas int) *cluster {
+// newCluster starts a cluster. Its chunkservers take the zones, if any, in turn.
+func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, replicas int,
+	zones ...string) *cluster {
 	c := &cluster{T: t, disk: disk, net: newNetwork(seed), log: slog.New(slog.DiscardHandler), replicas: replicas}
 	if testing.Verbose() {
 		c.log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
@@ -62,6 +65,9 @@ func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, 
 	}
 	for i := range servers {
 		c.servers = append(c.servers, c.process("chunkserver", i, 2, runServer))
+		if len(zones) > 0 {
+			c.servers[i].zone = zones[i%len(zones)]
+		}
 	}
 	t.Cleanup(c.abandon)
 	first := c.masters[0]
@@ -141,7 +147,7 @@ func (c *cluster) processes() []*process { return append(slices.Clone(c.masters)
 
 // stop ends all servers in order.
 func (c *cluster) stop() {
-	for _, p := range c.processes() {
+	for _, p := range append(c.processes(), c.leaving...) {
 		p.cancel()
 	}
 	c.zombies.Wait()
@@ -157,7 +163,7 @@ func (c *cluster) abandon() {
 			m.kill(false)
 		}
 	}
-	for _, p := range c.processes() {
+	for _, p := range append(c.processes(), c.leaving...) {
 		p.host.kill(false)
 	}
 	c.stop()

@@ -20,6 +20,12 @@
 // must show exactly the content that the program's directory had (snapshots.go). The simulation
 // deletes some snapshots after each round, and all of them at the end.
 //
+// Some clusters use erasure coding (coding.go). Their chunks become shards and whole replicas again
+// while the faults go on, and the setting changes often. Further faults aim at the steps of a
+// conversion, fill a disk or replace it (codingfaults.go). Servers are drained, and the number of
+// replicas changes. After each round, every chunk must come to rest in its wanted form, with no
+// other files on any disk (codingrest.go). At the end a lone master forgets some conversions.
+//
 // Histories (histories_test.go) are another kind of round. All mounts work on a few names at once,
 // and a checker decides whether the results of the calls are linearizable. These rounds simulate
 // the kernel's dentry cache (system.go).

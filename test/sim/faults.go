@@ -18,6 +18,9 @@ func (s *simulation) breakThings(ctx context.Context) {
 		victim := s.victims[s.rnd.IntN(len(s.victims))]
 		i := s.rnd.IntN(len(s.workers))
 		worker, other := s.workers[i], s.workers[(i+1)%len(s.workers)]
+		if s.coding != nil {
+			s.coding.interfere(ctx, victim)
+		}
 		switch n := s.rnd.IntN(100); {
 		case n < 20:
 			s.outage(ctx, victim)
@@ -72,6 +75,11 @@ func (s *simulation) outage(ctx context.Context, p *process) {
 	power := s.rnd.IntN(2) == 0
 	s.note("%s is killed, power stays %v", p.name, power)
 	p.kill(power, s.loss())
+	s.comeBack(ctx, p)
+}
+
+// comeBack starts a process again after a while.
+func (s *simulation) comeBack(ctx context.Context, p *process) {
 	pause(ctx, s.some(8*time.Second))
 	s.note("%s starts", p.name)
 	p.start()
@@ -170,22 +178,29 @@ func (s *simulation) rot(p *process) {
 	}
 	n := 0
 	for _, file := range s.chunks(p) {
-		if s.rnd.IntN(2) == 0 {
-			continue
+		if s.rnd.IntN(2) != 0 && s.flip(file) {
+			n++
 		}
-		f, err := os.OpenFile(file, os.O_RDWR, 0)
-		if err != nil {
-			continue // removed meanwhile
-		}
-		if info, err := f.Stat(); err == nil && info.Size() > 0 {
-			b, at := make([]byte, 1), s.rnd.Int64N(info.Size())
-			if _, err := f.ReadAt(b, at); err == nil {
-				_, err = f.WriteAt([]byte{b[0] ^ 1}, at)
-				must(s.T, err)
-				n++
-			}
-		}
-		f.Close()
 	}
 	s.note("%d files rot on %s", n, p.name)
+}
+
+// flip changes a byte of a file, and reports whether it could.
+func (s *simulation) flip(file string) bool {
+	f, err := os.OpenFile(file, os.O_RDWR, 0)
+	if err != nil {
+		return false // removed meanwhile
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil || info.Size() == 0 {
+		return false
+	}
+	b, at := make([]byte, 1), s.rnd.Int64N(info.Size())
+	if _, err := f.ReadAt(b, at); err != nil {
+		return false
+	}
+	_, err = f.WriteAt([]byte{b[0] ^ 1}, at)
+	must(s.T, err)
+	return true
 }

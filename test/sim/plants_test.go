@@ -23,7 +23,7 @@ func sow(t *testing.T) (overlay string) {
 	must(t, err)
 	dir := t.TempDir()
 	replace, sources := map[string]string{}, map[string]string{}
-	for _, p := range slices.Concat(plants, rules) {
+	for _, p := range slices.Concat(plants, rules, shardPlants) {
 		path := filepath.Join(root, p.file)
 		if sources[path] == "" {
 			b, err := os.ReadFile(path)
@@ -77,11 +77,13 @@ func TestPlants(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	first := int(number(t, "LCFS_TEST_SEED", 1)) - 1
-	all := slices.Concat(plants, rules)
+	all := slices.Concat(plants, rules, shardPlants)
 	for i := range min(count, len(all)) {
 		which := (first*count + i) % len(all)
 		p, test := all[which], "TestSim"
-		if which >= len(plants) {
+		if which >= len(plants)+len(rules) {
+			test = "TestSimCoded"
+		} else if which >= len(plants) {
 			test = "TestHistories"
 		}
 		t.Run(p.name, func(t *testing.T) {

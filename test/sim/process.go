@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"lcfs/chunkserver"
 	"lcfs/master"
+	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
 )
 
@@ -16,6 +18,7 @@ type process struct {
 	c     *cluster
 	name  string
 	ip    string
+	zone  string
 	lives int // how often it has been started
 	life  func(*process) run
 
@@ -26,6 +29,9 @@ type process struct {
 	ended  chan struct{}
 	dead   bool
 	lied   bool // its disk has lost what it had called synced: it may refuse to start
+
+	faults *fault.Set  // of this life
+	leaves atomic.Bool // it is being drained, and may end
 }
 
 // run serves until ctx ends.
@@ -51,11 +57,13 @@ func (p *process) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan struct{})
 	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.host(p.ip), cancel, ready, ended, false
+	p.faults = new(fault.Set)
 	run, host, lied := p.life(p), p.host, p.lied // p may have the next life before this one has begun
 	p.c.zombies.Go(func() {
 		defer close(ended)
 		err := run(ctx, func() { close(ready) })
-		if err != nil && ctx.Err() == nil && !host.gone() && !(lied && lcfs.KindOf(err) == lcfs.Corrupt) {
+		expected := p.leaves.Load() || lied && lcfs.KindOf(err) == lcfs.Corrupt
+		if err != nil && ctx.Err() == nil && !host.gone() && !expected {
 			p.c.Errorf("%s has ended: %v", p.name, err)
 		}
 	})
@@ -93,6 +101,7 @@ func (c *cluster) masterConfig(p *process) master.Config {
 	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.network()
 	// some in each simulation, so that masters lose their logs and catch up without
 	m.SnapshotBytes = 100 << 10
+	m.CodingLeast, m.ShardDelay = codingLeast, shardDelay
 	return m
 }
 
@@ -107,6 +116,7 @@ func (c *cluster) serverConfig(p *process) chunkserver.Config {
 	s := chunkserver.Default()
 	s.ID, s.Disks, s.Listen, s.Gossip, s.HTTP = lcfs.ServerID(p.name), []string{p.dir()}, p.addr(), "", ""
 	s.Log, s.Network = c.log.With("at", p.name), p.host.network()
+	s.Zone, s.Fault = p.zone, p.faults
 	return s
 }
 

@@ -61,6 +61,9 @@ func (s *simulation) eventually(what string, check func() error) {
 // its disk.
 func (s *simulation) sound() {
 	s.Helper()
+	if s.coding != nil {
+		s.coding.settle()
+	}
 	for _, w := range s.workers {
 		for _, name := range append(w.Files(), appendix) {
 			s.eventually("right on all disks: "+name, func() error {
@@ -100,6 +103,9 @@ func (s *simulation) remove(m *mount, found map[string][]byte) {
 // end removes everything and stops the cluster, once nothing is left on any disk.
 func (s *simulation) end() {
 	s.Helper()
+	if s.coding != nil {
+		s.coding.end()
+	}
 	must(s.T, s.workers[0].Remove(appendix))
 	for _, w := range s.workers {
 		found, err := w.Look(w.Dir())

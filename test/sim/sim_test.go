@@ -89,6 +89,46 @@ func simulate(t *testing.T, seed uint64) {
 	})
 }
 
+// TestSimCoded is TestSim for clusters with erasure coding. They take longer, so it runs a third of
+// LCFS_TEST_SEEDS.
+func TestSimCoded(t *testing.T) {
+	first, count := number(t, "LCFS_TEST_SEED", 1), (number(t, "LCFS_TEST_SEEDS", 6)+2)/3
+	if testing.Short() {
+		count = 1
+	}
+	for seed := first; seed < first+count; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { simulateCoded(t, seed) })
+	}
+}
+
+func simulateCoded(t *testing.T, seed uint64) {
+	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimCoded ./test/sim", seed)
+	disk := newDisk(t)
+	bubble(t, func(t *testing.T) {
+		rnd := rand.New(rand.NewPCG(seed, 0))
+		replicas := 2 + rnd.IntN(2)
+		servers := replicas + 2 + rnd.IntN(5-replicas)
+		var zones []string
+		if servers > 4 && rnd.IntN(3) == 0 {
+			zones = []string{"a", "b", "c", "d"}
+		}
+		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), servers, replicas, zones...)
+		c.rots = rnd.IntN(2) == 0
+		defer time.AfterFunc(2*longest, func() { panic("it does not come to an end") }).Stop()
+		s := newCoding(newSimulation(c, seed, 2))
+		s.note("%d masters, %d chunkservers, zones %v, %d replicas", len(c.masters), servers, zones, replicas)
+		s.begin()
+		for range 3 {
+			s.round(50)
+		}
+		if len(c.masters) == 1 {
+			s.goBack()
+		}
+		s.simulation.end()
+		t.Logf("trace %s, %v of virtual time", s.digest(), time.Since(s.began).Round(time.Second))
+	})
+}
+
 // TestCloseAlone ends a mount that has pending changes while no master answers: it must
 // not wait for one for ever.
 func TestCloseAlone(t *testing.T) {

@@ -23,6 +23,7 @@ type simulation struct {
 	workers []*worker
 	victims []*process // chunkservers that are hit in this round
 	moments *moments
+	coding  *coding // nil if all replicas stay whole
 	// of a master. Its directory is not looked into later: the kernel would remember that there is
 	// none yet for its next life
 	identity *pki.Identity
@@ -102,6 +103,9 @@ func (w *worker) Open(name string, write bool) (load.File, error) { return w.mou
 // without the servers that were hit, or after a power cut, then on every disk.
 func (s *simulation) round(steps int) {
 	s.Helper()
+	if s.coding != nil {
+		s.coding.prepare()
+	}
 	s.victims = nil
 	clear(s.shared)
 	for _, i := range s.rnd.Perm(len(s.servers))[:s.replicas-1] {
@@ -116,6 +120,9 @@ func (s *simulation) round(steps int) {
 	}
 	for _, w := range busy {
 		working.Go(func() { s.work(w, steps) })
+	}
+	if s.coding != nil {
+		s.coding.browse(&working, busy[0])
 	}
 	breaking.Go(func() { s.breakThings(ctx) })
 	working.Wait()
@@ -170,6 +177,9 @@ func (s *simulation) check() {
 			}
 			s.checkLines(by.mount)
 		}
+	}
+	if s.coding != nil {
+		s.coding.readAll()
 	}
 	s.tidy(s.workers[0].mount)
 	s.moments.check(s.workers[s.rnd.IntN(len(s.workers))].mount)

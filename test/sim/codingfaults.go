@@ -1,0 +1,113 @@
+package sim
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
+)
+
+// points are the fault points that a chunkserver passes while a replica changes its form.
+var points = []string{"store.copy", "store.place", "store.replace", "store.leaves", "store.erase", "chunkserver.read"}
+
+// interfere adds faults to those of breakThings. It returns when it is time for one of those: in
+// half of the cases, right after a chunk's row has changed.
+func (c *coding) interfere(ctx context.Context, victim *process) {
+	if c.rnd.IntN(4) == 0 { // so there is always something to convert
+		c.on = !c.on
+		_ = c.tell() // settle repeats it
+	}
+	switch n := c.rnd.IntN(10); {
+	case n < 2:
+		c.killAt(ctx, victim, points[c.rnd.IntN(len(points))])
+	case n < 3:
+		c.note("the disk of %s is full for a moment", victim.name)
+		c.failAt(victim, syscall.ENOSPC)
+	case n < 4 && c.rots:
+		c.replaceDisk(ctx, victim)
+	case n < 9:
+		c.awaitChanges(ctx, 1+c.rnd.IntN(6))
+	}
+}
+
+// awaitChanges waits for the rows of closed chunks to change n times, but not for long.
+func (c *coding) awaitChanges(ctx context.Context, n int) {
+	was := c.describe()
+	for end := time.Now().Add(3 * time.Second); n > 0 && time.Now().Before(end) && pause(ctx, 3*time.Millisecond); {
+		if is := c.describe(); is != was {
+			was, n = is, n-1
+		}
+	}
+}
+
+// killAt kills a chunkserver, or cuts its power, when it next passes a fault point.
+func (c *coding) killAt(ctx context.Context, p *process, point string) {
+	reached, release := p.faults.Block(point, p.faults.Hits(point)+1+c.rnd.IntN(2))
+	select {
+	case <-reached:
+		power := c.rnd.IntN(2) == 0
+		c.note("%s is killed at %s, power stays %v", p.name, point, power)
+		p.kill(power, c.loss())
+		release()
+		c.comeBack(ctx, p)
+	case <-time.After(3 * time.Second):
+		release()
+	}
+}
+
+// spoilShard switches coding on while a disk writes the first shard wrongly. The leader must find
+// that before the last whole replica goes, without a scrub or a read.
+func (c *coding) spoilShard() {
+	c.Helper()
+	first := make(chan *process, len(c.servers))
+	ctx, cancel := context.WithCancel(bg)
+	defer cancel()
+	for _, p := range c.servers {
+		reached, release := p.faults.Block("store.place", 1)
+		c.zombies.Go(func() {
+			defer release()
+			select {
+			case <-reached:
+				first <- p
+				<-ctx.Done()
+			case <-ctx.Done():
+			}
+		})
+	}
+	c.eventually("set", c.tell)
+	select {
+	case p := <-first:
+		files, err := filepath.Glob(filepath.Join(p.dir(), "tmp", "*.shard"))
+		must(c.T, err)
+		c.note("%s writes a wrong byte into a shard: %v", p.name, c.flip(files[0]))
+	case <-time.After(patience):
+		c.Fatal("no chunk has become shards")
+	}
+	cancel()
+	var ids []lcfs.ChunkID
+	c.eventually("converted", func() (err error) { ids, err = c.atRest(); return err })
+	must(c.T, c.verify(ids))
+}
+
+// failAt makes one of a chunkserver's next copies fail.
+func (c *coding) failAt(p *process, err error) {
+	p.faults.Fail("store.copy", p.faults.Hits("store.copy")+1, err)
+}
+
+// replaceDisk makes a chunkserver's disk fail. The server comes back without its replicas.
+func (c *coding) replaceDisk(ctx context.Context, p *process) {
+	c.note("the disk of %s fails", p.name)
+	c.failAt(p, syscall.EIO)
+	pause(ctx, c.some(4*time.Second))
+	c.note("%s gets an empty disk", p.name)
+	p.kill(false, 0)
+	for _, file := range append(c.chunks(p), filepath.Join(p.dir(), "failed")) {
+		must(c.T, os.RemoveAll(file))
+		must(c.T, disk.SyncDir(filepath.Dir(file)))
+	}
+	c.comeBack(ctx, p)
+}

@@ -1,0 +1,42 @@
+package sim
+
+const replicas, chunkservers = "master/internal/replicas/", "master/internal/chunkservers/"
+
+// shardPlants are the plants that TestSimCoded must find, unless elsewhere names another test.
+var shardPlants = []plant{
+	{"whole replicas give way to shards that are not proven", replicas + "trim.go",
+		"m.servers.Prove(c, p, wire.LeavesProven); err != nil",
+		"m.servers.Prove(c, p, wire.LeavesProven); !(PLANTED && c.Coded()) && err != nil"},
+	{"the state replaces a good replica without proofs", state + "shards.go",
+		"(r.State != ReplicaGood || !t.isSpare(", "(r.State != ReplicaGood || !PLANTED && !t.isSpare("},
+	{"the margin counts a shard twice that lies on two servers", "pkg/erasure/code.go",
+		"shards := copies[1:]",
+		"if PLANTED { return margin + max(0, len(held)-copies[Whole]-int(c.Data)+1) }\nshards := copies[1:]"},
+	{"the whole replica goes before its shard is synced", store + "copy.go",
+		"if err := c.file.Sync(); err != nil {",
+		"if PLANTED && r.IsShard() {} else if err := c.file.Sync(); err != nil {"},
+	{"a shard goes before the replica that it grew into is synced", store + "copy.go",
+		"if err := c.file.Sync(); err != nil {", "if PLANTED && c.Grow {} else if err := c.file.Sync(); err != nil {"},
+	{"a decoded leaf is not compared with its hash", "pkg/client/leafreader.go",
+		"ok := r.matches(i, leaf)", "ok := PLANTED || r.matches(i, leaf)"},
+	{"the encoder forgets that the last shard is shorter", "chunkserver/shards.go",
+		"code.Encode(c.Part.Shard, b, data)",
+		"if PLANTED { data[len(data)-1] = buffers[len(data)-1][:len(b)] }\ncode.Encode(c.Part.Shard, b, data)"},
+	{"shards stay when their chunk is doomed", state + "chunk.go",
+		"cs.erase(c, &c.Replicas[i])", "if !PLANTED || c.Replicas[i].Shard == 0 { cs.erase(c, &c.Replicas[i]) }"},
+	{"a replaced replica stays on the disk", store + "copy.go",
+		"err = s.trash(old)", "if !PLANTED { err = s.trash(old) }"},
+	{"one server's parity roots are enough", replicas + "convert.go",
+		"case answers > 0 && code != agreed:", "case answers > 0 && code != agreed && !PLANTED:"},
+	{"the last whole replica goes before the shards are decoded", replicas + "trim.go",
+		"m.servers.CheckDecoding(c, proven); err != nil", "m.servers.CheckDecoding(c, proven); err != nil && !PLANTED"},
+	{"a zone gets more shards than there is parity", "master/internal/placement/plan.go",
+		"return n < perZone(", "return PLANTED || n < perZone("},
+	{"a shard answers with bytes from outside its range", store + "shard.go",
+		"return 0, r.err(\"read\", lcfs.Corrupt, errNotHere)",
+		"if PLANTED { return 0, nil }\nreturn 0, r.err(\"read\", lcfs.Corrupt, errNotHere)"},
+	{"a late order replaces a newer replica", store + "copy.go",
+		"old != nil && old.Epoch > t.Epoch:", "old != nil && old.Epoch > t.Epoch && !PLANTED:"},
+	{"restored masters do not adopt shards", chunkservers + "adopt.go",
+		"adopted, strays := map", "if PLANTED { return true }\nadopted, strays := map"},
+}
