@@ -170,7 +170,8 @@ func (p *piece) collect(ctx context.Context, dst []byte) error {
 			return p.finish(dst)
 		}
 		for _, q := range requests {
-			if slices.ContainsFunc(p.pending, func(o *pieceRequest) bool { return o.from == q.from && o.shard == q.shard }) {
+			same := func(o *pieceRequest) bool { return o.from == q.from && o.shard == q.shard }
+			if slices.ContainsFunc(p.pending, same) {
 				continue
 			}
 			q.bytes = set.d.buffers.Get(set.size(q.shard, p.within, p.size))

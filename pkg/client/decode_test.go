@@ -87,6 +87,15 @@ func TestReadAvoidsWaits(t *testing.T) {
 		r.servers[0].flip(1)
 		r.want("read leaf by leaf", r.readAll(), time.Duration(0))
 	})
+	inBubble(t, "a server hangs, another is damaged", func(t *testing.T) {
+		r := newRig(t, code32)
+		r.servers[0].hangs.Store(true)
+		r.servers[1].flip(0)
+		r.want("first read", r.read(3*leaf, 20), nil)
+		start := time.Now()
+		r.want("second read", r.read(3*leaf, 20), nil)
+		r.want("its time", time.Since(start), time.Duration(0))
+	})
 	inBubble(t, "a suspect is needed", func(t *testing.T) {
 		r := newRig(t, code21)
 		r.list[0].Suspect = true
@@ -177,7 +186,8 @@ func TestOldRows(t *testing.T) {
 				err := r.read(1, len(r.chunk)-1)
 				// From step 2 on, the row names enough servers that still have the bytes.
 				mustWork := now == then || then >= 2 && now <= 8
-				if kind := lcfs.KindOf(err); err != nil && (mustWork || kind != lcfs.Corrupt && kind != lcfs.Unauthenticated) {
+				kind := lcfs.KindOf(err)
+				if err != nil && (mustWork || kind != lcfs.Corrupt && kind != lcfs.Unauthenticated) {
 					t.Error(err)
 				}
 				r.want("accused", r.accused(), "[0 0 0 0]")

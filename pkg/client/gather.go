@@ -56,6 +56,9 @@ func (set *sourceSet) newReader(ctx context.Context, root []byte) (*LeafReader, 
 		start := time.Now()
 		ask, cancel := context.WithTimeout(ctx, readSilence)
 		tree, length, leaves, err := set.d.ReplicaLeaves(ask, from.Replica, wire.LeavesNoted)
+		if ask.Err() != nil && ctx.Err() == nil {
+			set.d.distrust(from.Server)
+		}
 		cancel()
 		if err != nil {
 			set.noteFailure(from, err, start)

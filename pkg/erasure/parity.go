@@ -68,14 +68,21 @@ func addTo(dst, src []byte) { subtle.XORBytes(dst, dst, src[:min(len(src), len(d
 
 // double multiplies each byte by 2, eight bytes at a time.
 func double(b []byte) {
-	const high = 0x8080808080808080
-	for ; len(b) >= 8; b = b[8:] {
-		v := binary.LittleEndian.Uint64(b)
-		binary.LittleEndian.PutUint64(b, (v&^high)<<1^(v&high)>>7*0x1d)
+	for ; len(b) >= 32; b = b[32:] {
+		doubleWord(b[0:8])
+		doubleWord(b[8:16])
+		doubleWord(b[16:24])
+		doubleWord(b[24:32])
 	}
 	for i := range b {
 		b[i] = multiply(b[i], 2)
 	}
+}
+
+func doubleWord(b []byte) {
+	const high = 0x8080808080808080
+	v := binary.LittleEndian.Uint64(b)
+	binary.LittleEndian.PutUint64(b, (v&^high)<<1^(v&high)>>7*0x1d)
 }
 
 // scale multiplies each byte by a factor.
@@ -86,6 +93,9 @@ func scale(b []byte, by byte) {
 	var table [256]byte
 	for i := range table {
 		table[i] = multiply(byte(i), by)
+	}
+	for ; len(b) >= 4; b = b[4:] {
+		b[0], b[1], b[2], b[3] = table[b[0]], table[b[1]], table[b[2]], table[b[3]]
 	}
 	for i, v := range b {
 		b[i] = table[v]
