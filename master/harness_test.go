@@ -32,6 +32,7 @@ func testConfig(t testing.TB) Config {
 	c.Dir = filepath.Join(shortDir(t), "m")
 	c.Listen, c.Gossip, c.HTTP = cluster.FreeAddress(), "", "127.0.0.1:0"
 	c.Replicas, c.EraseGrace, c.CatchUp = 2, 0, 200*time.Millisecond
+	c.CodingLeast, c.ShardDelay = 10*lcfs.LeafSize, time.Second
 	if testing.Verbose() {
 		c.Log = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}

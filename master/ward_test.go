@@ -37,6 +37,7 @@ type ward struct {
 	ahead   atomic.Int64              // of the master's clock, nanoseconds
 	stands  atomic.Pointer[time.Time] // where the master's clock does, if it does
 	redo    bool                      // the masters get the bytes of new chunks, and nobody else
+	between func()                    // runs after a chunk's commit; the chunk then grows by a second one
 	chunks  []uint64
 	made    map[uint64]*meta.Commit // what made the file of each chunk
 }
@@ -161,6 +162,10 @@ func (w *ward) write(size int, closed bool) uint64 {
 	c.Chunks = []meta.ChunkCommit{k}
 	w.mount.must(commit(c))
 	w.made[row.Id] = c
+	if w.between != nil {
+		w.between()
+		w.extend(chain, row, block)
+	}
 	if closed {
 		w.mount.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id}}})
 	}

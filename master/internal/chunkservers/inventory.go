@@ -67,8 +67,15 @@ type held struct {
 // origin describes the chunk from which a shard was made. The state may not know it any more.
 type origin struct {
 	length uint32
-	root   lcfs.Hash
+	root   lcfs.Hash // zero if the shard is damaged
 	code   state.Code
+}
+
+func originOf(k *state.Chunk) origin { return origin{k.Length, k.Root, k.Code} }
+
+// fits reports whether a shard of this origin can be decoded together with shards of the other.
+func (o origin) fits(other origin) bool {
+	return o.length == other.length && o.code == other.code && (o.root == other.root || o.root == lcfs.Hash{})
 }
 
 // heldOf reads a replica of an inventory. incarnation is the cluster's.
@@ -77,10 +84,11 @@ func heldOf(w *wire.Held, incarnation uint16) held {
 		shard: erasure.Shard(min(w.Shard, erasure.MaxShards+1))}
 	code := w.Code.Erasure(w.Length)
 	if h.shard == erasure.Whole || h.shard > code.Shards() || !state.BeforeIncarnation(h.epoch, incarnation) ||
-		len(w.Root) != len(lcfs.Hash{}) || len(w.Code.Roots) != int(code.Parity) {
+		len(w.Code.Roots) != int(code.Parity) {
 		return h
 	}
-	h.origin = &origin{w.Length, lcfs.Hash(w.Root), state.Code{Code: code}}
+	h.origin = &origin{length: w.Length, code: state.Code{Code: code}}
+	copy(h.origin.root[:], w.Root)
 	for k, root := range w.Code.Roots {
 		copy(h.origin.code.Roots[k][:], root)
 	}

@@ -8,8 +8,40 @@ import (
 	"lcfs/pkg/wire"
 )
 
+// outcome is the meaning of a report.
+type outcome struct {
+	chunk lcfs.ChunkID
+	cmd   state.Command // that records the report; nil if the state stays as it is
+	task  order         // that the report answers; zero if there is none
+}
+
 // report handles a server's report on one replica.
 func (c *Stream) report(r *wire.Report) {
+	out := c.readReport(r)
+	if out.cmd == nil {
+		return
+	}
+	c.all.term.Go(func() {
+		_, err := c.all.term.Propose(out.cmd)
+		switch lcfs.KindOf(err) {
+		case lcfs.Unavailable, lcfs.Unknown:
+			return // the next leader asks again
+		}
+		if out.task.copies && r.GetFinalized() != nil && r.Kind == 0 && err == nil {
+			c.all.cfg.Copied.Add(uint64(out.task.size))
+		}
+		c.all.mu.Lock()
+		if o := c.orders[out.chunk]; o != nil && o.id == r.Id && r.Kind == 0 {
+			delete(c.orders, out.chunk)
+		}
+		c.all.mu.Unlock()
+		c.all.repair.CheckSoon(out.chunk)
+		c.all.term.Wake()
+	})
+}
+
+// readReport notes a report in its order, and returns what the state should record.
+func (c *Stream) readReport(r *wire.Report) outcome {
 	var cmd state.Command
 	var chunk lcfs.ChunkID
 	var epoch lcfs.Epoch
@@ -17,7 +49,7 @@ func (c *Stream) report(r *wire.Report) {
 	case *wire.Report_Finalized:
 		f := b.Finalized
 		if len(f.Root) != len(lcfs.Hash{}) {
-			return
+			return outcome{}
 		}
 		chunk, epoch = lcfs.ChunkID(f.Chunk), lcfs.Epoch(f.Epoch)
 		cmd = &state.ReportReplica{Chunk: chunk, Server: c.id, Epoch: epoch, Length: f.Length, Root: lcfs.Hash(f.Root)}
@@ -29,7 +61,7 @@ func (c *Stream) report(r *wire.Report) {
 		c.all.log.Warn("damaged replica", "server", c.id, "chunk", chunk, "why", b.Damaged.Why)
 		cmd = &state.MarkStale{Chunk: chunk, Server: c.id, Epoch: epoch}
 	default:
-		return
+		return outcome{}
 	}
 	task := c.noteAnswer(chunk, r.Id)
 	switch f := r.GetFinalized(); {
@@ -38,26 +70,7 @@ func (c *Stream) report(r *wire.Report) {
 	case r.Kind != 0:
 		cmd = c.failed(r, chunk, epoch)
 	}
-	if cmd == nil {
-		return
-	}
-	c.all.term.Go(func() {
-		_, err := c.all.term.Propose(cmd)
-		switch lcfs.KindOf(err) {
-		case lcfs.Unavailable, lcfs.Unknown:
-			return // the next leader asks again
-		}
-		c.all.mu.Lock()
-		if o := c.orders[chunk]; o != nil && o.id == r.Id && r.Kind == 0 {
-			if o.copies && r.GetFinalized() != nil && err == nil {
-				c.all.cfg.Copied.Add(uint64(o.size))
-			}
-			delete(c.orders, chunk)
-		}
-		c.all.mu.Unlock()
-		c.all.repair.CheckSoon(chunk)
-		c.all.term.Wake()
-	})
+	return outcome{chunk, cmd, task}
 }
 
 // noteAnswer marks the order with this id as answered. It returns the order, or the zero order if
@@ -84,7 +97,7 @@ func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
 		return nil
 	}
 	if task.rescues {
-		c.noteGrownStray(chunk)
+		c.noteGrownStray(chunk, task.root)
 		return nil
 	}
 	return &state.AdoptReplica{Chunk: chunk, Server: c.id, Epoch: task.epoch}

@@ -25,8 +25,9 @@ const (
 // on the server.
 func (h held) isStray(k *state.Chunk, server lcfs.ServerID) bool {
 	r := k.Replica(server)
-	named := r != nil && r.Shard == h.shard && *h.origin == origin{k.Length, k.Root, k.Code}
-	return k.State == state.ChunkClosed && !named && (h.length > k.Length || h.origin.root == k.Root)
+	named := r != nil && r.Shard == h.shard && h.origin.fits(originOf(k))
+	return k.State == state.ChunkClosed && !named &&
+		(h.length > k.Length || h.origin.fits(origin{k.Length, k.Root, h.origin.code}))
 }
 
 func (c *Stream) hasStray(id lcfs.ChunkID) bool {
@@ -37,11 +38,11 @@ func (c *Stream) hasStray(id lcfs.ChunkID) bool {
 }
 
 // noteGrownStray ends the Grow of a stray, which has succeeded.
-func (c *Stream) noteGrownStray(id lcfs.ChunkID) {
+func (c *Stream) noteGrownStray(id lcfs.ChunkID, root uint64) {
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	if h, has := c.strays[id]; has {
-		h.shard, h.state = erasure.Whole, meta.HeldGood
+		h.shard, h.state, h.root = erasure.Whole, meta.HeldGood, root
 		c.strays[id] = h
 	}
 	delete(c.orders, id)
@@ -82,8 +83,12 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 	case h.shard == erasure.Whole:
 		c.placeGrown(&k, h)
 	case c.Copying() < maxRescues:
-		from, busy := c.all.gatherStrays(&k, *h.origin)
-		if !busy && from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0 {
+		o := *h.origin
+		if o.length == k.Length { // a damaged shard names no root
+			o.root = k.Root
+		}
+		from, busy := c.all.gatherStrays(&k, o)
+		if !busy && o.root != (lcfs.Hash{}) && from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0 {
 			c.grow(from, order{epoch: h.epoch, rescues: true}, present)
 		}
 	}
@@ -113,7 +118,7 @@ func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, b
 		if s.stream == nil {
 			continue
 		}
-		if h, has := s.stream.strays[k.ID]; has && *h.origin == o {
+		if h, has := s.stream.strays[k.ID]; has && h.origin.fits(o) {
 			busy = busy || h.shard == erasure.Whole || s.stream.orders[k.ID].growing()
 			from.Replicas = append(from.Replicas, state.Replica{Server: id, Epoch: h.epoch, State: state.ReplicaGood,
 				Shard: h.shard})
@@ -121,7 +126,7 @@ func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, b
 	}
 	all.mu.Unlock()
 	for _, r := range k.Replicas {
-		if o == (origin{k.Length, k.Root, k.Code}) && r.Shard != erasure.Whole && from.Replica(r.Server) == nil {
+		if o == originOf(k) && r.Shard != erasure.Whole && from.Replica(r.Server) == nil {
 			from.Replicas = append(from.Replicas, r)
 		}
 	}

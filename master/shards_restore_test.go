@@ -1,0 +1,142 @@
+package master
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"lcfs/master/internal/admin"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/erasure"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// restoreCase takes one chunk through a history, and backs the masters up on the way.
+type restoreCase struct {
+	history func(w codingWard, backUp func()) (id uint64)
+	adopts  bool     // all servers come back, and the row must name their replicas as they are
+	ends    []string // the forms in which the chunk may come to rest
+}
+
+func (w codingWard) convert(id uint64, form string) uint64 {
+	w.t.Helper()
+	w.setCoding("on", "0s")
+	w.settle(id, form)
+	return id
+}
+
+var restoreCases = map[string]restoreCase{
+	"before the conversion": {func(w codingWard, backUp func()) uint64 {
+		id := w.write(codedSize, true)
+		w.reach(id, "0 0")
+		w.setCoding("on", "24h")
+		backUp()
+		return w.convert(id, "1 2 3")
+	}, true, []string{"1 2 3"}},
+	"before coding=on": {func(w codingWard, backUp func()) uint64 {
+		id := w.write(codedSize, true)
+		backUp()
+		return w.convert(id, "1 2 3")
+	}, false, []string{"0 0"}},
+	"during the conversion": {func(w codingWard, backUp func()) uint64 {
+		id, release := w.convertHalf()
+		backUp()
+		release()
+		return w.convert(id, "1 2 3")
+	}, true, []string{"1 2 3"}},
+	"before coding=off": {func(w codingWard, backUp func()) uint64 {
+		id := w.convert(w.write(codedSize, true), "1 2 3")
+		backUp()
+		w.setCoding("off", "0s")
+		w.settle(id, "0 0")
+		return id
+	}, false, []string{"1 2 3", "0 0"}},
+	"while the chunk was shorter": {func(w codingWard, backUp func()) uint64 {
+		w.between = backUp
+		return w.convert(w.write(codedSize, true), "1 2 3")
+	}, false, []string{"0 0"}},
+	"before another code": {func(w codingWard, backUp func()) uint64 {
+		id := w.convert(w.write(codedSize, true), "1 2 3")
+		w.add(w.t.TempDir())
+		backUp()
+		w.setCoding("off", "0s")
+		w.settle(id, "0 0")
+		return w.convert(id, "1 2 3 4")
+	}, false, []string{"1 2 3 4", "1 2 3", "0 0"}},
+}
+
+// TestRestoreWithShards restores the masters from a backup that does not know the present form of a
+// chunk. The servers come back one by one, so repair works on what it sees meanwhile.
+func TestRestoreWithShards(t *testing.T) {
+	t.Parallel()
+	for name, c := range restoreCases {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newCodingWard(t, 4)
+			var file bytes.Buffer
+			id := c.history(w, func() {
+				if err := admin.Backup(w.m.self, &file); err != nil {
+					t.Fatal(err)
+				}
+			})
+			last := w.row(id)
+			w.restore(&file)
+			order := w.comebacks(&last)
+			if !c.adopts { // the first data shard is lost as well
+				order = slices.DeleteFunc(order, func(s lcfs.ServerID) bool {
+					return last.Replica(s) != nil && last.Replica(s).Shard == 1
+				})
+			}
+			for _, s := range order {
+				w.start(slices.Index(w.servers, w.server(string(s))))
+				waitFor(t, "the inventory", func() bool { return w.leader().servers.Streams()[s] != nil })
+				now := w.row(id)
+				if got, want := now.Replica(s), last.Replica(s); c.adopts && want != nil &&
+					(got == nil || got.Epoch != want.Epoch || got.Shard != want.Shard) {
+					t.Errorf("the row has %+v, without %+v", now.Replicas, *want)
+				}
+			}
+			waitFor(t, "no stale replica", func() bool {
+				w.leader().replicas.CheckSoon(lcfs.ChunkID(id)) // a trim that has failed waits for minutes
+				return !strings.Contains(w.form(id), "?")
+			})
+			w.settle(id, c.ends...)
+		})
+	}
+}
+
+// restore stops all servers and starts a master from a backup.
+func (w codingWard) restore(backup *bytes.Buffer) {
+	w.t.Helper()
+	c := testConfig(w.t)
+	c.Listen = w.m.Addr() // where the chunkservers look for it
+	w.stop()
+	for i := range w.servers {
+		w.halt(i)
+	}
+	if err := Restore(c, w.owner, backup); err != nil {
+		w.t.Fatal(err)
+	}
+	w.m, w.stop = start(w.t, c)
+	w.mount = newMount(w.t, w.m)
+	w.mount.connect(&wire.Hello{Shards: true})
+}
+
+// comebacks returns all servers in the order that shows the least for longest: first the servers
+// that have nothing of the chunk, then the shards from the last to the first, then whole replicas.
+func (w codingWard) comebacks(c *state.Chunk) (order []lcfs.ServerID) {
+	for i := range w.servers {
+		order = append(order, lcfs.ServerID(fmt.Sprint("cs-", i)))
+	}
+	rank := func(s lcfs.ServerID) int {
+		if r := c.Replica(s); r != nil {
+			return int(r.Shard)
+		}
+		return erasure.MaxShards + 1
+	}
+	slices.SortFunc(order, func(a, b lcfs.ServerID) int { return rank(b) - rank(a) })
+	return order
+}
