@@ -13,11 +13,11 @@
 // mostly the newest ranges. So the comparison costs a few replicas, however many a server stores.
 //
 // Equal sums are as good as a comparison replica by replica. A replica that is missing, unknown, or
-// has another epoch, length, root or shard changes the sum; a replica that is not finalized changes the
-// count. The server or the state may change between the sums and the server's answer. The leader
-// then merely asks for more, or sees the same as with an inventory that was delayed for a moment.
-// If the stream breaks, the comparison starts again on the next stream. A server that does not
-// answer gets no orders and delays no other server. A server could lie in its sums, but equally
+// has another epoch, length, root or shard changes the sum; a replica that is not finalized changes
+// the count. The server or the state may change between the sums and the server's answer. The
+// leader then merely asks for more, or sees the same as with an inventory that was delayed for a
+// moment. If the stream breaks, the comparison starts again on the next stream. A server that does
+// not answer gets no orders and delays no other server. A server could lie in its sums, but equally
 // about single replicas; where it matters, the server must prove its replica (prove.go).
 //
 // An older server that knows no ranges sends all its replicas unasked. Newer servers do the same
@@ -28,8 +28,8 @@
 // A server may have a replica that no command has recorded: it has grown a shard and the report was
 // lost, or the masters were restored from a backup. The leader adopts such a replica as GOOD, a
 // shard together with its code, before the server takes orders (adopt.go). A shard that the row
-// cannot name is a stray. It is neither replaced by a shard nor quarantined while the chunk may need
-// it (strays.go).
+// cannot name is a stray. It is neither replaced by a shard nor quarantined while the chunk may
+// need it (strays.go).
 //
 // # Invariants
 //
@@ -87,8 +87,8 @@
 // that does not read: that server loses its stream. A third goroutine per stream compares the
 // inventory and then looks after the strays; only a few comparisons run at a time.
 //
-// Servers.mu guards the servers' records and the orders and strays of their streams. It is held for a few map
-// operations, never while reading the state or calling an interface. Each follower has its own
-// lock, taken before Servers.mu and held during an update, so that the follower's messages leave in
-// order. The lock of the members' findings is never held together with another.
+// Servers.mu guards the servers' records and the orders and strays of their streams. It is held for
+// a few map operations, never while reading the state or calling an interface. Each follower has
+// its own lock, taken before Servers.mu and held during an update, so that the follower's messages
+// leave in order. The lock of the members' findings is never held together with another.
 package chunkservers

@@ -35,9 +35,9 @@ func (all *Servers) PingServer(id lcfs.ServerID) error {
 	return err
 }
 
-// Prove has a server show that its disk holds the replica p as committed; a whole replica stands for
-// any shard. which is wire.LeavesProven or wire.LeavesAnew. Kinds: Corrupt, IO or NotFound if the
-// replica is bad, missing or another shard; Unavailable.
+// Prove has a server show that its disk holds the replica p as committed; a whole replica stands
+// for any shard. which is wire.LeavesProven or wire.LeavesAnew. Kinds: Corrupt, IO or NotFound if
+// the replica is bad, missing or another shard; Unavailable.
 func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 	const op = "prove replica"
 	if all.term.Cluster().Settings.Replicas == 1 {

@@ -85,9 +85,9 @@ func (c *Stream) noteAnswer(chunk lcfs.ChunkID, id uint64) order {
 	return order{}
 }
 
-// finishGrowth handles the answer to a Grow, and returns the command that records the whole replica.
-// It returns nil if the growth has failed, because the shard is still good; and for an order that
-// the stream does not know, because the leader repeats its orders.
+// finishGrowth handles the answer to a Grow, and returns the command that records the whole
+// replica. It returns nil if the growth has failed, because the shard is still good; and for an
+// order that the stream does not know, because the leader repeats its orders.
 func (c *Stream) finishGrowth(r *wire.Report, task order) state.Command {
 	f := r.GetFinalized()
 	chunk := lcfs.ChunkID(f.Chunk)

@@ -13,8 +13,8 @@ import (
 // A stray is a shard from before a restore of the masters that its chunk's row cannot name. The
 // chunk was open in the backup and has grown since, or the row has another code, or the shard is
 // damaged. Strays may be all that is left of the chunk. So they stay where they are until the row
-// has replicas that give the chunk. If it has none, one stray grows into a whole replica, from which
-// repair makes the others.
+// has replicas that give the chunk. If it has none, one stray grows into a whole replica, from
+// which repair makes the others.
 
 const (
 	strayEvery = time.Second // least pause between two passes over a server's strays
@@ -88,7 +88,8 @@ func (c *Stream) rescue(id lcfs.ChunkID, h held) bool {
 			o.root = k.Root
 		}
 		from, busy := c.all.gatherStrays(&k, o)
-		if !busy && o.root != (lcfs.Hash{}) && from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0 {
+		enough := from.Margin(func(r *state.Replica) bool { return present[r.Server] }) >= 0
+		if enough && !busy && o.root != (lcfs.Hash{}) {
 			c.grow(from, order{epoch: h.epoch, rescues: true}, present)
 		}
 	}

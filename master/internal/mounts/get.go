@@ -331,11 +331,13 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 		}
 		if c.Coded() {
 			rows[i].Code = &wire.Code{Data: uint32(c.Code.Data), Parity: uint32(c.Code.Parity)}
-			slices.SortStableFunc(rows[i].Replicas, func(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) })
+			slices.SortStableFunc(rows[i].Replicas, byShard)
 		}
 	}
 	return rows
 }
+
+func byShard(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) }
 
 // listReplaced returns the dead servers with a replica of a chunk, if the good replicas on live
 // servers have the wanted margin.

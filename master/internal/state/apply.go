@@ -71,22 +71,6 @@ func (t *tx) command(cmd Command) *Result {
 		return t.endSession(k.SID)
 	case *CloseChunk:
 		return t.closeChunk(k.Chunk)
-	case *ReportReplica:
-		return t.reportReplica(k)
-	case *ConfirmErase:
-		return t.confirmErase(k)
-	case *AddReplica:
-		return t.addReplica(k)
-	case *MarkStale:
-		return t.markStale(k)
-	case *EraseReplica:
-		return t.eraseReplica(k)
-	case *PlaceReplica:
-		return coder{t}.place(k)
-	case *TrimReplica:
-		return coder{t}.trim(k)
-	case *AdoptReplica:
-		return coder{t}.adopt(k)
 	case *FreeOrphan:
 		return t.freeOrphan(k.Ino)
 	case *FreeOrphans:
@@ -121,6 +105,29 @@ func (t *tx) command(cmd Command) *Result {
 		c.Secrets = k.Secrets
 		t.putRecord(key(tCluster), &c)
 		return &Result{}
+	}
+	return t.replicaCommand(cmd)
+}
+
+// replicaCommand applies the commands that change one replica.
+func (t *tx) replicaCommand(cmd Command) *Result {
+	switch k := cmd.(type) {
+	case *ReportReplica:
+		return t.reportReplica(k)
+	case *ConfirmErase:
+		return t.confirmErase(k)
+	case *AddReplica:
+		return t.addReplica(k)
+	case *MarkStale:
+		return t.markStale(k)
+	case *EraseReplica:
+		return t.eraseReplica(k)
+	case *PlaceReplica:
+		return coder{t}.place(k)
+	case *TrimReplica:
+		return coder{t}.trim(k)
+	case *AdoptReplica:
+		return coder{t}.adopt(k)
 	}
 	return refuse(lcfs.Invalid, "only a session can do this")
 }

@@ -49,10 +49,10 @@
 //
 // A command passes codec_command.go, machine.go, fetch.go and apply.go. It then reaches one of
 // sessioncommand.go (sessions, exactly once), commit.go and volume.go (changes of the volume;
-// package meta has the rules), snapshots.go, replica.go (servers and replicas), shards.go, sweep.go (work in
-// steps), events.go, orphan.go and incarnation.go. Its rows go through writer.go into overlay.go
-// and the store; reader.go and view.go read them. The caches in recentwindows.go, sums.go and
-// written.go are not replicated.
+// package meta has the rules), snapshots.go, replica.go (servers and replicas), shards.go, sweep.go
+// (work in steps), events.go, orphan.go and incarnation.go. Its rows go through writer.go into
+// overlay.go and the store; reader.go and view.go read them. The caches in recentwindows.go,
+// sums.go and written.go are not replicated.
 //
 // Five layers apply commands. Each layer embeds the previous one and knows nothing of the next:
 //

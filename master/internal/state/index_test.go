@@ -83,6 +83,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 	flag := func(key []byte) { want[string(key)] = fmt.Sprintf("%x", present) }
 	for i := range chunks {
 		c := &chunks[i]
+		checkCode(t, c, x.sys.format)
 		if x.sys.format < indexedSys || c.ID > x.sys.Indexed {
 			continue
 		}

@@ -66,7 +66,6 @@ func checkState(t testing.TB, m *Machine) {
 			want.Chunks[indexes.live(&c, servers)]++
 		}
 		checkIndex(t, &c, indexed)
-		checkCode(t, &c, m.sys.format)
 	}
 	if len(live)+len(redo)+len(indexed)+len(past.kept) > 0 {
 		t.Errorf("rows of no chunk: %v %v %v %v", live, redo, indexed, past.kept)

@@ -96,8 +96,8 @@ func (w *workload) addLargeFile() lcfs.ChunkID {
 	return c.ID
 }
 
-// changeReplica gives a random command about one replica, which the state may refuse. If the command
-// gives up a GOOD replica, the proven ones must survive any loss. gaveUp reports that case.
+// changeReplica gives a random command about one replica, which the state may refuse. If the
+// command gives up a GOOD replica, the proven ones must survive any loss. gaveUp reports that case.
 func (w *workload) changeReplica(id lcfs.ChunkID, server lcfs.ServerID) (gaveUp bool) {
 	c, code := w.chunk(id), Code{Code: erasure.Code{Data: 2 + uint8(id%2), Parity: 1 + uint8(id%4/2)}}
 	if w.rnd.IntN(20) == 0 {
@@ -141,8 +141,8 @@ func (w *workload) changeReplica(id lcfs.ChunkID, server lcfs.ServerID) (gaveUp 
 	return gaveUp
 }
 
-// TestRandomShards changes the forms of replicas at random, while servers die, return and leave, and
-// while the indexes are built. Counters, indexes and sums must follow, and a replay must agree.
+// TestRandomShards changes the forms of replicas at random, while servers die, return and leave,
+// and while the indexes are built. Counters, indexes and sums must follow, and a replay must agree.
 func TestRandomShards(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
