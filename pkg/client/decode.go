@@ -101,8 +101,11 @@ func (p *piece) read(ctx context.Context, dst []byte) error {
 // cheapest returns the best request for a shard. Its source is nil if none is left.
 func (p *piece) cheapest(s erasure.Shard) (best pieceRequest) {
 	for _, from := range p.set.sources {
-		// the caller has tried its own replica for the wanted shard
-		if !from.has[s] || from.silent.Load() || slices.Contains(p.failed, from) || from.local != nil && s == p.shard {
+		if !from.has[s] || from.silent.Load() || slices.Contains(p.failed, from) {
+			continue
+		}
+		// The caller has tried its own replica. An unknown server is the caller's last resort.
+		if from.local != nil && s == p.shard || from.cost >= costUnknown {
 			continue
 		}
 		cost := from.cost

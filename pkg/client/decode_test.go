@@ -87,6 +87,18 @@ func TestReadAvoidsWaits(t *testing.T) {
 		r.servers[0].flip(1)
 		r.want("read leaf by leaf", r.readAll(), time.Duration(0))
 	})
+	inBubble(t, "a server is unknown, the parity shard has grown", func(t *testing.T) {
+		r := newRig(t, code21)
+		r.unlist(0)
+		r.servers[2].become(erasure.Whole)
+		r.want("read", r.readAll(), time.Duration(0))
+	})
+	inBubble(t, "the row names a server before the list does", func(t *testing.T) {
+		r := newRig(t, code21, 1, 2)
+		r.unlist(0)
+		time.AfterFunc(time.Second, func() { r.SetServers(&wire.Servers{Servers: r.list}) })
+		r.want("read", r.readAll(), time.Second)
+	})
 	inBubble(t, "a server hangs, another is damaged", func(t *testing.T) {
 		r := newRig(t, code32)
 		r.servers[0].hangs.Store(true)
