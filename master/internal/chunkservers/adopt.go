@@ -35,7 +35,7 @@ func (c *Stream) adoptAll(d *differences) bool {
 					}
 				}
 			}
-			if c.isOver() || c.all.term.Over() {
+			if c.Ended() || c.all.term.Over() {
 				return false
 			}
 		}
@@ -48,7 +48,7 @@ func (c *Stream) adoptAll(d *differences) bool {
 	c.all.mu.Lock()
 	c.strays = strays
 	c.all.mu.Unlock()
-	return !c.isOver()
+	return !c.Ended()
 }
 
 // adopt submits the command that records h as the server's GOOD replica of a chunk. It returns nil

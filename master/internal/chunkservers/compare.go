@@ -69,7 +69,7 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 // ranges, in ascending order, selects the chunks; nil selects all.
 func (i *inventory) eachChunk(ranges []uint64, f func(*state.Chunk)) {
 	all := ranges == nil
-	for next := lcfs.ChunkID(1); (all || len(ranges) > 0) && !i.c.isOver(); {
+	for next := lcfs.ChunkID(1); (all || len(ranges) > 0) && !i.c.Ended(); {
 		if !all {
 			next = max(next, meta.RangeStart(ranges[0]))
 		}
@@ -112,7 +112,7 @@ func (i *inventory) conclude(d *differences) {
 			len(d.missing), "unknown", len(d.unknown))
 	}
 	for k := range d.missing {
-		if i.c.isOver() {
+		if i.c.Ended() {
 			return
 		}
 		if _, err := all.term.Propose(&d.missing[k]); err != nil {

@@ -205,7 +205,7 @@ func (i *inventory) inTurn(f func()) bool {
 // dropEqual removes from i.ranges each range that matches the state and has only GOOD replicas. It
 // adds, with no replicas, each range that the state expects and the server did not list.
 func (i *inventory) dropEqual() {
-	for after, more := uint64(0), true; more && !i.c.isOver(); {
+	for after, more := uint64(0), true; more && !i.c.Ended(); {
 		var page []state.HeldRange
 		i.view(func(v expected) { page = v.HeldRanges(i.c.id, after, term.PageSize) })
 		more = len(page) == term.PageSize

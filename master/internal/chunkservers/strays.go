@@ -56,7 +56,7 @@ func (c *Stream) rescueStrays() {
 		strays := maps.Clone(c.strays)
 		c.all.mu.Unlock()
 		for id, h := range strays {
-			if c.isOver() || !c.rescue(id, h) {
+			if c.Ended() || !c.rescue(id, h) {
 				return
 			}
 		}

@@ -174,8 +174,8 @@ func withHost(ctx context.Context, addr string) (string, error) {
 	return "", lcfs.Errorf("attach chunkserver", lcfs.Invalid, "address %q has no host", addr)
 }
 
-// isOver reports whether the stream has ended.
-func (c *Stream) isOver() bool {
+// Ended reports whether the stream has ended.
+func (c *Stream) Ended() bool {
 	select {
 	case <-c.ended:
 		return true

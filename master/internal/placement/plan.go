@@ -51,6 +51,8 @@ type Facts struct {
 	Failed  []lcfs.ServerID // mending has just failed on these servers
 	Spared  lcfs.ServerID   // this server's stale replica must stay as it is
 	Seed    uint64          // for the choice among equal servers
+	// NeedOnly leaves out the action of a repair, since choosing among many servers takes time.
+	NeedOnly bool
 }
 
 // Plan returns the next step for a closed chunk. No step lowers the chunk's margin below
@@ -62,6 +64,8 @@ func Plan(c *state.Chunk, cl *Cluster, f Facts) Step {
 	var step Step
 	switch {
 	case c.State != state.ChunkClosed:
+	case margin+1 < cl.Wanted && f.NeedOnly:
+		step.Need = Repair
 	case margin+1 < cl.Wanted:
 		step = p.repair()
 	case c.Coded() && p.busy:
@@ -221,6 +225,9 @@ func (p *planner) addShard() Step {
 	if r != nil {
 		return Step{Action: Replace, Server: r.Server, Shard: last}
 	}
+	if !p.c.Coded() && !p.canFinish() {
+		return Step{Full: true}
+	}
 	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
 		return p.isFree(s, r) && p.zoneTakes(s)
 	})
@@ -230,6 +237,20 @@ func (p *planner) addShard() Step {
 		step = p.choose(Add, erasure.Whole, p.isFree)
 	}
 	return step
+}
+
+// canFinish reports whether enough servers have room for a whole conversion. A conversion that
+// stops halfway takes room and frees none.
+func (p *planner) canFinish() bool {
+	free, all := 0, 0
+	for i := range p.cl.Servers {
+		if s := &p.cl.Servers[i]; p.takes(s, 1) {
+			if all++; p.isFree(s, p.c.Replica(s.ID)) {
+				free++
+			}
+		}
+	}
+	return free >= int(p.code.Data) && all >= int(p.code.Shards())
 }
 
 func isWhole(r *state.Replica) bool { return r.Shard == erasure.Whole }

@@ -206,6 +206,14 @@ func TestPlanWaits(t *testing.T) {
 	if s := Plan(&m.c, cl, Facts{}); s.Need != Repair || s.Action != None || !s.Full {
 		t.Errorf("the only free server with room is of an older release: %+v", s)
 	}
+	whole := newModel("xxxx", 2, erasure.Code{}, "w w")
+	for full, want := range map[int]Need{0: Conversion, 3: Nothing} {
+		cl = whole.cluster()
+		cl.Servers[full].Free = 0
+		if s := Plan(&whole.c, cl, Facts{Code: cl.Code()}); s.Need != want {
+			t.Errorf("server %d is full; only a conversion that can finish may begin: %+v", full, s)
+		}
+	}
 	m.dead["c"], m.dead["d"] = true, true
 	if s := Plan(&m.c, m.cluster(), Facts{Growing: []lcfs.ServerID{"a", "b"}}); s.Need != Nothing {
 		t.Errorf("both shards are growing: %+v", s)

@@ -198,7 +198,7 @@ func (b *balance) finish() {
 	now := b.m.survey()
 	for id, mv := range b.moves {
 		c := b.m.chunk(id)
-		surplus := now.plan(&c, placement.Facts{}).Need == placement.Trimming
+		surplus := now.plan(&c, placement.Facts{NeedOnly: true}).Need == placement.Trimming
 		p := c.Replica(mv.to)
 		good := p != nil && p.State == state.ReplicaGood
 		switch {
@@ -294,7 +294,7 @@ func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) 
 			return false
 		}
 	}
-	step := placement.Plan(c, cl, placement.Facts{})
+	step := placement.Plan(c, cl, placement.Facts{NeedOnly: true})
 	if step.Need != placement.Nothing || step.Margin+1 != cl.Replicas {
 		return false
 	}

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"math/bits"
 	"slices"
 	"time"
 
@@ -32,8 +33,10 @@ func (v *converter) count() {
 		v.census.Store(n)
 		pause := max(idleCount, idleShare*time.Since(began))
 		if n.Left > 0 {
-			pause = max(busyCount, busyShare*time.Since(began))
 			signal(v.due)
+		}
+		if n.Left > 0 && !v.idle.Load() {
+			pause = max(busyCount, busyShare*time.Since(began))
 		}
 		select {
 		case <-v.m.term.Done():
@@ -80,13 +83,13 @@ func (m *Manager) takeCensus(now *survey, p policy) *census {
 
 func (n *census) add(c *state.Chunk, now *survey) {
 	length := uint64(c.Length)
-	var wholes, shards, stored uint64
+	var wholes, shards, stored, seen uint64 // seen has a bit for each shard
 	for i := range c.Replicas {
 		if p := &c.Replicas[i]; p.Has() && now.alive[p.Server] {
 			if stored += uint64(c.Size(p.Shard)); p.Shard == erasure.Whole {
 				wholes++
 			} else {
-				shards++
+				shards, seen = shards+1, seen|1<<p.Shard
 			}
 		}
 	}
@@ -97,7 +100,8 @@ func (n *census) add(c *state.Chunk, now *survey) {
 	replicated := length * uint64(now.Replicas)
 	n.unfreed += replicated - min(replicated, stored)
 	n.moreReplicas += shards - min(shards, uint64(c.Code.Parity)+1)
-	if wholes > 0 || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 {
+	twice := shards > uint64(bits.OnesCount64(seen))
+	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 {
 		n.Left += length
 	}
 	if wholes == 0 {

@@ -87,14 +87,22 @@ func (m *Manager) Coding() status.Coding {
 		s.Setting = codingOn
 		s.Hindrance, s.Remedy = m.hindrance(&now)
 	}
-	if fault := m.converter.fault.Load(); fault != nil && s.Hindrance == "" && s.Left > 0 {
-		s.Hindrance, s.Remedy = *fault, "the chunk keeps a whole replica; run 'lcfs scrub', and test the servers' memory"
+	switch faulty := m.converter.faults.first(); {
+	case s.Hindrance != "" || s.Left == 0:
+	case faulty != 0:
+		s.Hindrance = fmt.Sprintf("the parity of chunk %s has failed its check", faulty)
+		s.Remedy = "the chunk keeps a whole replica; run 'lcfs scrub', and test the servers' memory"
+	case m.converter.full.Load():
+		s.Hindrance, s.Remedy = "too few chunkservers have room", "delete files or add disks"
 	}
 	return s
 }
 
 // CodingChanged makes the leader look at the chunks at once, after a change of the settings.
-func (m *Manager) CodingChanged() { signal(m.converter.changed) }
+func (m *Manager) CodingChanged() {
+	m.surveyed.Store(nil)
+	signal(m.converter.changed)
+}
 
 // hindrance says why no further chunks can become shards now, and how to change that. what is ""
 // if they can.
@@ -105,7 +113,10 @@ func (m *Manager) hindrance(now *survey) (what, remedy string) {
 	}
 	var old, zones []string
 	for _, s := range now.Servers {
-		if zones = append(zones, s.Zone); now.streams[s.ID] == nil {
+		if s.Doubt < placement.Suspect {
+			zones = append(zones, s.Zone)
+		}
+		if now.streams[s.ID] == nil {
 			return fmt.Sprintf("%s has not reported to the leader yet", s.ID), "wait until it has"
 		} else if !s.Shards {
 			old = append(old, string(s.ID))
@@ -118,8 +129,8 @@ func (m *Manager) hindrance(now *survey) (what, remedy string) {
 		return "mounts are of an older release, or have not answered the leader yet: " + some(mounts),
 			"upgrade or unmount these mounts"
 	case placement.CodeFor(zones, now.Replicas) != code:
-		return fmt.Sprintf("too few chunkservers are alive for the code %s", code),
-			"start the dead chunkservers, or drain them"
+		return fmt.Sprintf("too few chunkservers work for the code %s", code),
+			"start or repair the chunkservers that 'lcfs status' names, or drain them"
 	}
 	return "", ""
 }

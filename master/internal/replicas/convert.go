@@ -1,7 +1,6 @@
 package replicas
 
 import (
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +22,7 @@ const (
 	maxSteps    = 4 * erasure.MaxShards // of one chunk in one pass
 	copyEvery   = 25 * time.Millisecond // between two looks at a copy under way
 	copyLate    = 10 * time.Minute      // a pass then leaves the chunk to repair
-	surveyLife  = time.Second           // how long a pass trusts its picture of the cluster
+	outlookLife = time.Second           // how long a pass trusts its outlook
 	failedPause = 10 * time.Second      // after a pass in which a conversion has failed
 )
 
@@ -36,8 +35,10 @@ type converter struct {
 	due     chan struct{} // signals that a pass may find work
 
 	census atomic.Pointer[census]
-	chunks sync.Map               // the ids of the chunks that are being converted
-	fault  atomic.Pointer[string] // the last wrong parity that the leader has seen
+	chunks sync.Map // the ids of the chunks that are being converted
+	faults faults
+	idle   atomic.Bool // the last pass has found nothing that it could do
+	full   atomic.Bool // it has found chunks for whose shards the servers lack room
 }
 
 func newConverter(m *Manager) *converter {
@@ -74,13 +75,12 @@ func (v *converter) sleep(d time.Duration) bool {
 type outlook struct {
 	survey
 	policy
-	at     time.Time
 	paused bool // a repair or a drain comes first
 }
 
 func (v *converter) look() *outlook {
 	m := v.m
-	o := &outlook{survey: m.survey(), at: time.Now()}
+	o := &outlook{survey: m.recentSurvey()}
 	o.policy = m.policy(&o.survey)
 	m.term.View(func(view *state.View) {
 		o.paused = !state.HeldRangesKnown(view) || view.ClusterVersion() < state.Release3
@@ -92,16 +92,15 @@ func (v *converter) look() *outlook {
 	if what, _ := m.hindrance(&o.survey); what != "" {
 		o.code = erasure.Code{} // chunks that have shards go on
 	}
-	known := m.servers.ListServers()
 	for i := range o.Servers { // like compaction, coding frees more than it takes
-		o.Servers[i].Free += keptFree(known[o.Servers[i].ID].Usage.GetCapacity())
+		o.Servers[i].Free += o.reserves[i]
 	}
 	return o
 }
 
 // next returns the next step for a chunk.
 func (o *outlook) next(c *state.Chunk) placement.Step {
-	var f placement.Facts
+	f := placement.Facts{NeedOnly: true}
 	if !c.Coded() && o.whyWhole(c) == "" {
 		f.Code = o.code
 	}
@@ -114,13 +113,19 @@ func (v *converter) pass() bool {
 	var busy atomic.Int64
 	var failed atomic.Bool
 	o, turn := v.look(), time.Now()
-	on := o.policy
+	on, began, full := o.policy, false, false
 	v.m.eachConvertible(&on, func(c *state.Chunk) bool {
-		if time.Since(o.at) > surveyLife {
+		if time.Since(o.at) > outlookLife {
 			o = v.look()
 		}
-		if o.paused || o.next(c).Need != placement.Conversion {
+		// A surplus shard may leave the margin as it is, and then repair does not meet the chunk.
+		step := o.next(c)
+		due := step.Need == placement.Conversion || step.Need == placement.Trimming && c.Coded()
+		if full = full || step.Full; o.paused || !due || v.faults.has(c.ID) {
 			return !o.paused
+		}
+		if began = true; v.idle.Swap(false) {
+			signal(v.changed) // the figures move from now on
 		}
 		groups := int64(max(1, o.present/groupSize))
 		if o.fast {
@@ -147,6 +152,8 @@ func (v *converter) pass() bool {
 		return true
 	})
 	running.Wait()
+	v.idle.Store(!began)
+	v.full.Store(full && !began)
 	return failed.Load()
 }
 
@@ -185,14 +192,14 @@ func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err e
 		return err
 	}
 	stream := o.streams[step.Server]
-	for began := time.Now(); v.sleep(copyEvery) && time.Since(began) < copyLate; {
+	for began := time.Now(); v.sleep(copyEvery) && time.Since(began) < copyLate && !stream.Ended(); {
 		grows := stream.Grows(c.ID) // before the row, which changes first
 		row := m.chunk(c.ID)
 		p := row.Replica(step.Server)
 		if p != nil && p.State == state.ReplicaGood && p.Shard == step.Shard {
 			return nil
 		}
-		if p == nil || p.State != state.ReplicaCopying && !grows || m.servers.Streams()[step.Server] != stream {
+		if p == nil || p.State != state.ReplicaCopying && !grows {
 			break
 		}
 	}
@@ -230,11 +237,30 @@ func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code
 	return agreed, nil
 }
 
-// noteFault keeps an error for the status if it shows wrong parity. It returns the error.
+// noteFault leaves a chunk alone for a while if the error shows wrong parity. It returns the error.
 func (v *converter) noteFault(id lcfs.ChunkID, err error) error {
 	if lcfs.KindOf(err) == lcfs.Corrupt {
-		text := fmt.Sprintf("the parity of chunk %s has failed its check", id)
-		v.fault.Store(&text)
+		v.faults.Store(id, time.Now().Add(v.m.cfg.ShardDelay))
 	}
 	return err
+}
+
+// faults maps the chunks whose parity has failed a check to the time of their next try.
+type faults struct{ sync.Map }
+
+func (f *faults) has(id lcfs.ChunkID) bool {
+	until, ok := f.Load(id)
+	return ok && time.Now().Before(until.(time.Time))
+}
+
+// first returns a chunk that waits for its next try, or 0. It forgets the chunks that are due.
+func (f *faults) first() (least lcfs.ChunkID) {
+	for key := range f.Range {
+		if id := key.(lcfs.ChunkID); !f.has(id) {
+			f.Delete(id)
+		} else if least == 0 || id < least {
+			least = id
+		}
+	}
+	return least
 }

@@ -69,7 +69,8 @@ type Manager struct {
 
 	backlog  atomic.Pointer[Backlog]
 	balanced atomic.Pointer[Balance]
-	origins  sync.Map // for each chunk that balance moves: the server that is to lose its replica
+	origins  sync.Map               // for each chunk that balance moves: the server that is to lose its replica
+	surveyed atomic.Pointer[survey] // see recentSurvey
 	rate     copyRate
 
 	// Only Reconcile uses these.

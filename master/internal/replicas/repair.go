@@ -68,10 +68,13 @@ type shortage struct {
 	since time.Time
 	retry time.Time             // no new attempt before this time after a failure
 	tried map[lcfs.ServerID]int // how often a replica was placed on each server
+	grown int                   // how often a shard was to grow
 }
 
-// failures counts the attempts on servers whose replica is STALE again.
-func (w *shortage) failures(c *state.Chunk) (n int) {
+// failures counts the attempts on servers whose replica is STALE again. A failed growth leaves
+// no trace in the row; but it has failed if the chunk still needs a repair.
+func (w *shortage) failures(c *state.Chunk) int {
+	n := w.grown
 	for _, p := range c.Replicas {
 		if p.State == state.ReplicaStale {
 			n += w.tried[p.Server]
@@ -190,7 +193,7 @@ func (r *repair) visit(c *state.Chunk) WaitReason {
 // margin is too low and it has no reason to wait.
 func (r *repair) look(c *state.Chunk) WaitReason {
 	copying := r.repeatCopies(c)
-	step := r.plan(c, placement.Facts{})
+	step := r.plan(c, placement.Facts{NeedOnly: true})
 	if r.outgrown(c, step.Margin+1, r.m.term.Now()) {
 		r.acted = true // the mount continues in another chunk, and this one gets copied
 		if _, err := r.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
@@ -316,16 +319,17 @@ func (r *repair) place(c *state.Chunk, w *shortage) (why WaitReason, ok bool) {
 	if s == nil || s.Copying() >= maxCopies {
 		return Nothing, false
 	}
-	w.tried[step.Server]++
-	w.retry = time.Now().Add(min(firstRetry<<min(w.failures(c), 10), lastRetry))
-	if step.Margin <= 0 {
-		r.risky = time.Now()
+	if w.tried[step.Server]++; step.Action == placement.Grow {
+		w.grown++
 	}
+	w.retry = time.Now().Add(min(firstRetry<<min(w.failures(c), 10), lastRetry))
 	if err := r.m.begin(c, step, c.Code, &r.survey); err != nil {
 		r.m.log.Warn("no new replica placed", "chunk", c.ID, "server", step.Server, "err", err)
 		return Nothing, false
 	}
-	r.acted = true
+	if r.acted = true; step.Margin <= 0 {
+		r.risky = time.Now()
+	}
 	return Nothing, true
 }
 

@@ -2,6 +2,8 @@ package replicas
 
 import (
 	"math/rand/v2"
+	"slices"
+	"time"
 
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
@@ -13,14 +15,16 @@ import (
 // survey describes the cluster at one moment, for planning steps and for taking them.
 type survey struct {
 	placement.Cluster
-	present int                    // servers with a stream, except the one that is being drained
-	alive   map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
-	leaving lcfs.ServerID          // the server that is being drained, or ""
-	streams map[lcfs.ServerID]*chunkservers.Stream
+	at       time.Time
+	reserves []int64                // for each element of Servers: see keptFree
+	present  int                    // servers with a stream, except the one that is being drained
+	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
+	leaving  lcfs.ServerID          // the server that is being drained, or ""
+	streams  map[lcfs.ServerID]*chunkservers.Stream
 }
 
 func (m *Manager) survey() survey {
-	s := survey{alive: map[lcfs.ServerID]bool{}, leaving: m.Draining(), streams: m.servers.Streams()}
+	s := survey{at: time.Now(), alive: map[lcfs.ServerID]bool{}, leaving: m.Draining(), streams: m.servers.Streams()}
 	candidates := map[lcfs.ServerID]placement.Server{}
 	for _, c := range m.Candidates() {
 		if c.Doubt == placement.Shunned {
@@ -45,9 +49,29 @@ func (m *Manager) survey() survey {
 			}
 		}
 	})
+	known := m.servers.ListServers()
+	for _, c := range s.Servers {
+		s.reserves = append(s.reserves, keptFree(known[c.ID].Usage.GetCapacity()))
+	}
 	s.Replicas = int(m.term.Cluster().Settings.Replicas)
 	s.Wanted = max(1, min(s.Replicas, s.present))
 	return s
+}
+
+// surveyLife is how long the steps of single chunks share a survey. The state checks again whether
+// a step is safe.
+const surveyLife = 100 * time.Millisecond
+
+// recentSurvey returns a survey that is at most surveyLife old. The caller may change its Servers.
+func (m *Manager) recentSurvey() survey {
+	s := m.surveyed.Load()
+	if s == nil || time.Since(s.at) > surveyLife {
+		s = new(m.survey())
+		m.surveyed.Store(s)
+	}
+	own := *s
+	own.Servers = slices.Clone(s.Servers)
+	return own
 }
 
 // plan returns the next step for a chunk. It adds the growing shards and a seed to the facts.

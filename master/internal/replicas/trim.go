@@ -39,11 +39,11 @@ func (m *Manager) trim() {
 
 // trimOne erases one replica of a chunk, if the chunk has a surplus.
 func (m *Manager) trimOne(id lcfs.ChunkID) error {
-	if _, busy := m.converter.chunks.Load(id); busy { // the conversion trims the chunk itself
-		return nil
+	if _, busy := m.converter.chunks.Load(id); busy || m.converter.faults.has(id) {
+		return nil // the conversion trims the chunk, now or later
 	}
-	c, now := m.chunk(id), m.survey()
-	if step := now.plan(&c, placement.Facts{From: m.origin(id)}); step.Need == placement.Trimming {
+	c, now := m.chunk(id), m.recentSurvey()
+	if step := now.plan(&c, placement.Facts{From: m.origin(id), NeedOnly: true}); step.Need == placement.Trimming {
 		return m.eraseSurplus(&c, step.Server, &now)
 	}
 	return nil

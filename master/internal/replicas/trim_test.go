@@ -42,7 +42,7 @@ func (w witnesses) CheckDecoding(*state.Chunk, []state.Replica) error {
 }
 
 func managerOf(w witnesses) *Manager {
-	m := &Manager{servers: w, log: slog.New(slog.DiscardHandler)}
+	m := &Manager{servers: w, cfg: Config{ShardDelay: ShardDelay}, log: slog.New(slog.DiscardHandler)}
 	m.converter = newConverter(m)
 	return m
 }
@@ -101,7 +101,7 @@ func TestAgreeOnParity(t *testing.T) {
 		t.Errorf("two sound servers: %v, %v", code, err)
 	}
 	v := managerOf(witnesses{badMemory: "b"}).converter
-	if _, err := v.agreeOnParity(chunkOf(0, 0), o); !errors.Is(err, lcfs.Corrupt) || v.fault.Load() == nil {
+	if _, err := v.agreeOnParity(chunkOf(0, 0), o); !errors.Is(err, lcfs.Corrupt) || !v.faults.has(0) {
 		t.Errorf("servers that differ: %v", err)
 	}
 	if _, err := managerOf(witnesses{rotten: "a"}).converter.agreeOnParity(chunkOf(0, 0), o); err == nil {
