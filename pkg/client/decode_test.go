@@ -86,6 +86,8 @@ func TestReadAvoidsWaits(t *testing.T) {
 		r.want("read", r.readAll(), time.Duration(0))
 		r.servers[0].flip(1)
 		r.want("read leaf by leaf", r.readAll(), time.Duration(0))
+		r.row.Replicas[3].State = uint32(meta.ReplicaStale)
+		r.want("read with a stale shard", r.readAll(), time.Duration(0))
 	})
 	inBubble(t, "a server is unknown, the parity shard has grown", func(t *testing.T) {
 		r := newRig(t, code21)
