@@ -3,6 +3,7 @@ package chunkservers
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"lcfs/master/internal/state"
 	"lcfs/pkg/erasure"
@@ -16,12 +17,13 @@ const adoptAtOnce = 256 // most adoptions on their way into the log, for one ser
 // yet, or repair could replace these replicas first. adoptAll returns false if the stream ends.
 func (c *Stream) adoptAll(d *differences) bool {
 	adopted, strays := map[lcfs.ChunkID]bool{}, map[lcfs.ChunkID]held{}
+	supported := sync.OnceValue(c.all.canAdopt) // once, as it may wait for other masters
 	for _, found := range []map[lcfs.ChunkID]held{d.other, d.unknown} {
 		for ids := range slices.Chunk(slices.Sorted(maps.Keys(found)), adoptAtOnce) {
 			waits := make([]func() error, len(ids))
 			for n, id := range ids {
 				k := c.all.chunk(id)
-				waits[n] = c.adopt(&k, found[id])
+				waits[n] = c.adopt(&k, found[id], supported)
 			}
 			for n, id := range ids {
 				if h := found[id]; waits[n] != nil && waits[n]() == nil {
@@ -52,15 +54,18 @@ func (c *Stream) adoptAll(d *differences) bool {
 }
 
 // adopt submits the command that records h as the server's GOOD replica of a chunk. It returns nil
-// if the state would refuse that command.
-func (c *Stream) adopt(k *state.Chunk, h held) (wait func() error) {
+// if the state would refuse that command, or a master does not support it.
+func (c *Stream) adopt(k *state.Chunk, h held, supported func() bool) (wait func() error) {
 	cmd := &state.AdoptReplica{Chunk: k.ID, Server: c.id, Epoch: h.epoch, Shard: h.shard}
 	if h.origin != nil {
 		cmd.Code = h.origin.code
 	}
 	if k.State != state.ChunkClosed || !h.committed(k) || h.shard != erasure.Whole && h.origin == nil ||
-		!cmd.Follows(k, c.all.term.Cluster().Incarnation) || !c.all.term.ClusterReaches(state.Release3) {
+		!cmd.Follows(k, c.all.term.Cluster().Incarnation) || !supported() {
 		return nil
 	}
 	return c.all.term.Submit(cmd)
 }
+
+// canAdopt reports whether all masters know AdoptReplica. A backup may be older than that command.
+func (all *Servers) canAdopt() bool { return all.term.ClusterReaches(state.Release3) }

@@ -136,7 +136,7 @@ func (all *Servers) gatherStrays(k *state.Chunk, o origin) (from *state.Chunk, b
 
 // placeGrown makes the row name a whole replica on the server, whose stray has grown.
 func (c *Stream) placeGrown(k *state.Chunk, h held) {
-	if wait := c.adopt(k, h); wait != nil && wait() == nil {
+	if wait := c.adopt(k, h, c.all.canAdopt); wait != nil && wait() == nil {
 		c.all.repair.CheckSoon(k.ID)
 		return
 	}
