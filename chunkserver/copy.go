@@ -128,17 +128,12 @@ func sourceOf(o *wire.Copy, r *wire.Replica) client.Replica {
 }
 
 // findLeaves finds leaf hashes that match the root. It tries the stored hashes here and at the
-// sources, then hashes computed from each disk, a combination of several disks' hashes, and last
-// the hashes of a longer chunk.
+// sources, then hashes computed from each disk, and last a combination of several disks' hashes.
 func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []client.Replica, length uint32,
 	root lcfs.Hash) (merkle.Algo, []lcfs.Hash, error) {
-	var tree, longerTree merkle.Algo
+	var tree merkle.Algo
 	var wrong [][]lcfs.Hash
-	var longer []lcfs.Hash
 	found := func(t merkle.Algo, n uint32, leaves []lcfs.Hash, err error) bool {
-		if err == nil && n > length && len(leaves) > len(longer) {
-			longer, longerTree = leaves, t
-		}
 		if err != nil || n != length {
 			return false
 		}
@@ -172,33 +167,7 @@ func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []c
 	if leaves := combine(tree, wrong, root); leaves != nil {
 		return tree, leaves, nil
 	}
-	if leaves := s.shorten(ctx, old, sources, longerTree, longer, length, root); leaves != nil {
-		return longerTree, leaves, nil
-	}
 	return 0, nil, err
-}
-
-// shorten derives the leaves over length bytes from those of a longer chunk, or returns nil. After
-// the masters are restored from a backup, a chunk may be shorter than the one of which the servers
-// hold shards.
-func (s *Server) shorten(ctx context.Context, old *store.Replica, sources []client.Replica, tree merkle.Algo,
-	longer []lcfs.Hash, length uint32, root lcfs.Hash) []lcfs.Hash {
-	if len(longer) == 0 || length == 0 {
-		return nil
-	}
-	leaves := longer[:merkle.LeafCount(int64(length))]
-	off := uint32(len(leaves)-1) * lcfs.LeafSize
-	last := make([]byte, length-off)
-	matches := func(err error) bool {
-		leaves[len(leaves)-1] = merkle.LeafHash(tree, last)
-		return err == nil && merkle.RootOf(tree, leaves) == root
-	}
-	if old != nil && matches(old.ReadAt(last, off)) || slices.ContainsFunc(sources, func(from client.Replica) bool {
-		return matches(s.peers.ReadReplica(ctx, from, off, last))
-	}) {
-		return leaves
-	}
-	return nil
 }
 
 const maxCombined = 1 << 12 // combinations tried

@@ -290,12 +290,3 @@ func TestReadShards(t *testing.T) {
 		wantKind(t, "the capability of another server", ask(r), lcfs.Unauthenticated)
 	}
 }
-
-// TestShardsOfLongerChunk: masters from a backup know a shorter chunk, and no code.
-func TestShardsOfLongerChunk(t *testing.T) {
-	c := newCodedChunk(t, 4, twoAndOne, 6*lcfs.LeafSize)
-	c.spread()
-	c.bytes, c.wireCode, c.epoch = c.bytes[:4*lcfs.LeafSize+99], nil, 1<<48
-	c.make(3, erasure.Whole, 1, 2)
-	c.make(2, erasure.Whole, 1)
-}
