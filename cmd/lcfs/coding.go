@@ -53,7 +53,7 @@ func describeCodingOn(s *status.Cluster, after time.Duration) (text string) {
 			which = "Chunks that have been closed for " + describeAge(after)
 		}
 		text = fmt.Sprintf("%s become %s shards in the background; 'lcfs status' shows the progress.\n"+
-			"A byte then takes %.3g bytes on the disks instead of %d, and any %s may be lost, as with copies.\n",
+			"A byte then takes %.3g bytes on the disks instead of %d, and %s may be lost, as with copies.\n",
 			which, plain(k.Code), float64(data+parity)/float64(data), s.Chunks.Wanted, some(parity, "chunkserver"))
 	}
 	if k.Hindrance != "" {

@@ -43,7 +43,7 @@ func TestCodingOnText(t *testing.T) {
 	s := status.Cluster{Coding: status.Coding{Setting: "on", Code: "3+2"}, Chunks: status.Chunks{Wanted: 3}}
 	got := describeCodingOn(&s, 36*time.Hour)
 	for _, want := range []string{"closed for 36 hours become 3+2 shards", "1.67 bytes on the disks instead of 3",
-		"any 2 chunkservers may be lost"} {
+		"and 2 chunkservers may be lost"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
