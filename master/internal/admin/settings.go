@@ -116,7 +116,8 @@ func (l *Leader) checkChange(next *change) error {
 		version = state.Release3
 	}
 	if len(next.options) > 0 && !l.Term.ClusterReaches(version) {
-		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "a master is of an older release, or does not answer")
+		return lcfs.Errorf(opSet, lcfs.VersionMismatch, "%s is of an older release, or does not answer",
+			l.Term.OlderMaster())
 	}
 	// A code stands for one value of replicas: with another value, shards become replicas first.
 	uncodes := coding == "off" || next.settings.Replicas != l.Term.Cluster().Settings.Replicas

@@ -49,7 +49,8 @@ type Term struct {
 	// the last result of Position; nil at first
 	position atomic.Pointer[wire.LogPosition]
 	work     chan struct{}
-	raising  sync.Mutex // held by RaiseVersion
+	raising  sync.Mutex                    // held by RaiseVersion
+	older    atomic.Pointer[lcfs.ServerID] // see OlderMaster
 	hosts    hosts
 
 	running sync.WaitGroup

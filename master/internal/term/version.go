@@ -27,6 +27,14 @@ func (t *Term) ClusterReaches(want state.ClusterVersion) bool {
 	return t.clusterVersion() >= want
 }
 
+// OlderMaster names the master that has last kept the cluster version from rising.
+func (t *Term) OlderMaster() string {
+	if id := t.older.Load(); id != nil {
+		return string(*id)
+	}
+	return "a master"
+}
+
 // RaiseVersion raises the cluster version to the highest that all masters support. It does nothing
 // if a master does not answer, or while another call is asking the masters.
 func (t *Term) RaiseVersion() {
@@ -59,6 +67,7 @@ func (t *Term) commonVersion(recorded state.ClusterVersion) state.ClusterVersion
 		common = state.ClusterVersion(min(uint32(common), reply.GetNewest()))
 		if err != nil || common <= recorded {
 			t.Log.Debug("a master is older, or does not answer", "addr", s.Addr, "err", err)
+			t.older.Store(&s.ID)
 			return recorded
 		}
 	}
