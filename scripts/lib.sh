@@ -49,6 +49,21 @@ go_tool() {
   echo "$dir/$1"
 }
 
+# lcfs_release COMMIT prints where the lcfs of that commit is, and builds it the first time.
+lcfs_release() {
+  local tree dir=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools/lcfs-$1
+  if [ ! -x "$dir/lcfs" ]; then
+    mkdir -p "$dir"
+    tree=$(mktemp -d "$dir.XXXXXX")
+    git -C "$root" archive "$1" | tar -x -C "$tree" &&
+      go build -C "$tree" -buildvcs=false -ldflags "-s -w -X main.version=$1" ./cmd/lcfs &&
+      mv "$tree/lcfs" "$dir" # whole at once, as another script may look for it
+    rm -rf "$tree"
+    [ -x "$dir/lcfs" ] || die "$1 does not build"
+  fi
+  echo "$dir/lcfs"
+}
+
 # need COMMAND=PACKAGE … installs the Debian packages whose commands are missing, or says what to install.
 need() {
   local packages

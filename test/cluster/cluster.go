@@ -24,6 +24,8 @@ type Config struct {
 	// directory for the data of servers and mounts; "" = below the cluster's directory
 	Data   string
 	Faults bool // the test will call Arm
+	// Programs has, by the name of a process, the program that it runs in place of bin/lcfs.
+	Programs map[string]string
 }
 
 // Cluster is a running cluster. Its methods may be used by several goroutines.
@@ -133,6 +135,11 @@ func Start(config Config) (*Cluster, error) {
 	}
 	if config.Faults {
 		if err := os.Mkdir(c.faults(""), 0o755); err != nil {
+			return c, err
+		}
+	}
+	for name, program := range config.Programs {
+		if err := errors.Join(disk.MkdirAll(filepath.Join(dir, "run")), c.SetProgram(name, program)); err != nil {
 			return c, err
 		}
 	}

@@ -3,11 +3,8 @@ package heal
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
 )
@@ -15,26 +12,14 @@ import (
 // TestNewServer gives a cluster whose disks are nearly full another chunkserver: chunks move there,
 // each once, and no copy is missing at the end.
 func TestNewServer(t *testing.T) {
-	if why := cluster.Unavailable(); why != "" {
-		t.Skip(why)
-	}
 	top := t.TempDir()
 	for i := range 3 {
-		disk := filepath.Join(top, "data", server(i))
-		if err := errors.Join(os.MkdirAll(disk, 0o755), unix.Mount("tmpfs", disk, "tmpfs", 0, "size=640m")); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { // after the cluster
-			if err := unix.Unmount(disk, 0); err != nil {
-				t.Error(err)
-			}
-		})
+		SmallDisk(t, filepath.Join(top, "data", Server(i)), "640m")
 	}
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Mounts: 2, Data: top})}
-	w.must(w.Command("set", "erase-after=0s").Run())
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: top})
+	w.Must(w.Command("set", "erase-after=0s").Run())
 	for i := range 6 {
-		w.must(w.write(fmt.Sprint("f", i), 64<<20, 0, nil))
+		w.Must(w.Write(fmt.Sprint("f", i), 64<<20, 0, nil))
 	}
 	w.Up(t, "--chunkservers", "3")
 	moved := int64(0)
@@ -59,6 +44,6 @@ func TestNewServer(t *testing.T) {
 		return errors.Join(err, fmt.Errorf("%+v", s))
 	})
 	t.Logf("%d MiB copied", moved>>20)
-	w.sound()
-	w.readAll()
+	w.Sound()
+	w.ReadAll()
 }

@@ -14,15 +14,15 @@ import (
 
 // follow runs 'lcfs events -f' until the test ends. told waits until that has named these, KIND
 // SERVER, each once and in this order.
-func (w *ward) follow() (told func(want ...string)) {
+func (w *Ward) follow() (told func(want ...string)) {
 	w.Helper()
 	path := filepath.Join(w.Dir, "events")
 	out, err := os.Create(path)
-	w.must(err)
+	w.Must(err)
 	cmd := w.Command("events", "--follow", "--json")
 	cmd.Stdout, cmd.Stderr = out, os.Stderr
-	w.must(cmd.Start())
-	w.must(out.Close())
+	w.Must(cmd.Start())
+	w.Must(out.Close())
 	w.Cleanup(func() {
 		if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			w.Error(err)

@@ -9,34 +9,21 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"lcfs/test/cluster"
 )
 
 // TestFullDisk fills the disk that all servers share, and lets them start on it too: programs are
 // told that there is no room, can read, and go on once there is room again.
 func TestFullDisk(t *testing.T) {
-	if why := cluster.Unavailable(); why != "" {
-		t.Skip(why)
-	}
 	disk := t.TempDir()
-	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=1g"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { // after the cluster
-		if err := unix.Unmount(disk, 0); err != nil {
-			t.Error(err)
-		}
-	})
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Mounts: 2, Data: disk})}
+	SmallDisk(t, disk, "1g")
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: disk})
 	ballast := filepath.Join(disk, "ballast")
 	for _, restart := range []bool{false, true} {
-		w.must(w.write(fmt.Sprint("before", restart), 1<<20, 0, nil))
-		w.must(fill(ballast))
+		w.Must(w.Write(fmt.Sprint("before", restart), 1<<20, 0, nil))
+		w.Must(fill(ballast))
 		cluster.Wait(t, "a program to hear that there is no room", func() error {
-			err := w.write("too much", 4<<20, 0, nil)
+			err := w.Write("too much", 4<<20, 0, nil)
 			if err != nil && !errors.Is(err, syscall.ENOSPC) {
 				t.Fatalf("written to a full disk: %v", err)
 			}
@@ -45,18 +32,18 @@ func TestFullDisk(t *testing.T) {
 			}
 			return nil
 		})
-		delete(w.sums, "too much")
+		delete(w.Sums, "too much")
 		if restart {
-			for _, name := range []string{"master-1", server(0), server(1)} {
+			for _, name := range []string{"master-1", Server(0), Server(1)} {
 				w.Kill(t, name)
 			}
 			w.Up(t)
 		}
-		w.readAll()
-		w.must(os.Remove(ballast))
-		cluster.Wait(t, "room", func() error { return w.write(fmt.Sprint("after", restart), 1<<20, 0, nil) })
+		w.ReadAll()
+		w.Must(os.Remove(ballast))
+		cluster.Wait(t, "room", func() error { return w.Write(fmt.Sprint("after", restart), 1<<20, 0, nil) })
 	}
-	w.sound()
+	w.Sound()
 }
 
 // fill makes a file that takes all the room there is.

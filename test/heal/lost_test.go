@@ -19,22 +19,21 @@ import (
 // up. lcfs verify names it, also in a snapshot: at first as one that cannot be checked, then as
 // lost. Programs get EIO, also those that had the file open.
 func TestLost(t *testing.T) {
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1, Mounts: 2})}
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
 	const name = "f"
-	w.must(w.write(name, 1<<20, 0, nil))
-	w.must(w.Command("snapshot", "create", "before").Run())
+	w.Must(w.Write(name, 1<<20, 0, nil))
+	w.Must(w.Command("snapshot", "create", "before").Run())
 	var info fs.Info
 	out, err := w.Command("info", "--json", filepath.Join(w.Mounts[0], name)).Output()
-	w.must(errors.Join(err, json.Unmarshal(out, &info)))
+	w.Must(errors.Join(err, json.Unmarshal(out, &info)))
 	holder := info.Chunks[0].Replicas[0].Server
 	open, err := os.Open(filepath.Join(w.Mounts[1], name))
-	w.must(err)
+	w.Must(err)
 	defer open.Close()
 
 	w.Kill(t, holder)
 	w.names(3, name, "has bytes that cannot be checked now")
-	w.must(w.Command("server", "remove", "--force", holder).Run())
+	w.Must(w.Command("server", "remove", "--force", holder).Run())
 	w.names(4, name, "has bytes that no copy has right")
 
 	if _, err := open.ReadAt(make([]byte, 10), 0); !errors.Is(err, syscall.EIO) {
@@ -47,7 +46,7 @@ func TestLost(t *testing.T) {
 
 // names waits until lcfs verify ends with a status and says something of a file, and checks that it
 // says the same of the file in a snapshot.
-func (w *ward) names(status int, name, what string) {
+func (w *Ward) names(status int, name, what string) {
 	w.Helper()
 	for _, dir := range []string{w.Mounts[0], filepath.Join(w.Mounts[0], ".snapshots", "before")} {
 		want := filepath.Join(dir, name) + ": " + what

@@ -20,12 +20,11 @@ import (
 // master refuses to start and says what to do; drained, and joined under another name, it makes up
 // for another one that is lost.
 func TestDamagedLog(t *testing.T) {
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 2, Replicas: 1, Mounts: 2})}
-	w.votes(2)
+	w := NewWard(t, cluster.Config{Masters: 3, Chunkservers: 2, Replicas: 1})
+	w.Votes(2)
 	told := w.follow()
 	for i := range 20 {
-		w.must(w.write(fmt.Sprint("before", i), 1000, 0, nil))
+		w.Must(w.Write(fmt.Sprint("before", i), 1000, 0, nil))
 	}
 	w.Kill(t, "master-2")
 	dir := filepath.Join(w.Dir, "data", "master-2")
@@ -33,7 +32,7 @@ func TestDamagedLog(t *testing.T) {
 	if err != nil || len(segments) == 0 {
 		t.Fatalf("no log in %s, %v", dir, err)
 	}
-	w.change(segments[0], func(b []byte) []byte {
+	w.Change(segments[0], func(b []byte) []byte {
 		b[len(bytes.TrimRight(b, "\x00"))/2] ^= 4
 		return b
 	})
@@ -43,44 +42,44 @@ func TestDamagedLog(t *testing.T) {
 		!strings.Contains(string(out), "'lcfs drain'") {
 		t.Errorf("a master with a damaged log: %v\n%s", err, out)
 	}
-	w.must(w.write("without it", 1000, 0, nil))
+	w.Must(w.Write("without it", 1000, 0, nil))
 
 	if out, err := w.Command("drain", "master-2").CombinedOutput(); err != nil {
 		t.Fatalf("drain: %v\n%s", err, out)
 	}
 	run := filepath.Join(w.Dir, "run")
-	w.must(errors.Join(os.RemoveAll(dir), os.Rename(filepath.Join(run, "master-2.joined"),
+	w.Must(errors.Join(os.RemoveAll(dir), os.Rename(filepath.Join(run, "master-2.joined"),
 		filepath.Join(run, "master-2.left"))))
 	w.Up(t, "--masters", "4")
 	dir = filepath.Join(w.Dir, "data", "master-4")
-	w.votes(3)
-	leads := w.leader()
+	w.Votes(3)
+	leads := w.Leader()
 	drained := w.startDrain("chunkserver-1", dir)
 	w.Kill(t, leads)
-	w.must(w.write("after", 1000, 0, nil))
+	w.Must(w.Write("after", 1000, 0, nil))
 	if got := <-drained; !strings.HasSuffix(got, "remove its data\n<nil>") {
 		t.Fatalf("drain, with another leader in between: %s", got)
 	}
 	w.Kill(t, "chunkserver-1")
-	w.must(os.Remove(filepath.Join(w.Dir, "run", "chunkserver-1.joined")))
+	w.Must(os.Remove(filepath.Join(w.Dir, "run", "chunkserver-1.joined")))
 	w.Kill(t, "chunkserver-2")
 	told("server-removed master-2", "server-joined master-4", "server-removed chunkserver-1", "server-dead chunkserver-2")
-	w.readAll()
+	w.ReadAll()
 	told("server-dead chunkserver-2", "server-back chunkserver-2")
 }
 
 // startDrain returns once a server is being drained, which then takes another second at least. The
 // channel gets what 'lcfs drain' says in the end. It tells of its progress only at a terminal.
-func (w *ward) startDrain(server, dataDir string) (drained chan string) {
+func (w *Ward) startDrain(server, dataDir string) (drained chan string) {
 	w.Helper()
 	cmd := w.Command("drain", server, "--data-dir", dataDir)
 	cmd.Args = []string{"script", "-qefc", strings.Join(cmd.Args, " "), "/dev/null"}
 	path, err := exec.LookPath(cmd.Args[0])
-	w.must(err)
+	w.Must(err)
 	cmd.Path = path
 	out, err := cmd.StdoutPipe()
-	w.must(err)
-	w.must(cmd.Start())
+	w.Must(err)
+	w.Must(cmd.Start())
 	said := bufio.NewReader(out)
 	begun, err := said.ReadString('y') // N chunks to copy
 	if err != nil || !strings.HasSuffix(begun, "to copy") {
@@ -94,40 +93,6 @@ func (w *ward) startDrain(server, dataDir string) (drained chan string) {
 	return drained
 }
 
-func (w *ward) leader() (name string) {
-	w.Helper()
-	cluster.Wait(w, "a leader", func() error {
-		s, err := w.Status()
-		for _, m := range s.Masters {
-			if m.Leader {
-				name = m.ID
-				return nil
-			}
-		}
-		return errors.Join(err, errors.New("nobody leads"))
-	})
-	return name
-}
-
-// votes waits until masters have been made voters so many times in all.
-func (w *ward) votes(times int) {
-	w.Helper()
-	cluster.Wait(w, "masters to vote", func() error {
-		n := 0
-		for i := range 3 { // whoever leads says it
-			log, err := os.ReadFile(filepath.Join(w.Dir, "log", fmt.Sprintf("master-%d.log", i+1)))
-			if err != nil {
-				return err
-			}
-			n += strings.Count(string(log), "master votes")
-		}
-		if n < times {
-			return fmt.Errorf("%d do", n)
-		}
-		return nil
-	})
-}
-
 // TestFailedSyncs has a sync fail in a chunkserver, whose disk then counts for nothing, and in a
 // master, which ends. Then the master's state is damaged, which it makes anew from its log.
 func TestFailedSyncs(t *testing.T) {
@@ -135,7 +100,7 @@ func TestFailedSyncs(t *testing.T) {
 	// fail has a server's next process fail, and writes until it is over.
 	fail := func(name, fault string, over func() bool) {
 		w.Kill(t, name)
-		w.must(os.WriteFile(filepath.Join(w.Dir, "run", name+".fault"), []byte(fault), 0o600))
+		w.Must(os.WriteFile(filepath.Join(w.Dir, "run", name+".fault"), []byte(fault), 0o600))
 		w.Up(t)
 		up := w.UpLater(t)
 		var failed atomic.Bool
@@ -143,7 +108,7 @@ func TestFailedSyncs(t *testing.T) {
 		go func() {
 			var err error
 			for i := 0; err == nil && !failed.Load(); i++ {
-				err = w.write(fmt.Sprint(name, i), 100_000, 0, nil)
+				err = w.Write(fmt.Sprint(name, i), 100_000, 0, nil)
 			}
 			writing <- err
 		}()
@@ -154,9 +119,9 @@ func TestFailedSyncs(t *testing.T) {
 			return nil
 		})
 		failed.Store(true)
-		w.must(up())
-		w.must(<-writing)
-		w.sound()
+		w.Must(up())
+		w.Must(<-writing)
+		w.Sound()
 	}
 	fail("chunkserver-1", "store.sync=fail@3", func() bool {
 		_, err := os.Stat(filepath.Join(w.Dir, "data", "chunkserver-1", "failed"))
@@ -168,14 +133,14 @@ func TestFailedSyncs(t *testing.T) {
 	fail("master-1", "consensus.log.sync=fail@100", func() bool { return !w.Running("master-1") })
 	w.Kill(t, "master-1")
 	state := filepath.Join(w.Dir, "data", "master-1", "state.db")
-	w.change(state, func(b []byte) []byte {
+	w.Change(state, func(b []byte) []byte {
 		for i := range len(bytes.TrimRight(b, "\x00")) / 100 {
 			b[i*100]++
 		}
 		return b
 	})
 	w.Up(t)
-	w.readAll()
+	w.ReadAll()
 	if _, err := os.Stat(state + ".damaged"); err != nil {
 		t.Errorf("a damaged state was not found: %v", err)
 	}

@@ -20,12 +20,11 @@ import (
 // TestRemove shuts out a chunkserver that has been stolen and runs on: the masters refuse it, its
 // chunks are copied from others, and files are whole.
 func TestRemove(t *testing.T) {
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Mounts: 2})}
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2})
 	for i := range 4 {
-		w.must(w.write(fmt.Sprint(i), 2<<20, 0, nil))
+		w.Must(w.Write(fmt.Sprint(i), 2<<20, 0, nil))
 	}
-	w.whole()
+	w.Whole()
 	out, err := w.Command("server", "remove", "chunkserver-1", "--json").Output()
 	var said struct {
 		Name, Role   string
@@ -35,7 +34,7 @@ func TestRemove(t *testing.T) {
 		said.Role != "chunkserver" || said.Lost != 0 {
 		t.Fatalf("it says %s, %v", out, err)
 	}
-	w.whole()
+	w.Whole()
 	cluster.Wait(t, "the server to hear that it is out", func() error {
 		log, err := os.ReadFile(filepath.Join(w.Dir, "log", "chunkserver-1.log"))
 		if err == nil && !bytes.Contains(log, []byte("has left the cluster for good")) {
@@ -47,7 +46,7 @@ func TestRemove(t *testing.T) {
 		!bytes.Contains(out, []byte("is out already")) {
 		t.Errorf("once more: %s, %v", out, err)
 	}
-	w.readAll()
+	w.ReadAll()
 }
 
 // TestRemoveClient shuts out a client that has what it needs to read a chunk, and keeps it: the

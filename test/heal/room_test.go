@@ -11,8 +11,6 @@ import (
 	"syscall"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"lcfs/test/cluster"
 )
 
@@ -20,33 +18,22 @@ import (
 // half of the files, here and there, and goes on writing. Hardly a chunk is empty then, so what is
 // left in them has to move first. Writes wait for that, and none fails.
 func TestRoomAfterDeletion(t *testing.T) {
-	if why := cluster.Unavailable(); why != "" {
-		t.Skip(why)
-	}
 	disk := t.TempDir()
-	if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=1200m"); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { // after the cluster
-		if err := unix.Unmount(disk, 0); err != nil {
-			t.Error(err)
-		}
-	})
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Data: disk})}
+	SmallDisk(t, disk, "1200m")
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Data: disk})
 	const size = 4 << 20
 	mounts := slices.Clone(w.Mounts)
 	for i, mnt := range mounts {
-		w.must(os.Mkdir(filepath.Join(mnt, strconv.Itoa(i)), 0o700))
+		w.Must(os.Mkdir(filepath.Join(mnt, strconv.Itoa(i)), 0o700))
 	}
 	remove := func(name string) {
-		w.must(os.Remove(filepath.Join(mounts[name[0]-'0'], name)))
-		delete(w.sums, name)
+		w.Must(os.Remove(filepath.Join(mounts[name[0]-'0'], name)))
+		delete(w.Sums, name)
 	}
 	full := func(kind string, i int) (name string, yes bool) {
 		name = fmt.Sprintf("%d/%s%d", i%len(mounts), kind, i)
 		w.Mounts[0] = mounts[i%len(mounts)]
-		err := w.write(name, size, 0, nil)
+		err := w.Write(name, size, 0, nil)
 		if err != nil {
 			if !errors.Is(err, syscall.ENOSPC) {
 				t.Fatal(err)
@@ -73,5 +60,5 @@ func TestRoomAfterDeletion(t *testing.T) {
 			t.Fatalf("no room for file %d, after %d of %d were deleted", i, len(deleted), len(names))
 		}
 	}
-	w.readAll()
+	w.ReadAll()
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // says waits until `lcfs status` has a health, an exit status and a line with each of some words.
-func (w *ward) says(health string, status int, words ...string) {
+func (w *Ward) says(health string, status int, words ...string) {
 	w.Helper()
 	cluster.Wait(w, "the status to be "+health, func() error {
 		out, err := w.Command("status").Output()
@@ -46,33 +46,32 @@ func (w *ward) says(health string, status int, words ...string) {
 // TestStatus: a cluster that has lost a server or a disk is degraded, also once all chunks have
 // their replicas again, until the server was taken out and the disk is back.
 func TestStatus(t *testing.T) {
-	w := &ward{T: t, sums: map[string]string{},
-		Cluster: cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2, Mounts: 2})}
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2})
 	for i := range 4 {
-		w.must(w.write(fmt.Sprint(i), 1<<20, 0, nil))
+		w.Must(w.Write(fmt.Sprint(i), 1<<20, 0, nil))
 	}
 	w.says("HEALTHY", 0, "master-1 is the only master")
 
 	w.Kill(t, "chunkserver-1")
 	w.says("DEGRADED", 3, "chunkserver-1 is dead", "'lcfs drain chunkserver-1'")
-	w.whole()
+	w.Whole()
 	w.says("DEGRADED", 3, "chunkserver-1 is dead")
 	if out, err := w.Command("drain", "chunkserver-1").CombinedOutput(); err != nil {
 		t.Fatalf("drain: %v\n%s", err, out)
 	}
-	w.must(os.Remove(filepath.Join(w.Dir, "run", "chunkserver-1.joined")))
+	w.Must(os.Remove(filepath.Join(w.Dir, "run", "chunkserver-1.joined")))
 	w.says("HEALTHY", 0)
 
 	disk := filepath.Join(w.Dir, "data", "chunkserver-2")
-	w.must(os.Rename(disk, disk+".away"))
-	w.must(os.WriteFile(disk, nil, 0o600))
+	w.Must(os.Rename(disk, disk+".away"))
+	w.Must(os.WriteFile(disk, nil, 0o600))
 	w.says("DEGRADED", 3, "disk "+disk+" of chunkserver-2 has failed", "replace or repair the disk")
-	w.whole()
+	w.Whole()
 	w.says("DEGRADED", 3, "disk "+disk+" of chunkserver-2 has failed")
 	w.Kill(t, "chunkserver-2")
-	w.must(errors.Join(os.Remove(disk), os.Rename(disk+".away", disk)))
+	w.Must(errors.Join(os.Remove(disk), os.Rename(disk+".away", disk)))
 	w.Up(t)
 	w.says("HEALTHY", 0)
-	w.sound()
-	w.readAll()
+	w.Sound()
+	w.ReadAll()
 }

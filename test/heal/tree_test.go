@@ -21,13 +21,13 @@ import (
 func TestTree(t *testing.T) {
 	w := newWard(t)
 	root, err := exec.Command("go", "env", "GOROOT").Output()
-	w.must(err)
+	w.Must(err)
 	sources := filepath.Join(strings.TrimSpace(string(root)), "src", "net")
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
 		sources = filepath.Dir(sources)
 	}
 	want, err := cluster.Manifest(sources)
-	w.must(err)
+	w.Must(err)
 	same := func(mount, n int) error {
 		got, err := cluster.Manifest(filepath.Join(w.Mounts[mount], fmt.Sprint(n)))
 		if err == nil && !maps.Equal(got, want) {
@@ -35,22 +35,22 @@ func TestTree(t *testing.T) {
 		}
 		return err
 	}
-	w.must(os.CopyFS(filepath.Join(w.Mounts[0], "0"), os.DirFS(sources)))
+	w.Must(os.CopyFS(filepath.Join(w.Mounts[0], "0"), os.DirFS(sources)))
 	for n := 1; n < replicas; n++ {
-		victims, reading := w.rnd.Perm(servers)[:n], make(chan error, 1)
+		victims, reading := w.Rand.Perm(servers)[:n], make(chan error, 1)
 		tree := &interrupted{FS: os.DirFS(sources), do: func() {
 			go func() { reading <- same(1, n-1) }()
 			for _, v := range victims {
-				w.Signal(t, server(v), syscall.SIGKILL)
+				w.Signal(t, Server(v), syscall.SIGKILL)
 			}
 		}}
-		tree.left.Store(1 + w.rnd.Int64N(int64(len(want))))
+		tree.left.Store(1 + w.Rand.Int64N(int64(len(want))))
 		t.Logf("%v killed before file %d of %d", victims, tree.left.Load(), len(want))
-		w.must(os.CopyFS(filepath.Join(w.Mounts[0], fmt.Sprint(n)), tree))
-		w.must(<-reading)
-		w.sound()
-		w.remount() // also brings the servers back
-		w.must(same(1, n))
+		w.Must(os.CopyFS(filepath.Join(w.Mounts[0], fmt.Sprint(n)), tree))
+		w.Must(<-reading)
+		w.Sound()
+		w.Remount(1) // also brings the servers back
+		w.Must(same(1, n))
 	}
 }
 

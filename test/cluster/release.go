@@ -1,0 +1,44 @@
+package cluster
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// Release returns the path of lcfs as of an earlier commit. The program is built once for each
+// machine. Without the commit, as in a shallow clone, the test is skipped, except with CI=true.
+func Release(t testing.TB, commit string) string {
+	t.Helper()
+	root, err := sourceTree()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if exec.Command("git", "-C", root, "cat-file", "-e", commit).Run() != nil && os.Getenv("CI") != "true" {
+		t.Skip("git does not have the commit ", commit)
+	}
+	var said strings.Builder
+	build := exec.Command("bash", "-ec", `. scripts/lib.sh; need_go; lcfs_release "$0"`, commit)
+	build.Dir, build.Stderr = root, &said
+	path, err := build.Output()
+	if err != nil {
+		t.Fatalf("build lcfs of %s: %v\n%s", commit, err, &said)
+	}
+	return strings.TrimSpace(string(path))
+}
+
+// SetProgram chooses the program for the next starts of the named process; "" is bin/lcfs.
+func (c *Cluster) SetProgram(name, program string) error {
+	link := filepath.Join(c.Dir, "run", name+".lcfs")
+	if err := os.Remove(link); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if program == "" {
+		return nil
+	}
+	return os.Symlink(program, link)
+}
