@@ -31,7 +31,7 @@ type cluster struct {
 	masters  []*process
 	servers  []*process
 	leaving  []*process // chunkservers that are being drained, or have been
-	mounts   []*mount // all that there ever were
+	mounts   []*mount   // all that there ever were
 	// processes that run, and those that have been killed and do not know it yet
 	zombies sync.WaitGroup
 
