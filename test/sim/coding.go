@@ -117,6 +117,9 @@ func (c *coding) readAll() {
 // prepare gives the leader work for the next round. It comes before the victims are chosen.
 func (c *coding) prepare() {
 	c.Helper()
+	if c.rots && c.rnd.IntN(2) == 0 {
+		c.scatterRot()
+	}
 	switch n := c.rnd.IntN(6); {
 	case n == 0 && len(c.servers) > 4:
 		c.replicas = 5 - c.replicas
@@ -199,8 +202,10 @@ func (c *coding) goBack() {
 	c.note("%s starts with the copy, and forgets:\n%s", master.name, c.describe())
 	master.killTo(old, true, 0)
 	master.start()
-	c.mend(false)
+	c.chooseVictims()
+	c.mend(c.rnd.IntN(2) == 0)
 	c.check()
+	c.mend(false)
 	c.sound()
 }
 

@@ -4,10 +4,12 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 
 	"lcfs/pkg/disk"
+	"lcfs/pkg/erasure"
 	"lcfs/pkg/lcfs"
 )
 
@@ -29,6 +31,8 @@ func (c *coding) interfere(ctx context.Context, victim *process) {
 		c.failAt(victim, syscall.ENOSPC)
 	case n < 4 && c.rots:
 		c.replaceDisk(ctx, victim)
+	case n < 5 && c.rots:
+		c.revertDisk(ctx, victim)
 	case n < 9:
 		c.awaitChanges(ctx, 1+c.rnd.IntN(6))
 	}
@@ -110,4 +114,39 @@ func (c *coding) replaceDisk(ctx context.Context, p *process) {
 		must(c.T, disk.SyncDir(filepath.Dir(file)))
 	}
 	c.comeBack(ctx, p)
+}
+
+// revertDisk takes a chunkserver's disk back to an earlier state, whose replicas may have other
+// forms and epochs.
+func (c *coding) revertDisk(ctx context.Context, p *process) {
+	old := p.home() + "-old"
+	c.disk.Clone(p.home(), old, true, 0)
+	c.note("the disk of %s is copied", p.name)
+	c.awaitChanges(ctx, 1+c.rnd.IntN(12))
+	c.note("%s is killed and goes back", p.name)
+	p.killTo(old, true, 0)
+	c.comeBack(ctx, p)
+}
+
+// scatterRot damages more shards of each chunk than the chunk may lose, but each at another offset.
+// Every leaf can still be decoded.
+func (c *coding) scatterRot() {
+	c.Helper()
+	for _, k := range c.rows() {
+		leaves := c.rnd.Perm(int(k.Length / lcfs.LeafSize))
+		for _, p := range c.servers {
+			r := k.Replica(lcfs.ServerID(p.name))
+			if r == nil || r.Shard == erasure.Whole {
+				continue
+			}
+			inShard := func(leaf int) bool { return int64(leaf)*lcfs.LeafSize < k.Size(r.Shard) }
+			if i := slices.IndexFunc(leaves, inShard); i >= 0 {
+				c.note("leaf %d of chunk %s rots on %s: %v", leaves[i], k.ID, p.name,
+					c.flipAt(p.file(k.ID, ".shard"), func(int64) int64 { return int64(leaves[i]) * lcfs.LeafSize }))
+				leaves = slices.Delete(leaves, i, i+1)
+			}
+		}
+	}
+	c.readAll()
+	c.settle()
 }

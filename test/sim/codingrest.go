@@ -162,7 +162,7 @@ func (c *coding) allowsCode() bool {
 // others.
 func (c *coding) isOnDisks(k master.Chunk) error {
 	for _, p := range c.servers {
-		files, err := filepath.Glob(filepath.Join(p.dir(), "chunks", fmt.Sprintf("%02x", uint8(k.ID)), k.ID.String()+".*"))
+		files, err := filepath.Glob(p.file(k.ID, ".*"))
 		must(c.T, err)
 		var have, want []string
 		for _, file := range files {

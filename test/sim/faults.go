@@ -185,8 +185,11 @@ func (s *simulation) rot(p *process) {
 	s.note("%d files rot on %s", n, p.name)
 }
 
-// flip changes a byte of a file, and reports whether it could.
-func (s *simulation) flip(file string) bool {
+// flip changes a random byte of a file, and reports whether it could.
+func (s *simulation) flip(file string) bool { return s.flipAt(file, s.rnd.Int64N) }
+
+// flipAt is flip for the byte that offset chooses, given the file's size.
+func (s *simulation) flipAt(file string, offset func(size int64) int64) bool {
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return false // removed meanwhile
@@ -196,7 +199,7 @@ func (s *simulation) flip(file string) bool {
 	if err != nil || info.Size() == 0 {
 		return false
 	}
-	b, at := make([]byte, 1), s.rnd.Int64N(info.Size())
+	b, at := make([]byte, 1), offset(info.Size())
 	if _, err := f.ReadAt(b, at); err != nil {
 		return false
 	}

@@ -52,6 +52,11 @@ func (c *cluster) chunks(p *process) []string {
 	return files
 }
 
+// file is the file of a chunk's replica with this extension.
+func (p *process) file(id lcfs.ChunkID, ext string) string {
+	return filepath.Join(p.dir(), "chunks", fmt.Sprintf("%02x", uint8(id)), id.String()+ext)
+}
+
 // start runs the process on what its directory holds.
 func (p *process) start() {
 	ctx, cancel := context.WithCancel(context.Background())

@@ -5,8 +5,8 @@ const replicas, chunkservers = "master/internal/replicas/", "master/internal/chu
 // shardPlants are the plants that TestSimCoded must find, unless elsewhere names another test.
 var shardPlants = []plant{
 	{"whole replicas give way to shards that are not proven", replicas + "trim.go",
-		"m.servers.Prove(c, p, wire.LeavesProven); err != nil",
-		"m.servers.Prove(c, p, wire.LeavesProven); !(PLANTED && c.Coded()) && err != nil"},
+		"if err := m.servers.Prove(",
+		"if PLANTED && c.Coded() { proven = append(proven, p); continue }\nif err := m.servers.Prove("},
 	{"the state replaces a good replica without proofs", state + "shards.go",
 		"(r.State != ReplicaGood || !t.isSpare(", "(r.State != ReplicaGood || !PLANTED && !t.isSpare("},
 	{"the margin counts a shard twice that lies on two servers", "pkg/erasure/code.go",
@@ -37,6 +37,8 @@ var shardPlants = []plant{
 		"if PLANTED { return 0, nil }\nreturn 0, r.err(\"read\", lcfs.Corrupt, errNotHere)"},
 	{"a late order replaces a newer replica", store + "copy.go",
 		"old != nil && old.Epoch > t.Epoch:", "old != nil && old.Epoch > t.Epoch && !PLANTED:"},
+	{"a stale shard loses its number while its leaves are needed", "master/internal/placement/plan.go",
+		"p.fragile = c.Margin(", "p.fragile = !PLANTED && c.Margin("},
 	{"restored masters do not adopt shards", chunkservers + "adopt.go",
 		"adopted, strays := map", "if PLANTED { return true }\nadopted, strays := map"},
 }

@@ -106,11 +106,8 @@ func (s *simulation) round(steps int) {
 	if s.coding != nil {
 		s.coding.prepare()
 	}
-	s.victims = nil
 	clear(s.shared)
-	for _, i := range s.rnd.Perm(len(s.servers))[:s.replicas-1] {
-		s.victims = append(s.victims, s.servers[i])
-	}
+	s.chooseVictims()
 	ctx, cancel := context.WithCancel(bg)
 	var working, breaking sync.WaitGroup
 	busy := s.workers
@@ -141,6 +138,14 @@ func (s *simulation) round(steps int) {
 		s.mend(false)
 	}
 	s.sound()
+}
+
+// chooseVictims chooses as many chunkservers as the cluster may lose.
+func (s *simulation) chooseVictims() {
+	s.victims = nil
+	for _, i := range s.rnd.Perm(len(s.servers))[:s.replicas-1] {
+		s.victims = append(s.victims, s.servers[i])
+	}
 }
 
 // check compares what there is with what has to be there, seen from another mount, and
