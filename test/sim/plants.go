@@ -46,6 +46,21 @@ var elsewhere = map[string][2]string{
 	"what a chunkserver has lost is not missed": {"master/internal/chunkservers", "TestRangesFindAll"},
 	// The leader also knows that the session has ended, and does not even propose such commands.
 	"the end of a session does not keep its commands out": {"master/internal/state", "TestScripts"},
+	// The leader proposes no replacement without proofs, and erases only the second copy of a shard.
+	"the state replaces a good replica without proofs":         {"master/internal/state", "TestScripts"},
+	"the margin counts a shard twice that lies on two servers": {"pkg/erasure", "TestMargin"},
+	// In a simulation, all servers compute the right parity.
+	"one server's parity roots are enough":                      {"master/internal/replicas", "TestAgreeOnParity"},
+	"the last whole replica goes before the shards are decoded": {"master/internal/replicas", "TestProveOthers"},
+	// Copies and mounts check the bytes again, and then try other sources.
+	"a decoded leaf is not compared with its hash":      {"pkg/client", "TestRandomDamage"},
+	"a shard answers with bytes from outside its range": {"chunkserver", "TestReadShards"},
+	// A simulated network keeps the orders of a leader in their order.
+	"a late order replaces a newer replica": {"chunkserver/internal/store", "TestLateCopies"},
+	// The leader mostly mends a shard in its place anyway.
+	"a stale shard loses its number while its leaves are needed": {"master/internal/placement", "TestStaleKeepsItsForm"},
+	// The simulation finds it too, but not always.
+	"a zone gets more shards than there is parity": {"master/internal/placement", "TestRest"},
 }
 
 const store, state, consensus = "chunkserver/internal/store/", "master/internal/state/", "master/internal/consensus/"
