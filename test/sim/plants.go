@@ -46,7 +46,7 @@ var elsewhere = map[string][2]string{
 	"what a chunkserver has lost is not missed": {"master/internal/chunkservers", "TestRangesFindAll"},
 	// The leader also knows that the session has ended, and does not even propose such commands.
 	"the end of a session does not keep its commands out": {"master/internal/state", "TestScripts"},
-	// The leader proposes no replacement without proofs, and erases only the second copy of a shard.
+	// The leader replaces nothing without proofs, and erases only the second copy of a shard.
 	"the state replaces a good replica without proofs":         {"master/internal/state", "TestScripts"},
 	"the margin counts a shard twice that lies on two servers": {"pkg/erasure", "TestMargin"},
 	// In a simulation, all servers compute the right parity.
