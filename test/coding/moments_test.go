@@ -34,13 +34,16 @@ func TestMoments(t *testing.T) {
 	r.lcfs(0, "set", "coding-after=0s")
 	chunks := len(r.forms())
 	for range int(heal.Number(t, "LCFS_TEST_MOMENTS", 1)) {
-		for _, b := range blows {
-			if b.leader {
+		for turn, i := range r.Rand.Perm(len(blows)) {
+			if blows[i].leader {
 				r.Votes(2)
 			}
 			// A chunk gains three shards and loses two whole replicas, or the other way round.
-			r.convert("coding=on", form{shards: 3}, b, r.Rand.IntN(5*chunks))
-			r.convert("coding=off", form{whole: 2}, b, r.Rand.IntN(5*chunks))
+			if steps := r.Rand.IntN(5 * chunks); turn%2 == 0 {
+				r.convert("coding=on", form{shards: 3}, blows[i], steps)
+			} else {
+				r.convert("coding=off", form{whole: 2}, blows[i], steps)
+			}
 		}
 	}
 	r.ReadAll()
