@@ -177,7 +177,7 @@ func (m *Manager) RoomForReplicas(replicas int) error {
 		room = placement.Room(free, n) * uint64(n)
 	}
 	if needed > room {
-		return lcfs.Errorf("turn coding off", lcfs.NoSpace,
+		return lcfs.Errorf("turn shards into replicas", lcfs.NoSpace,
 			"whole replicas need %s more on the chunkservers, which have room for %s; delete files or add disks first",
 			status.Size(needed), status.Size(room))
 	}
