@@ -194,7 +194,9 @@ func (p *planner) convert() (step Step) {
 	switch {
 	case p.sharded && len(p.missing) > 0:
 		step = p.addShard()
-	case !p.sharded && p.c.Coded() && p.wholes < p.cl.Wanted:
+	case p.sharded:
+		step = p.spread()
+	case p.c.Coded() && p.wholes < p.cl.Wanted:
 		step = p.choose(Add, erasure.Whole, func(s *Server, r *state.Replica) bool {
 			return p.isFree(s, r) || p.canGrow(s, r)
 		})
@@ -206,6 +208,19 @@ func (p *planner) convert() (step Step) {
 		step.Need = Conversion
 	}
 	return step
+}
+
+// spread copies a shard out of a zone into which a repair has put too many. trim then erases the
+// shard in that zone.
+func (p *planner) spread() Step {
+	for i, from := range p.on {
+		if p.wholes == 0 && !p.zoneTakes(from) {
+			return p.choose(Add, p.held[i], func(s *Server, r *state.Replica) bool {
+				return p.isFree(s, r) && p.zoneTakes(s)
+			})
+		}
+	}
+	return Step{}
 }
 
 // addShard finds a place for a missing shard. Data shards go to free servers until a whole replica

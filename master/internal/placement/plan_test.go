@@ -162,6 +162,8 @@ func TestRest(t *testing.T) {
 		{"both free servers are in one zone", "xyzz", 2, none, "w w", "", false, "1 2 3", 1},
 		{"a lost shard", "xxxx", 2, two, "1 2 3", "b", false, "1 2 3", 3},
 		{"a rebuilt shard comes back", "xxxx", 2, two, "1 2 3 2", "", false, "1 2 3", 3},
+		{"a repair has filled a zone", "xxyz", 2, two, "1 2 3", "", false, "1 2 3", 1},
+		{"no other zone is free", "xxyy", 2, two, "1 2 3", "", false, "1 2 3", 2},
 		{"no server is free", "xxxx", 2, two, "1 2 3", "cd", false, "w w", 2},
 		{"the cluster has shrunk", "xxx", 2, two, "1 2 3", "", false, "1 2 3", 3},
 		{"it has shrunk during a conversion", "xxx", 2, two, "w w 1", "", false, "w w", 2},

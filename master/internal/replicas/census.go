@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
+	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/erasure"
@@ -101,7 +102,8 @@ func (n *census) add(c *state.Chunk, now *survey) {
 	n.unfreed += replicated - min(replicated, stored)
 	n.moreReplicas += shards - min(shards, uint64(c.Code.Parity)+1)
 	twice := shards > uint64(bits.OnesCount64(seen))
-	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 {
+	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 ||
+		now.plan(c, placement.Facts{NeedOnly: true}).Need == placement.Conversion { // a zone has too many shards
 		n.Left += length
 	}
 	if wholes == 0 {
