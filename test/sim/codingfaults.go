@@ -14,18 +14,19 @@ import (
 )
 
 // points are the fault points that a chunkserver passes while a replica changes its form.
-var points = []string{"store.copy", "store.place", "store.replace", "store.leaves", "store.erase", "chunkserver.read"}
+var points = []string{"store.copy", "store.place", "store.replace", "store.leaves", "store.erase"}
 
 // interfere adds faults to those of breakThings. It returns when it is time for one of those: in
 // half of the cases, right after a chunk's row has changed.
 func (c *coding) interfere(ctx context.Context, victim *process) {
-	if c.rnd.IntN(4) == 0 { // so there is always something to convert
+	n := c.rnd.IntN(10)
+	if n < 3 || c.rnd.IntN(4) == 0 { // so there is always something to convert
 		c.on = !c.on
 		_ = c.tell() // settle repeats it
 	}
-	switch n := c.rnd.IntN(10); {
+	switch {
 	case n < 2:
-		c.killAt(ctx, victim, points[c.rnd.IntN(len(points))])
+		c.killAtPoint(ctx, victim)
 	case n < 3:
 		c.note("the disk of %s is full for a moment", victim.name)
 		c.failAt(victim, syscall.ENOSPC)
@@ -48,13 +49,14 @@ func (c *coding) awaitChanges(ctx context.Context, n int) {
 	}
 }
 
-// killAt kills a chunkserver, or cuts its power, when it next passes a fault point.
-func (c *coding) killAt(ctx context.Context, p *process, point string) {
-	reached, release := p.faults.Block(point, p.faults.Hits(point)+1+c.rnd.IntN(2))
+// killAtPoint kills a chunkserver, or cuts its power, when it next passes one of some fault points.
+func (c *coding) killAtPoint(ctx context.Context, p *process) {
+	some := slices.DeleteFunc(slices.Clone(points), func(string) bool { return c.rnd.IntN(2) == 0 })
+	reached, release := c.trap([]*process{p}, some...)
 	select {
-	case <-reached:
+	case at := <-reached:
 		power := c.rnd.IntN(2) == 0
-		c.note("%s is killed at %s, power stays %v", p.name, point, power)
+		c.note("%s is killed at %s, power stays %v", p.name, at.point, power)
 		p.kill(power, c.loss())
 		release()
 		c.comeBack(ctx, p)
@@ -63,35 +65,49 @@ func (c *coding) killAt(ctx context.Context, p *process, point string) {
 	}
 }
 
+// trapped is a chunkserver that waits at a fault point.
+type trapped struct {
+	*process
+	point string
+}
+
+// trap stops chunkservers at their next pass of fault points, until release is called. They may
+// hold locks there, so virtual time must not pass between reached and release.
+func (c *coding) trap(servers []*process, points ...string) (reached <-chan trapped, release func()) {
+	all := make(chan trapped, len(servers)*len(points))
+	ctx, release := context.WithCancel(c.Context())
+	for _, p := range servers {
+		for _, point := range points {
+			stopped, resume := p.faults.Block(point, p.faults.Hits(point)+1)
+			c.zombies.Go(func() {
+				defer resume()
+				select {
+				case <-stopped:
+					all <- trapped{p, point}
+					<-ctx.Done()
+				case <-ctx.Done():
+				}
+			})
+		}
+	}
+	return all, release
+}
+
 // spoilShard switches coding on while a disk writes the first shard wrongly. The leader must find
 // that before the last whole replica goes, without a scrub or a read.
 func (c *coding) spoilShard() {
 	c.Helper()
-	first := make(chan *process, len(c.servers))
-	ctx, cancel := context.WithCancel(bg)
-	defer cancel()
-	for _, p := range c.servers {
-		reached, release := p.faults.Block("store.place", 1)
-		c.zombies.Go(func() {
-			defer release()
-			select {
-			case <-reached:
-				first <- p
-				<-ctx.Done()
-			case <-ctx.Done():
-			}
-		})
-	}
+	reached, release := c.trap(c.servers, "store.place")
 	c.eventually("set", c.tell)
 	select {
-	case p := <-first:
+	case p := <-reached:
 		files, err := filepath.Glob(filepath.Join(p.dir(), "tmp", "*.shard"))
 		must(c.T, err)
 		c.note("%s writes a wrong byte into a shard: %v", p.name, c.flip(files[0]))
 	case <-time.After(patience):
 		c.Fatal("no chunk has become shards")
 	}
-	cancel()
+	release()
 	var ids []lcfs.ChunkID
 	c.eventually("converted", func() (err error) { ids, err = c.atRest(); return err })
 	must(c.T, c.verify(ids))
