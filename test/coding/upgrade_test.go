@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"lcfs/internal/status"
 	"lcfs/test/cluster"
@@ -46,7 +47,9 @@ func TestUpgrade(t *testing.T) {
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
 	r.awaitHindrance("chunkserver-3", "chunkserver-4")
 	r.restart("chunkserver-3", "")
+	r.restart("mount-2", "") // so that each kind of process is once the last
 	r.awaitHindrance("chunkserver-4")
+	r.restart("mount-2", old)
 	r.restart("chunkserver-4", "")
 	r.awaitHindrance(r.Mounts[1])
 	r.restart("mount-2", "")
@@ -70,7 +73,7 @@ func (r *rig) restart(name, program string) {
 }
 
 // awaitHindrance waits until the leader has passed over all chunks and blames these processes. No
-// chunk may have a shard then, and the old mount reads all files.
+// chunk may get a shard then, and the second mount reads all files.
 func (r *rig) awaitHindrance(old ...string) {
 	r.Helper()
 	c := r.awaitStatus(fmt.Sprint("that conversion waits for ", old), func(s *status.Cluster) bool {
@@ -83,7 +86,10 @@ func (r *rig) awaitHindrance(old ...string) {
 			r.Errorf("the status blames %s, which is new: %s", name, c.Hindrance)
 		}
 	}
-	r.checkFiles(1)
+	// The leader passes over the chunks once a second. A slow machine can only hide a fault here.
+	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); {
+		r.checkFiles(1)
+	}
 	if i := slices.IndexFunc(r.replicas(), func(p replica) bool { return p.shard }); i >= 0 {
 		r.Fatalf("conversion has not waited for %s: %+v", old, r.forms())
 	}
