@@ -203,6 +203,7 @@ func (c *Copy) Finish() (err error) {
 		r.store.fail(r.disk, err)
 		return r.err(op, lcfs.IO, err)
 	}
+	r.store.Position.noteCopy(r)
 	old, _ := r.store.Get(r.ID)
 	if old != nil {
 		old.mu.Lock() // keeps other goroutines from changing or erasing its files

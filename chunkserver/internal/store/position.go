@@ -20,6 +20,7 @@ const saveEvery = 2 * time.Second
 // that an idle disk stays idle. Position is safe for concurrent use.
 type Position struct {
 	active atomic.Bool // a replica was synced since the position was last written
+	saving sync.Mutex  // held while the position is written
 	mu     sync.Mutex
 	newest []byte // guarded by mu; never changed
 	saved  []byte // guarded by mu
@@ -65,7 +66,18 @@ func (p *Position) saveOn(s *Store, d *disk) {
 	}
 }
 
+// noteCopy comes before a copy takes its place. For a shard, the position is written at once: the
+// whole replicas go next, and masters that forget this must hear of it, or they adopt no shards.
+func (p *Position) noteCopy(r *Replica) {
+	if d := r.store.disks[0]; r.IsShard() && !d.failed.Load() && !d.hangs() {
+		p.save(r.store, d)
+	}
+	p.active.Store(true)
+}
+
 func (p *Position) save(s *Store, d *disk) {
+	p.saving.Lock()
+	defer p.saving.Unlock()
 	p.mu.Lock()
 	b, old := p.newest, p.saved
 	p.mu.Unlock()

@@ -19,3 +19,15 @@ func TestPosition(t *testing.T) {
 		}
 	}
 }
+
+// TestPositionBeforeShard: a server that has a shard knows of the command that placed it.
+func TestPositionBeforeShard(t *testing.T) {
+	t.Parallel()
+	h := newStore(t)
+	h.Position.Set([]byte("placed"))
+	sample.put(h, 1, 6)
+	h.restart()
+	if b := h.Position.Get(); string(b) != "placed" {
+		t.Errorf("after a restart %q", b)
+	}
+}
