@@ -195,18 +195,25 @@ func (c *coding) goBack() {
 		c.on = !c.on
 		c.eventually("set", c.tell)
 	}
-	pause(bg, c.some(20*time.Second))
 	for _, w := range c.workers {
 		w.mount.kill(false)
 	}
+	c.chooseVictims()
+	c.breakFor(c.some(15 * time.Second))
 	c.note("%s starts with the copy, and forgets:\n%s", master.name, c.describe())
 	master.killTo(old, true, 0)
 	master.start()
-	c.chooseVictims()
+	c.breakFor(c.some(5 * time.Second))
 	c.mend(c.rnd.IntN(2) == 0)
 	c.check()
 	c.mend(false)
 	c.sound()
+}
+
+func (c *coding) breakFor(d time.Duration) {
+	ctx, cancel := context.WithTimeout(bg, d)
+	defer cancel()
+	c.breakThings(ctx)
 }
 
 // end removes the archive.
