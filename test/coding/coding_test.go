@@ -202,7 +202,7 @@ func TestSmallChunks(t *testing.T) {
 	}
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
 	r.awaitStatus("one chunk", func(s *status.Cluster) bool { return s.Chunks.Total == 1 })
-	r.Remount(0) // the chunk would close by itself after ten minutes
+	r.Remount(0) // the chunk would close by itself after two minutes
 	r.Remount(1)
 	r.awaitForm(form{shards: 3})
 	r.awaitStored(1.5, 1.55)

@@ -152,6 +152,8 @@ func (m *meter) timeConversion() {
 	phase("at the default pace", func(took time.Duration) bool { return took >= time.Minute || done >= all/2 })
 	m.lcfs(0, "set", "balance=fast")
 	phase("with balance=fast", func(time.Duration) bool { return false })
+	m.Remount(0) // a mount may have merged small chunks into one that is still open
+	m.Remount(1)
 	m.awaitForm(m.coded)
 }
 
