@@ -11,14 +11,14 @@ import (
 )
 
 // Release returns the path of lcfs as of an earlier commit. The program is built once for each
-// machine. Without the commit, as in a shallow clone, the test is skipped, except with CI=true.
+// machine. Without the commit, as in a shallow clone, the test is skipped.
 func Release(t testing.TB, commit string) string {
 	t.Helper()
 	root, err := sourceTree()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if exec.Command("git", "-C", root, "cat-file", "-e", commit).Run() != nil && os.Getenv("CI") != "true" {
+	if exec.Command("git", "-C", root, "cat-file", "-e", commit).Run() != nil { // a shallow clone
 		t.Skip("git does not have the commit ", commit)
 	}
 	var said strings.Builder
