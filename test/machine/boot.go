@@ -31,7 +31,8 @@ printf %s "$3" >etc/hosts
 mount -t proc proc proc
 mount -t sysfs -o ro sysfs sys
 mount -t tmpfs -o mode=755 tmpfs dev
-for device in null zero full random urandom tty fuse; do touch dev/$device; mount --bind /dev/$device dev/$device; done
+for device in null zero full random urandom tty; do touch dev/$device; mount --bind /dev/$device dev/$device; done
+mknod -m 666 dev/fuse c 10 229 # as on Debian; here it may be for root alone
 ln -s /proc/self/fd dev/fd
 ln -s pts/ptmx dev/ptmx
 pivot_root . mnt
