@@ -90,11 +90,15 @@ func (r *Replica) resetChecked() {
 	_ = os.Chtimes(r.leavesFile(), never, never)
 }
 
-// Proven reports whether the replica was found intact within the time life, and its file still has
-// the right size.
+// Proven reports whether the replica was found intact within the time life, its file still has the
+// right size, and its stored leaves are intact: they stand for the replica in a proof.
 func (r *Replica) Proven(life time.Duration) bool {
 	st, err := os.Stat(r.dataFile())
-	return err == nil && st.Size() == int64(r.Size()) && time.Since(r.Checked()) < life && !r.isDamaged()
+	if err != nil || st.Size() != int64(r.Size()) || time.Since(r.Checked()) >= life || r.isDamaged() {
+		return false
+	}
+	_, _, err = r.readLeaves()
+	return err == nil
 }
 
 // Check reads a finalized replica from its disk and compares it with its root. If they differ, the

@@ -53,6 +53,14 @@ func TestCheck(t *testing.T) {
 	if !good.Proven(time.Hour) {
 		t.Error("not proven by being read")
 	}
+	damageFile(t, good.leavesFile(), leavesHeadSize+5)
+	if good.Proven(time.Hour) {
+		t.Error("proven by stored leaves that are damaged")
+	}
+	_, _, _, err := good.ReadBack()
+	if check(t, err); !good.Proven(time.Hour) {
+		t.Error("reading it back has not mended its leaves")
+	}
 	h.restart()
 	again, err := h.Get(1)
 	check(t, err)
