@@ -32,6 +32,7 @@ type Cluster struct {
 	Balance      Balance       `json:"balance"`
 	Coding       Coding        `json:"coding"`
 	Snapshots    Snapshots     `json:"snapshots"`
+	Projects     []Project     `json:"projects"`
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
 	Reasons      []Reason      `json:"reasons"` // the worst first
@@ -53,7 +54,7 @@ type Leaderless struct {
 // New returns a Cluster with empty lists, since programs loop over them and JSON's null is no list.
 func New() *Cluster {
 	return &Cluster{Masters: []Master{}, Chunkservers: []Chunkserver{}, Mounts: []Mount{}, Reasons: []Reason{},
-		Chunks: Chunks{ByReplicas: []uint64{}}, Repair: Repair{Waits: []Wait{}},
+		Chunks: Chunks{ByReplicas: []uint64{}}, Repair: Repair{Waits: []Wait{}}, Projects: []Project{},
 		Coding: Coding{Uncoded: []Uncoded{}}, Balance: Balance{From: []lcfs.ServerID{}, To: []lcfs.ServerID{}}}
 }
 

@@ -46,6 +46,7 @@ func invalid(format string, args ...any) *Refusal {
 type Change struct {
 	*Inode        // the new record
 	Old     Inode // the old record; V = 0 if the inode is new
+	Grown   int64 // bytes of the extents that the inode gains, less those that it loses
 	names   int   // the inode's number of names, updated by each step
 	subdirs int
 	moved   bool // a directory that got a name
@@ -201,6 +202,7 @@ func (a *applier) contents() *Refusal {
 		}
 		e := parsed(key, old, ParseExtent)
 		a.space.Use(&e, -1)
+		a.at[k.Ino].Grown -= int64(e.Len)
 		a.Delete(key)
 	}
 	for i := range a.c.Extents {
@@ -259,6 +261,7 @@ func (a *applier) extent(e *FileExtent) *Refusal {
 		return invalid("an extent ends at %d in chunk %s, of which %d bytes are committed", need, e.Chunk, length)
 	}
 	a.Put(ExtentKey{e.Ino, e.Off}.Key(), &e.Extent)
+	n.Grown += int64(e.Len)
 	return nil
 }
 

@@ -26,7 +26,7 @@ type Inode struct {
 	Size                       int64 // bytes; of a symbolic link: of its target; of a directory: 0
 	Atime, Mtime, Ctime, Btime int64
 	Flags                      uint32
-	Quota                      lcfs.Ino // quota root, 0 = none; set by the masters
+	Quota                      lcfs.Ino // see Project; set by the masters
 	Parent                     lcfs.Ino // of a directory; of a file its first parent, as a hint
 	ParentFID                  lcfs.FID
 	Nlink                      uint32 // set by the masters
@@ -42,6 +42,9 @@ func (n *Inode) IsDir() bool { return n.Mode&TypeMask == TypeDir }
 
 // IsFile reports whether the inode is a regular file.
 func (n *Inode) IsFile() bool { return n.Mode&TypeMask == TypeFile }
+
+// Project returns the project in which the inode was created. It never changes.
+func (n *Inode) Project() lcfs.ProjectID { return lcfs.ProjectID(n.Quota) }
 
 // Home returns the directory whose lease covers the inode: a directory itself, and for any other
 // inode the directory in which it was created. Renames and links never change the home.

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70, 0}
 }
 
 type EnrolRequest struct {
@@ -595,6 +595,9 @@ type Up struct {
 	//	*Up_ListSnapshots
 	//	*Up_Flushed
 	//	*Up_Changes
+	//	*Up_ListProjects
+	//	*Up_FindRuling
+	//	*Up_MakeRoom
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -804,6 +807,33 @@ func (x *Up) GetChanges() *Changes {
 	return nil
 }
 
+func (x *Up) GetListProjects() *ListProjects {
+	if x != nil {
+		if x, ok := x.Body.(*Up_ListProjects); ok {
+			return x.ListProjects
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetFindRuling() *FindRuling {
+	if x != nil {
+		if x, ok := x.Body.(*Up_FindRuling); ok {
+			return x.FindRuling
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetMakeRoom() *MakeRoom {
+	if x != nil {
+		if x, ok := x.Body.(*Up_MakeRoom); ok {
+			return x.MakeRoom
+		}
+	}
+	return nil
+}
+
 type isUp_Body interface {
 	isUp_Body()
 }
@@ -876,6 +906,18 @@ type Up_Changes struct {
 	Changes *Changes `protobuf:"bytes,27,opt,name=changes,proto3,oneof"`
 }
 
+type Up_ListProjects struct {
+	ListProjects *ListProjects `protobuf:"bytes,30,opt,name=list_projects,json=listProjects,proto3,oneof"`
+}
+
+type Up_FindRuling struct {
+	FindRuling *FindRuling `protobuf:"bytes,31,opt,name=find_ruling,json=findRuling,proto3,oneof"`
+}
+
+type Up_MakeRoom struct {
+	MakeRoom *MakeRoom `protobuf:"bytes,32,opt,name=make_room,json=makeRoom,proto3,oneof"`
+}
+
 func (*Up_Hello) isUp_Body() {}
 
 func (*Up_KeepAlive) isUp_Body() {}
@@ -910,6 +952,12 @@ func (*Up_Flushed) isUp_Body() {}
 
 func (*Up_Changes) isUp_Body() {}
 
+func (*Up_ListProjects) isUp_Body() {}
+
+func (*Up_FindRuling) isUp_Body() {}
+
+func (*Up_MakeRoom) isUp_Body() {}
+
 type Down struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the Up that this answers; 0 = unasked
@@ -934,6 +982,10 @@ type Down struct {
 	//	*Down_Snapshots
 	//	*Down_Flush
 	//	*Down_Changes
+	//	*Down_Projects
+	//	*Down_Ruling
+	//	*Down_RoomMade
+	//	*Down_RecallRoom
 	//	*Down_Lock
 	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
@@ -1148,6 +1200,42 @@ func (x *Down) GetChanges() *ChangesReply {
 	return nil
 }
 
+func (x *Down) GetProjects() *Projects {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Projects); ok {
+			return x.Projects
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetRuling() *Ruling {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Ruling); ok {
+			return x.Ruling
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetRoomMade() *RoomMade {
+	if x != nil {
+		if x, ok := x.Body.(*Down_RoomMade); ok {
+			return x.RoomMade
+		}
+	}
+	return nil
+}
+
+func (x *Down) GetRecallRoom() *RecallRoom {
+	if x != nil {
+		if x, ok := x.Body.(*Down_RecallRoom); ok {
+			return x.RecallRoom
+		}
+	}
+	return nil
+}
+
 func (x *Down) GetLock() *Lock {
 	if x != nil {
 		if x, ok := x.Body.(*Down_Lock); ok {
@@ -1230,6 +1318,22 @@ type Down_Changes struct {
 	Changes *ChangesReply `protobuf:"bytes,27,opt,name=changes,proto3,oneof"`
 }
 
+type Down_Projects struct {
+	Projects *Projects `protobuf:"bytes,30,opt,name=projects,proto3,oneof"`
+}
+
+type Down_Ruling struct {
+	Ruling *Ruling `protobuf:"bytes,31,opt,name=ruling,proto3,oneof"`
+}
+
+type Down_RoomMade struct {
+	RoomMade *RoomMade `protobuf:"bytes,32,opt,name=room_made,json=roomMade,proto3,oneof"`
+}
+
+type Down_RecallRoom struct {
+	RecallRoom *RecallRoom `protobuf:"bytes,33,opt,name=recall_room,json=recallRoom,proto3,oneof"` // unasked
+}
+
 type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: a conflicting lock, if there is one
 }
@@ -1268,6 +1372,14 @@ func (*Down_Flush) isDown_Body() {}
 
 func (*Down_Changes) isDown_Body() {}
 
+func (*Down_Projects) isDown_Body() {}
+
+func (*Down_Ruling) isDown_Body() {}
+
+func (*Down_RoomMade) isDown_Body() {}
+
+func (*Down_RecallRoom) isDown_Body() {}
+
 func (*Down_Lock) isDown_Body() {}
 
 func (*Down_RecallLocks) isDown_Body() {}
@@ -1295,6 +1407,7 @@ type Hello struct {
 	Position      *LogPosition           `protobuf:"bytes,18,opt,name=position,proto3" json:"position,omitempty"`                     // the newest that any master has sent
 	BindsKeys     bool                   `protobuf:"varint,19,opt,name=binds_keys,json=bindsKeys,proto3" json:"binds_keys,omitempty"` // the mount's extents name the key epoch of their bytes, and it accepts no other
 	Shards        bool                   `protobuf:"varint,21,opt,name=shards,proto3" json:"shards,omitempty"`                        // the mount decodes shards
+	Projects      bool                   `protobuf:"varint,22,opt,name=projects,proto3" json:"projects,omitempty"`                    // the mount reserves room in projects, and knows their borders
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1472,6 +1585,13 @@ func (x *Hello) GetBindsKeys() bool {
 func (x *Hello) GetShards() bool {
 	if x != nil {
 		return x.Shards
+	}
+	return false
+}
+
+func (x *Hello) GetProjects() bool {
+	if x != nil {
+		return x.Projects
 	}
 	return false
 }
@@ -2648,6 +2768,10 @@ type Command struct {
 	//	*Command_NewRange
 	//	*Command_PutKeyring
 	//	*Command_EndSession
+	//	*Command_CreateProject
+	//	*Command_SetProject
+	//	*Command_DeleteProject
+	//	*Command_ReserveRoom
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2772,6 +2896,42 @@ func (x *Command) GetEndSession() *EndSession {
 	return nil
 }
 
+func (x *Command) GetCreateProject() *CreateProject {
+	if x != nil {
+		if x, ok := x.Body.(*Command_CreateProject); ok {
+			return x.CreateProject
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetProject() *SetProject {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetProject); ok {
+			return x.SetProject
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetDeleteProject() *DeleteProject {
+	if x != nil {
+		if x, ok := x.Body.(*Command_DeleteProject); ok {
+			return x.DeleteProject
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetReserveRoom() *ReserveRoom {
+	if x != nil {
+		if x, ok := x.Body.(*Command_ReserveRoom); ok {
+			return x.ReserveRoom
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -2800,6 +2960,22 @@ type Command_EndSession struct {
 	EndSession *EndSession `protobuf:"bytes,9,opt,name=end_session,json=endSession,proto3,oneof"`
 }
 
+type Command_CreateProject struct {
+	CreateProject *CreateProject `protobuf:"bytes,11,opt,name=create_project,json=createProject,proto3,oneof"`
+}
+
+type Command_SetProject struct {
+	SetProject *SetProject `protobuf:"bytes,12,opt,name=set_project,json=setProject,proto3,oneof"`
+}
+
+type Command_DeleteProject struct {
+	DeleteProject *DeleteProject `protobuf:"bytes,13,opt,name=delete_project,json=deleteProject,proto3,oneof"`
+}
+
+type Command_ReserveRoom struct {
+	ReserveRoom *ReserveRoom `protobuf:"bytes,14,opt,name=reserve_room,json=reserveRoom,proto3,oneof"`
+}
+
 func (*Command_Commit) isCommand_Body() {}
 
 func (*Command_OpenChunk) isCommand_Body() {}
@@ -2811,6 +2987,14 @@ func (*Command_NewRange) isCommand_Body() {}
 func (*Command_PutKeyring) isCommand_Body() {}
 
 func (*Command_EndSession) isCommand_Body() {}
+
+func (*Command_CreateProject) isCommand_Body() {}
+
+func (*Command_SetProject) isCommand_Body() {}
+
+func (*Command_DeleteProject) isCommand_Body() {}
+
+func (*Command_ReserveRoom) isCommand_Body() {}
 
 type OpenChunk struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3134,22 +3318,696 @@ func (*EndSession) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{30}
 }
 
+// CreateProject asks for the number of a new project (Result.first). The first directory that the
+// session creates with this number becomes the project's top. Until then the project ends with the
+// session.
+type CreateProject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateProject) Reset() {
+	*x = CreateProject{}
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateProject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateProject) ProtoMessage() {}
+
+func (x *CreateProject) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateProject.ProtoReflect.Descriptor instead.
+func (*CreateProject) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+}
+
+// SetProject changes the fields that are present. 0 means no limit, or as in the outer project.
+type SetProject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	Bytes         *int64                 `protobuf:"varint,2,opt,name=bytes,proto3,oneof" json:"bytes,omitempty"`
+	Files         *int64                 `protobuf:"varint,3,opt,name=files,proto3,oneof" json:"files,omitempty"`
+	Replicas      *uint32                `protobuf:"varint,4,opt,name=replicas,proto3,oneof" json:"replicas,omitempty"`
+	NoSnapshots   *bool                  `protobuf:"varint,5,opt,name=no_snapshots,json=noSnapshots,proto3,oneof" json:"no_snapshots,omitempty"`
+	Label         *string                `protobuf:"bytes,6,opt,name=label,proto3,oneof" json:"label,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetProject) Reset() {
+	*x = SetProject{}
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetProject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetProject) ProtoMessage() {}
+
+func (x *SetProject) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetProject.ProtoReflect.Descriptor instead.
+func (*SetProject) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *SetProject) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
+func (x *SetProject) GetBytes() int64 {
+	if x != nil && x.Bytes != nil {
+		return *x.Bytes
+	}
+	return 0
+}
+
+func (x *SetProject) GetFiles() int64 {
+	if x != nil && x.Files != nil {
+		return *x.Files
+	}
+	return 0
+}
+
+func (x *SetProject) GetReplicas() uint32 {
+	if x != nil && x.Replicas != nil {
+		return *x.Replicas
+	}
+	return 0
+}
+
+func (x *SetProject) GetNoSnapshots() bool {
+	if x != nil && x.NoSnapshots != nil {
+		return *x.NoSnapshots
+	}
+	return false
+}
+
+func (x *SetProject) GetLabel() string {
+	if x != nil && x.Label != nil {
+		return *x.Label
+	}
+	return ""
+}
+
+type DeleteProject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteProject) Reset() {
+	*x = DeleteProject{}
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteProject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteProject) ProtoMessage() {}
+
+func (x *DeleteProject) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteProject.ProtoReflect.Descriptor instead.
+func (*DeleteProject) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *DeleteProject) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
+type Amount struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bytes         int64                  `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Files         int64                  `protobuf:"varint,2,opt,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Amount) Reset() {
+	*x = Amount{}
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Amount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Amount) ProtoMessage() {}
+
+func (x *Amount) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Amount.ProtoReflect.Descriptor instead.
+func (*Amount) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *Amount) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Amount) GetFiles() int64 {
+	if x != nil {
+		return x.Files
+	}
+	return 0
+}
+
+// ReserveRoom replaces the session's reservation in a project. The amounts are totals, with
+// keep <= need <= want: room that the mount has promised; room for the operation that waits, too;
+// and room for later operations, too. It never waits.
+type ReserveRoom struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	Keep          *Amount                `protobuf:"bytes,2,opt,name=keep,proto3" json:"keep,omitempty"`
+	Need          *Amount                `protobuf:"bytes,3,opt,name=need,proto3" json:"need,omitempty"`
+	Want          *Amount                `protobuf:"bytes,4,opt,name=want,proto3" json:"want,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveRoom) Reset() {
+	*x = ReserveRoom{}
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveRoom) ProtoMessage() {}
+
+func (x *ReserveRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveRoom.ProtoReflect.Descriptor instead.
+func (*ReserveRoom) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *ReserveRoom) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
+func (x *ReserveRoom) GetKeep() *Amount {
+	if x != nil {
+		return x.Keep
+	}
+	return nil
+}
+
+func (x *ReserveRoom) GetNeed() *Amount {
+	if x != nil {
+		return x.Need
+	}
+	return nil
+}
+
+func (x *ReserveRoom) GetWant() *Amount {
+	if x != nil {
+		return x.Want
+	}
+	return nil
+}
+
+type Reservation struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Held          *Amount                `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
+	Others        bool                   `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`       // held is less than need, and other reservations are in the way
+	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"` // the number stands for the volume, for ever: it needs no reservation
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Reservation) Reset() {
+	*x = Reservation{}
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Reservation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Reservation) ProtoMessage() {}
+
+func (x *Reservation) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
+func (*Reservation) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *Reservation) GetHeld() *Amount {
+	if x != nil {
+		return x.Held
+	}
+	return nil
+}
+
+func (x *Reservation) GetOthers() bool {
+	if x != nil {
+		return x.Others
+	}
+	return false
+}
+
+func (x *Reservation) GetUnlimited() bool {
+	if x != nil {
+		return x.Unlimited
+	}
+	return false
+}
+
+// MakeRoom asks the leader to recall the reservations that compete with a project, and to free
+// removed files. again: the leader could not do all of that yet.
+type MakeRoom struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MakeRoom) Reset() {
+	*x = MakeRoom{}
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MakeRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MakeRoom) ProtoMessage() {}
+
+func (x *MakeRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MakeRoom.ProtoReflect.Descriptor instead.
+func (*MakeRoom) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *MakeRoom) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
+type RoomMade struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Again         bool                   `protobuf:"varint,1,opt,name=again,proto3" json:"again,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RoomMade) Reset() {
+	*x = RoomMade{}
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RoomMade) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RoomMade) ProtoMessage() {}
+
+func (x *RoomMade) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RoomMade.ProtoReflect.Descriptor instead.
+func (*RoomMade) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *RoomMade) GetAgain() bool {
+	if x != nil {
+		return x.Again
+	}
+	return false
+}
+
+// RecallRoom asks a mount to flush its changes in a project, and to return the rest of its room.
+type RecallRoom struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecallRoom) Reset() {
+	*x = RecallRoom{}
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecallRoom) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecallRoom) ProtoMessage() {}
+
+func (x *RecallRoom) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecallRoom.ProtoReflect.Descriptor instead.
+func (*RecallRoom) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *RecallRoom) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
+}
+
+// FindRuling asks, for at most 16 numbers, whose rules hold: the project's, an outer one's if it is
+// deleted, or the volume's (0). Two directories with different answers have a border between them.
+type FindRuling struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Projects      []uint64               `protobuf:"varint,1,rep,packed,name=projects,proto3" json:"projects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindRuling) Reset() {
+	*x = FindRuling{}
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindRuling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindRuling) ProtoMessage() {}
+
+func (x *FindRuling) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindRuling.ProtoReflect.Descriptor instead.
+func (*FindRuling) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *FindRuling) GetProjects() []uint64 {
+	if x != nil {
+		return x.Projects
+	}
+	return nil
+}
+
+type Ruling struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Projects      []uint64               `protobuf:"varint,1,rep,packed,name=projects,proto3" json:"projects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ruling) Reset() {
+	*x = Ruling{}
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ruling) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ruling) ProtoMessage() {}
+
+func (x *Ruling) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ruling.ProtoReflect.Descriptor instead.
+func (*Ruling) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Ruling) GetProjects() []uint64 {
+	if x != nil {
+		return x.Projects
+	}
+	return nil
+}
+
+type ListProjects struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListProjects) Reset() {
+	*x = ListProjects{}
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListProjects) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListProjects) ProtoMessage() {}
+
+func (x *ListProjects) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListProjects.ProtoReflect.Descriptor instead.
+func (*ListProjects) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ListProjects) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+// json: a list of status.Project, ascending; next: go on with after = next, 0 at the end
+type Projects struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	Next          uint64                 `protobuf:"varint,2,opt,name=next,proto3" json:"next,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Projects) Reset() {
+	*x = Projects{}
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Projects) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Projects) ProtoMessage() {}
+
+func (x *Projects) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Projects.ProtoReflect.Descriptor instead.
+func (*Projects) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Projects) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *Projects) GetNext() uint64 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
 // Result answers a Command. With Down.kind Conflict, `rows` has the current records of the Commit's
 // inodes (missing: deleted), and the Commit's chunks took effect. If `leased` is set, nothing took
 // effect: other mounts had leases on the changed inodes.
 type Result struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rows          *Rows                  `protobuf:"bytes,1,opt,name=rows,proto3" json:"rows,omitempty"`
-	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // NewRange: first number of the range
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"` // NewRange: first number of the range; CreateProject: the project
 	V             uint64                 `protobuf:"varint,3,opt,name=v,proto3" json:"v,omitempty"`         // raft index
 	Leased        bool                   `protobuf:"varint,4,opt,name=leased,proto3" json:"leased,omitempty"`
+	Reservation   *Reservation           `protobuf:"bytes,5,opt,name=reservation,proto3" json:"reservation,omitempty"` // answers ReserveRoom
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3161,7 +4019,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[31]
+	mi := &file_pkg_wire_control_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3174,7 +4032,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{31}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Result) GetRows() *Rows {
@@ -3205,6 +4063,13 @@ func (x *Result) GetLeased() bool {
 	return false
 }
 
+func (x *Result) GetReservation() *Reservation {
+	if x != nil {
+		return x.Reservation
+	}
+	return nil
+}
+
 type Release struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Inodes        []uint64               `protobuf:"varint,1,rep,packed,name=inodes,proto3" json:"inodes,omitempty"`
@@ -3214,7 +4079,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3226,7 +4091,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[32]
+	mi := &file_pkg_wire_control_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3239,7 +4104,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{32}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Release) GetInodes() []uint64 {
@@ -3251,13 +4116,14 @@ func (x *Release) GetInodes() []uint64 {
 
 type StatFS struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatFS) Reset() {
 	*x = StatFS{}
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +4135,7 @@ func (x *StatFS) String() string {
 func (*StatFS) ProtoMessage() {}
 
 func (x *StatFS) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[33]
+	mi := &file_pkg_wire_control_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,15 +4148,23 @@ func (x *StatFS) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFS.ProtoReflect.Descriptor instead.
 func (*StatFS) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{33}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *StatFS) GetProject() uint64 {
+	if x != nil {
+		return x.Project
+	}
+	return 0
 }
 
 type StatFSReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`
 	Free          uint64                 `protobuf:"varint,2,opt,name=free,proto3" json:"free,omitempty"`
-	Inodes        uint64                 `protobuf:"varint,3,opt,name=inodes,proto3" json:"inodes,omitempty"`       // bytes of plaintext that fit, replicas considered
-	Available     uint64                 `protobuf:"varint,4,opt,name=available,proto3" json:"available,omitempty"` // free, less the reserve for compaction
+	Inodes        uint64                 `protobuf:"varint,3,opt,name=inodes,proto3" json:"inodes,omitempty"`                                 // bytes of plaintext that fit, replicas considered
+	Available     uint64                 `protobuf:"varint,4,opt,name=available,proto3" json:"available,omitempty"`                           // free, less the reserve for compaction
+	FreeInodes    *uint64                `protobuf:"varint,6,opt,name=free_inodes,json=freeInodes,proto3,oneof" json:"free_inodes,omitempty"` // missing: no limit
 	Yields        uint64                 `protobuf:"varint,5,opt,name=yields,proto3" json:"yields,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3298,7 +4172,7 @@ type StatFSReply struct {
 
 func (x *StatFSReply) Reset() {
 	*x = StatFSReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +4184,7 @@ func (x *StatFSReply) String() string {
 func (*StatFSReply) ProtoMessage() {}
 
 func (x *StatFSReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[34]
+	mi := &file_pkg_wire_control_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +4197,7 @@ func (x *StatFSReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatFSReply.ProtoReflect.Descriptor instead.
 func (*StatFSReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{34}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StatFSReply) GetCapacity() uint64 {
@@ -3354,6 +4228,13 @@ func (x *StatFSReply) GetAvailable() uint64 {
 	return 0
 }
 
+func (x *StatFSReply) GetFreeInodes() uint64 {
+	if x != nil && x.FreeInodes != nil {
+		return *x.FreeInodes
+	}
+	return 0
+}
+
 func (x *StatFSReply) GetYields() uint64 {
 	if x != nil {
 		return x.Yields
@@ -3374,7 +4255,7 @@ type Older struct {
 
 func (x *Older) Reset() {
 	*x = Older{}
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +4267,7 @@ func (x *Older) String() string {
 func (*Older) ProtoMessage() {}
 
 func (x *Older) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[35]
+	mi := &file_pkg_wire_control_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +4280,7 @@ func (x *Older) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Older.ProtoReflect.Descriptor instead.
 func (*Older) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{35}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Older) GetEpoch() uint32 {
@@ -3436,7 +4317,7 @@ type OlderReply struct {
 
 func (x *OlderReply) Reset() {
 	*x = OlderReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3448,7 +4329,7 @@ func (x *OlderReply) String() string {
 func (*OlderReply) ProtoMessage() {}
 
 func (x *OlderReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[36]
+	mi := &file_pkg_wire_control_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3461,7 +4342,7 @@ func (x *OlderReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OlderReply.ProtoReflect.Descriptor instead.
 func (*OlderReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{36}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *OlderReply) GetInodes() []uint64 {
@@ -3494,7 +4375,7 @@ type Members struct {
 
 func (x *Members) Reset() {
 	*x = Members{}
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +4387,7 @@ func (x *Members) String() string {
 func (*Members) ProtoMessage() {}
 
 func (x *Members) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[37]
+	mi := &file_pkg_wire_control_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +4400,7 @@ func (x *Members) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Members.ProtoReflect.Descriptor instead.
 func (*Members) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{37}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
 }
 
 type MembersReply struct {
@@ -3532,7 +4413,7 @@ type MembersReply struct {
 
 func (x *MembersReply) Reset() {
 	*x = MembersReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +4425,7 @@ func (x *MembersReply) String() string {
 func (*MembersReply) ProtoMessage() {}
 
 func (x *MembersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[38]
+	mi := &file_pkg_wire_control_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +4438,7 @@ func (x *MembersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersReply.ProtoReflect.Descriptor instead.
 func (*MembersReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{38}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MembersReply) GetPlaces() []*Place {
@@ -3588,7 +4469,7 @@ type Place struct {
 
 func (x *Place) Reset() {
 	*x = Place{}
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +4481,7 @@ func (x *Place) String() string {
 func (*Place) ProtoMessage() {}
 
 func (x *Place) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[39]
+	mi := &file_pkg_wire_control_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +4494,7 @@ func (x *Place) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Place.ProtoReflect.Descriptor instead.
 func (*Place) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{39}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Place) GetMember() []byte {
@@ -3661,7 +4542,7 @@ type Flush struct {
 
 func (x *Flush) Reset() {
 	*x = Flush{}
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +4554,7 @@ func (x *Flush) String() string {
 func (*Flush) ProtoMessage() {}
 
 func (x *Flush) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[40]
+	mi := &file_pkg_wire_control_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +4567,7 @@ func (x *Flush) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flush.ProtoReflect.Descriptor instead.
 func (*Flush) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{40}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Flush) GetNumber() uint64 {
@@ -3706,7 +4587,7 @@ type Flushed struct {
 
 func (x *Flushed) Reset() {
 	*x = Flushed{}
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +4599,7 @@ func (x *Flushed) String() string {
 func (*Flushed) ProtoMessage() {}
 
 func (x *Flushed) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[41]
+	mi := &file_pkg_wire_control_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +4612,7 @@ func (x *Flushed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Flushed.ProtoReflect.Descriptor instead.
 func (*Flushed) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{41}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Flushed) GetNumber() uint64 {
@@ -3756,7 +4637,7 @@ type ListSnapshots struct {
 
 func (x *ListSnapshots) Reset() {
 	*x = ListSnapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +4649,7 @@ func (x *ListSnapshots) String() string {
 func (*ListSnapshots) ProtoMessage() {}
 
 func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[42]
+	mi := &file_pkg_wire_control_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +4662,7 @@ func (x *ListSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshots.ProtoReflect.Descriptor instead.
 func (*ListSnapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{42}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
 }
 
 // Changes asks which inodes have changed between two snapshots, or until now if to = 0. A change
@@ -3798,7 +4679,7 @@ type Changes struct {
 
 func (x *Changes) Reset() {
 	*x = Changes{}
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3810,7 +4691,7 @@ func (x *Changes) String() string {
 func (*Changes) ProtoMessage() {}
 
 func (x *Changes) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[43]
+	mi := &file_pkg_wire_control_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3823,7 +4704,7 @@ func (x *Changes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Changes.ProtoReflect.Descriptor instead.
 func (*Changes) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{43}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Changes) GetFrom() uint64 {
@@ -3857,7 +4738,7 @@ type ChangesReply struct {
 
 func (x *ChangesReply) Reset() {
 	*x = ChangesReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3869,7 +4750,7 @@ func (x *ChangesReply) String() string {
 func (*ChangesReply) ProtoMessage() {}
 
 func (x *ChangesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[44]
+	mi := &file_pkg_wire_control_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3882,7 +4763,7 @@ func (x *ChangesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangesReply.ProtoReflect.Descriptor instead.
 func (*ChangesReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{44}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ChangesReply) GetInodes() []uint64 {
@@ -3909,7 +4790,7 @@ type Snapshots struct {
 
 func (x *Snapshots) Reset() {
 	*x = Snapshots{}
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3921,7 +4802,7 @@ func (x *Snapshots) String() string {
 func (*Snapshots) ProtoMessage() {}
 
 func (x *Snapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[45]
+	mi := &file_pkg_wire_control_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3934,7 +4815,7 @@ func (x *Snapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshots.ProtoReflect.Descriptor instead.
 func (*Snapshots) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{45}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Snapshots) GetSnapshots() []*Snapshot {
@@ -3964,7 +4845,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4857,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[46]
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4870,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{46}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -4038,7 +4919,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4931,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[47]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4944,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{47}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -4096,7 +4977,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4989,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[48]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +5002,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{48}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Redo) GetData() []byte {
@@ -4148,7 +5029,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4160,7 +5041,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[49]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4173,7 +5054,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{49}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -4216,7 +5097,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4228,7 +5109,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[50]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4241,7 +5122,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{50}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -4270,7 +5151,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4282,7 +5163,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[51]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4295,7 +5176,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{51}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -4340,7 +5221,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4352,7 +5233,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[52]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4365,7 +5246,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{52}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Server) GetId() string {
@@ -4423,7 +5304,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +5316,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[53]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +5329,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{53}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -4482,7 +5363,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +5375,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[54]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +5388,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{54}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -4536,7 +5417,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4548,7 +5429,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[55]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4561,7 +5442,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{55}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -4602,7 +5483,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +5495,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[56]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +5508,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{56}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -4691,7 +5572,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +5584,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[57]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +5597,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{57}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -4749,7 +5630,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4761,7 +5642,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[58]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4774,7 +5655,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{58}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -4797,7 +5678,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +5690,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +5703,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -4867,7 +5748,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4879,7 +5760,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4892,7 +5773,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Report) GetId() uint64 {
@@ -5055,7 +5936,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5067,7 +5948,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5080,7 +5961,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -5198,7 +6079,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +6091,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +6104,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -5254,7 +6135,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5266,7 +6147,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5279,7 +6160,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -5326,7 +6207,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5338,7 +6219,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5351,7 +6232,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -5427,7 +6308,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5439,7 +6320,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5452,7 +6333,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -5529,7 +6410,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5541,7 +6422,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5554,7 +6435,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -5591,7 +6472,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5603,7 +6484,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5616,7 +6497,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -5664,7 +6545,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5676,7 +6557,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5689,7 +6570,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -5718,7 +6599,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5730,7 +6611,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5743,7 +6624,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -5793,7 +6674,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5805,7 +6686,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5818,7 +6699,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Order) GetId() uint64 {
@@ -6022,7 +6903,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6034,7 +6915,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6047,7 +6928,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -6095,7 +6976,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6107,7 +6988,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6120,7 +7001,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -6143,7 +7024,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +7036,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +7049,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -6202,7 +7083,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6214,7 +7095,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6227,7 +7108,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -6259,7 +7140,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6271,7 +7152,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6284,7 +7165,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -6347,7 +7228,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6359,7 +7240,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6372,7 +7253,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -6408,7 +7289,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6420,7 +7301,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6433,7 +7314,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -6460,7 +7341,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6472,7 +7353,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6485,7 +7366,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -6507,7 +7388,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6519,7 +7400,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6532,7 +7413,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -6606,7 +7487,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6618,7 +7499,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6631,7 +7512,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 type ListSnapshotsReply struct {
@@ -6644,7 +7525,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6656,7 +7537,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6669,7 +7550,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -6695,7 +7576,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6707,7 +7588,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6720,7 +7601,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -6741,7 +7622,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6753,7 +7634,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6766,7 +7647,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -6792,7 +7673,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6804,7 +7685,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6817,7 +7698,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -6835,7 +7716,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6847,7 +7728,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6860,7 +7741,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -6872,7 +7753,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6884,7 +7765,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6897,7 +7778,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -6915,7 +7796,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6927,7 +7808,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6940,7 +7821,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 type UnderstandsRequest struct {
@@ -6952,7 +7833,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6964,7 +7845,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6977,7 +7858,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -7005,7 +7886,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7017,7 +7898,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7030,7 +7911,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -7119,7 +8000,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7131,7 +8012,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7144,7 +8025,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -7201,7 +8082,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7213,7 +8094,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7226,7 +8107,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -7259,7 +8140,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7271,7 +8152,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7284,7 +8165,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -7303,7 +8184,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7315,7 +8196,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7328,7 +8209,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -7350,7 +8231,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7362,7 +8243,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7375,7 +8256,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -7409,7 +8290,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7421,7 +8302,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7434,7 +8315,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -7459,7 +8340,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7471,7 +8352,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7484,7 +8365,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 type RevokeTokensReply struct {
@@ -7496,7 +8377,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7508,7 +8389,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7521,7 +8402,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -7540,7 +8421,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7552,7 +8433,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7565,7 +8446,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -7584,7 +8465,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7596,7 +8477,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7609,7 +8490,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -7627,7 +8508,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7639,7 +8520,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7652,7 +8533,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 type BackupPart struct {
@@ -7664,7 +8545,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7676,7 +8557,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7689,7 +8570,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7708,7 +8589,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7720,7 +8601,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7733,7 +8614,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -7753,7 +8634,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7765,7 +8646,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7778,7 +8659,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -7805,7 +8686,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7817,7 +8698,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7830,7 +8711,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -7860,7 +8741,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7872,7 +8753,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7885,7 +8766,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -7928,7 +8809,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7940,7 +8821,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7953,7 +8834,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -7981,7 +8862,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7993,7 +8874,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8006,7 +8887,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -8031,7 +8912,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8043,7 +8924,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8056,7 +8937,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -8074,7 +8955,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8086,7 +8967,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8099,7 +8980,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -8158,7 +9039,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8170,7 +9051,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8183,7 +9064,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -8225,7 +9106,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8237,7 +9118,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8250,7 +9131,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -8287,7 +9168,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8299,7 +9180,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8312,7 +9193,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -8346,7 +9227,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +9239,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +9252,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -8402,7 +9283,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8414,7 +9295,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8427,7 +9308,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -8480,7 +9361,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8492,7 +9373,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8505,7 +9386,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -8523,7 +9404,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8535,7 +9416,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8548,7 +9429,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -8622,7 +9503,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\xe3\x06\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x8b\b\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -8646,8 +9527,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\amembers\x18\x18 \x01(\v2\x10.lcfs.v1.MembersH\x00R\amembers\x12?\n" +
 	"\x0elist_snapshots\x18\x19 \x01(\v2\x16.lcfs.v1.ListSnapshotsH\x00R\rlistSnapshots\x12,\n" +
 	"\aflushed\x18\x1a \x01(\v2\x10.lcfs.v1.FlushedH\x00R\aflushed\x12,\n" +
-	"\achanges\x18\x1b \x01(\v2\x10.lcfs.v1.ChangesH\x00R\achangesB\x06\n" +
-	"\x04body\"\x88\a\n" +
+	"\achanges\x18\x1b \x01(\v2\x10.lcfs.v1.ChangesH\x00R\achanges\x12<\n" +
+	"\rlist_projects\x18\x1e \x01(\v2\x15.lcfs.v1.ListProjectsH\x00R\flistProjects\x126\n" +
+	"\vfind_ruling\x18\x1f \x01(\v2\x13.lcfs.v1.FindRulingH\x00R\n" +
+	"findRuling\x120\n" +
+	"\tmake_room\x18  \x01(\v2\x11.lcfs.v1.MakeRoomH\x00R\bmakeRoomB\x06\n" +
+	"\x04body\"\xce\b\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -8669,10 +9554,15 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\amembers\x18\x18 \x01(\v2\x15.lcfs.v1.MembersReplyH\x00R\amembers\x122\n" +
 	"\tsnapshots\x18\x19 \x01(\v2\x12.lcfs.v1.SnapshotsH\x00R\tsnapshots\x12&\n" +
 	"\x05flush\x18\x1a \x01(\v2\x0e.lcfs.v1.FlushH\x00R\x05flush\x121\n" +
-	"\achanges\x18\x1b \x01(\v2\x15.lcfs.v1.ChangesReplyH\x00R\achanges\x12#\n" +
+	"\achanges\x18\x1b \x01(\v2\x15.lcfs.v1.ChangesReplyH\x00R\achanges\x12/\n" +
+	"\bprojects\x18\x1e \x01(\v2\x11.lcfs.v1.ProjectsH\x00R\bprojects\x12)\n" +
+	"\x06ruling\x18\x1f \x01(\v2\x0f.lcfs.v1.RulingH\x00R\x06ruling\x120\n" +
+	"\troom_made\x18  \x01(\v2\x11.lcfs.v1.RoomMadeH\x00R\broomMade\x126\n" +
+	"\vrecall_room\x18! \x01(\v2\x13.lcfs.v1.RecallRoomH\x00R\n" +
+	"recallRoom\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
-	"\x04body\"\xab\x04\n" +
+	"\x04body\"\xc7\x04\n" +
 	"\x05Hello\x12\x10\n" +
 	"\x03sid\x18\x01 \x01(\fR\x03sid\x12\x14\n" +
 	"\x05mount\x18\x02 \x01(\tR\x05mount\x12\x12\n" +
@@ -8696,7 +9586,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\bposition\x18\x12 \x01(\v2\x14.lcfs.v1.LogPositionR\bposition\x12\x1d\n" +
 	"\n" +
 	"binds_keys\x18\x13 \x01(\bR\tbindsKeys\x12\x16\n" +
-	"\x06shards\x18\x15 \x01(\bR\x06shards\"o\n" +
+	"\x06shards\x18\x15 \x01(\bR\x06shards\x12\x1a\n" +
+	"\bprojects\x18\x16 \x01(\bR\bprojects\"o\n" +
 	"\vLogPosition\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\rR\vincarnation\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
@@ -8794,7 +9685,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"capability\x12\x1f\n" +
 	"\vreceipt_key\x18\x05 \x01(\fR\n" +
 	"receiptKey\x12\x14\n" +
-	"\x05shard\x18\x06 \x01(\rR\x05shard\"\x8a\x03\n" +
+	"\x05shard\x18\x06 \x01(\rR\x05shard\"\xff\x04\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05acked\x18\x02 \x01(\x04R\x05acked\x12\x12\n" +
@@ -8810,7 +9701,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\vput_keyring\x18\b \x01(\v2\x13.lcfs.v1.PutKeyringH\x00R\n" +
 	"putKeyring\x126\n" +
 	"\vend_session\x18\t \x01(\v2\x13.lcfs.v1.EndSessionH\x00R\n" +
-	"endSessionB\x06\n" +
+	"endSession\x12?\n" +
+	"\x0ecreate_project\x18\v \x01(\v2\x16.lcfs.v1.CreateProjectH\x00R\rcreateProject\x126\n" +
+	"\vset_project\x18\f \x01(\v2\x13.lcfs.v1.SetProjectH\x00R\n" +
+	"setProject\x12?\n" +
+	"\x0edelete_project\x18\r \x01(\v2\x16.lcfs.v1.DeleteProjectH\x00R\rdeleteProject\x129\n" +
+	"\freserve_room\x18\x0e \x01(\v2\x14.lcfs.v1.ReserveRoomH\x00R\vreserveRoomB\x06\n" +
 	"\x04body\"\x93\x01\n" +
 	"\tOpenChunk\x12\f\n" +
 	"\x01d\x18\x01 \x01(\rR\x01d\x12\f\n" +
@@ -8833,21 +9729,71 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"PutKeyring\x12\x18\n" +
 	"\akeyring\x18\x01 \x01(\fR\akeyring\"\f\n" +
 	"\n" +
-	"EndSession\"g\n" +
+	"EndSession\"\x0f\n" +
+	"\rCreateProject\"\xfc\x01\n" +
+	"\n" +
+	"SetProject\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\x12\x19\n" +
+	"\x05bytes\x18\x02 \x01(\x03H\x00R\x05bytes\x88\x01\x01\x12\x19\n" +
+	"\x05files\x18\x03 \x01(\x03H\x01R\x05files\x88\x01\x01\x12\x1f\n" +
+	"\breplicas\x18\x04 \x01(\rH\x02R\breplicas\x88\x01\x01\x12&\n" +
+	"\fno_snapshots\x18\x05 \x01(\bH\x03R\vnoSnapshots\x88\x01\x01\x12\x19\n" +
+	"\x05label\x18\x06 \x01(\tH\x04R\x05label\x88\x01\x01B\b\n" +
+	"\x06_bytesB\b\n" +
+	"\x06_filesB\v\n" +
+	"\t_replicasB\x0f\n" +
+	"\r_no_snapshotsB\b\n" +
+	"\x06_label\")\n" +
+	"\rDeleteProject\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\"4\n" +
+	"\x06Amount\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x14\n" +
+	"\x05files\x18\x02 \x01(\x03R\x05files\"\x96\x01\n" +
+	"\vReserveRoom\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\x12#\n" +
+	"\x04keep\x18\x02 \x01(\v2\x0f.lcfs.v1.AmountR\x04keep\x12#\n" +
+	"\x04need\x18\x03 \x01(\v2\x0f.lcfs.v1.AmountR\x04need\x12#\n" +
+	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\"h\n" +
+	"\vReservation\x12#\n" +
+	"\x04held\x18\x01 \x01(\v2\x0f.lcfs.v1.AmountR\x04held\x12\x16\n" +
+	"\x06others\x18\x02 \x01(\bR\x06others\x12\x1c\n" +
+	"\tunlimited\x18\x03 \x01(\bR\tunlimited\"$\n" +
+	"\bMakeRoom\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\" \n" +
+	"\bRoomMade\x12\x14\n" +
+	"\x05again\x18\x01 \x01(\bR\x05again\"&\n" +
+	"\n" +
+	"RecallRoom\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\"(\n" +
+	"\n" +
+	"FindRuling\x12\x1a\n" +
+	"\bprojects\x18\x01 \x03(\x04R\bprojects\"$\n" +
+	"\x06Ruling\x12\x1a\n" +
+	"\bprojects\x18\x01 \x03(\x04R\bprojects\"$\n" +
+	"\fListProjects\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
+	"\bProjects\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\x9f\x01\n" +
 	"\x06Result\x12!\n" +
 	"\x04rows\x18\x01 \x01(\v2\r.lcfs.v1.RowsR\x04rows\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\f\n" +
 	"\x01v\x18\x03 \x01(\x04R\x01v\x12\x16\n" +
-	"\x06leased\x18\x04 \x01(\bR\x06leased\"!\n" +
+	"\x06leased\x18\x04 \x01(\bR\x06leased\x126\n" +
+	"\vreservation\x18\x05 \x01(\v2\x14.lcfs.v1.ReservationR\vreservation\"!\n" +
 	"\aRelease\x12\x16\n" +
-	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"\b\n" +
-	"\x06StatFS\"\x8b\x01\n" +
+	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"\"\n" +
+	"\x06StatFS\x12\x18\n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\"\xc1\x01\n" +
 	"\vStatFSReply\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x12\n" +
 	"\x04free\x18\x02 \x01(\x04R\x04free\x12\x16\n" +
 	"\x06inodes\x18\x03 \x01(\x04R\x06inodes\x12\x1c\n" +
-	"\tavailable\x18\x04 \x01(\x04R\tavailable\x12\x16\n" +
-	"\x06yields\x18\x05 \x01(\x04R\x06yields\"I\n" +
+	"\tavailable\x18\x04 \x01(\x04R\tavailable\x12$\n" +
+	"\vfree_inodes\x18\x06 \x01(\x04H\x00R\n" +
+	"freeInodes\x88\x01\x01\x12\x16\n" +
+	"\x06yields\x18\x05 \x01(\x04R\x06yieldsB\x0e\n" +
+	"\f_free_inodes\"I\n" +
 	"\x05Older\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\rR\x05epoch\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x14\n" +
@@ -9265,7 +10211,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 121)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -9299,96 +10245,109 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*NewRange)(nil),                 // 29: lcfs.v1.NewRange
 	(*PutKeyring)(nil),               // 30: lcfs.v1.PutKeyring
 	(*EndSession)(nil),               // 31: lcfs.v1.EndSession
-	(*Result)(nil),                   // 32: lcfs.v1.Result
-	(*Release)(nil),                  // 33: lcfs.v1.Release
-	(*StatFS)(nil),                   // 34: lcfs.v1.StatFS
-	(*StatFSReply)(nil),              // 35: lcfs.v1.StatFSReply
-	(*Older)(nil),                    // 36: lcfs.v1.Older
-	(*OlderReply)(nil),               // 37: lcfs.v1.OlderReply
-	(*Members)(nil),                  // 38: lcfs.v1.Members
-	(*MembersReply)(nil),             // 39: lcfs.v1.MembersReply
-	(*Place)(nil),                    // 40: lcfs.v1.Place
-	(*Flush)(nil),                    // 41: lcfs.v1.Flush
-	(*Flushed)(nil),                  // 42: lcfs.v1.Flushed
-	(*ListSnapshots)(nil),            // 43: lcfs.v1.ListSnapshots
-	(*Changes)(nil),                  // 44: lcfs.v1.Changes
-	(*ChangesReply)(nil),             // 45: lcfs.v1.ChangesReply
-	(*Snapshots)(nil),                // 46: lcfs.v1.Snapshots
-	(*Snapshot)(nil),                 // 47: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 48: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 49: lcfs.v1.Redo
-	(*Servers)(nil),                  // 50: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 51: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 52: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 53: lcfs.v1.Server
-	(*Grant)(nil),                    // 54: lcfs.v1.Grant
-	(*Recall)(nil),                   // 55: lcfs.v1.Recall
-	(*Returned)(nil),                 // 56: lcfs.v1.Returned
-	(*Lock)(nil),                     // 57: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 58: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 59: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 60: lcfs.v1.LockLease
-	(*Report)(nil),                   // 61: lcfs.v1.Report
-	(*Attach)(nil),                   // 62: lcfs.v1.Attach
-	(*Inventory)(nil),                // 63: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 64: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 65: lcfs.v1.Held
-	(*Usage)(nil),                    // 66: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 67: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 68: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 69: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 70: lcfs.v1.Damaged
-	(*Order)(nil),                    // 71: lcfs.v1.Order
-	(*Attached)(nil),                 // 72: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 73: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 74: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 75: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 76: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 77: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 78: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 79: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 80: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 81: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 82: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 83: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 84: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 85: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 86: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 87: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 88: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 89: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 90: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 91: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 92: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 93: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 94: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 95: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 96: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 97: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 98: lcfs.v1.RevokeTokensReply
-	(*SetRequest)(nil),               // 99: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 100: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 101: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 102: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 103: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 104: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 105: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 106: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 107: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 108: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 109: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 110: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 111: lcfs.v1.Tally
-	(*Operations)(nil),               // 112: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 113: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 114: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 115: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 116: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 117: lcfs.v1.DashboardReply
-	nil,                              // 118: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 119: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 120: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 121: lcfs.v1.SetReply.ValuesEntry
+	(*CreateProject)(nil),            // 32: lcfs.v1.CreateProject
+	(*SetProject)(nil),               // 33: lcfs.v1.SetProject
+	(*DeleteProject)(nil),            // 34: lcfs.v1.DeleteProject
+	(*Amount)(nil),                   // 35: lcfs.v1.Amount
+	(*ReserveRoom)(nil),              // 36: lcfs.v1.ReserveRoom
+	(*Reservation)(nil),              // 37: lcfs.v1.Reservation
+	(*MakeRoom)(nil),                 // 38: lcfs.v1.MakeRoom
+	(*RoomMade)(nil),                 // 39: lcfs.v1.RoomMade
+	(*RecallRoom)(nil),               // 40: lcfs.v1.RecallRoom
+	(*FindRuling)(nil),               // 41: lcfs.v1.FindRuling
+	(*Ruling)(nil),                   // 42: lcfs.v1.Ruling
+	(*ListProjects)(nil),             // 43: lcfs.v1.ListProjects
+	(*Projects)(nil),                 // 44: lcfs.v1.Projects
+	(*Result)(nil),                   // 45: lcfs.v1.Result
+	(*Release)(nil),                  // 46: lcfs.v1.Release
+	(*StatFS)(nil),                   // 47: lcfs.v1.StatFS
+	(*StatFSReply)(nil),              // 48: lcfs.v1.StatFSReply
+	(*Older)(nil),                    // 49: lcfs.v1.Older
+	(*OlderReply)(nil),               // 50: lcfs.v1.OlderReply
+	(*Members)(nil),                  // 51: lcfs.v1.Members
+	(*MembersReply)(nil),             // 52: lcfs.v1.MembersReply
+	(*Place)(nil),                    // 53: lcfs.v1.Place
+	(*Flush)(nil),                    // 54: lcfs.v1.Flush
+	(*Flushed)(nil),                  // 55: lcfs.v1.Flushed
+	(*ListSnapshots)(nil),            // 56: lcfs.v1.ListSnapshots
+	(*Changes)(nil),                  // 57: lcfs.v1.Changes
+	(*ChangesReply)(nil),             // 58: lcfs.v1.ChangesReply
+	(*Snapshots)(nil),                // 59: lcfs.v1.Snapshots
+	(*Snapshot)(nil),                 // 60: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 61: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 62: lcfs.v1.Redo
+	(*Servers)(nil),                  // 63: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 64: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 65: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 66: lcfs.v1.Server
+	(*Grant)(nil),                    // 67: lcfs.v1.Grant
+	(*Recall)(nil),                   // 68: lcfs.v1.Recall
+	(*Returned)(nil),                 // 69: lcfs.v1.Returned
+	(*Lock)(nil),                     // 70: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 71: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 72: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 73: lcfs.v1.LockLease
+	(*Report)(nil),                   // 74: lcfs.v1.Report
+	(*Attach)(nil),                   // 75: lcfs.v1.Attach
+	(*Inventory)(nil),                // 76: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 77: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 78: lcfs.v1.Held
+	(*Usage)(nil),                    // 79: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 80: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 81: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 82: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 83: lcfs.v1.Damaged
+	(*Order)(nil),                    // 84: lcfs.v1.Order
+	(*Attached)(nil),                 // 85: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 86: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 87: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 88: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 89: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 90: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 91: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 92: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 93: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 94: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 95: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 96: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 97: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 98: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 99: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 100: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 101: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 102: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 103: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 104: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 105: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 106: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 107: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 108: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 109: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 110: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 111: lcfs.v1.RevokeTokensReply
+	(*SetRequest)(nil),               // 112: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 113: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 114: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 115: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 116: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 117: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 118: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 119: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 120: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 121: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 122: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 123: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 124: lcfs.v1.Tally
+	(*Operations)(nil),               // 125: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 126: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 127: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 128: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 129: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 130: lcfs.v1.DashboardReply
+	nil,                              // 131: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 132: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 133: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 134: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -9396,148 +10355,164 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	13,  // 2: lcfs.v1.Up.keep_alive:type_name -> lcfs.v1.KeepAlive
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	25,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
-	33,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	56,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
-	34,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	48,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
-	36,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	58,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	59,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	60,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	60,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
-	38,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
-	43,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
-	42,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
-	44,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
-	11,  // 18: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 19: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	15,  // 20: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	20,  // 21: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	32,  // 22: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	35,  // 23: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	50,  // 24: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	54,  // 25: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	55,  // 26: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	49,  // 27: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	27,  // 28: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	37,  // 29: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	39,  // 30: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	46,  // 31: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	41,  // 32: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	45,  // 33: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	57,  // 34: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	60,  // 35: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	57,  // 36: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	51,  // 37: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 38: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	111, // 39: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	14,  // 40: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	17,  // 41: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	18,  // 42: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	19,  // 43: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	19,  // 44: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	21,  // 45: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	22,  // 46: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 47: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	23,  // 48: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	26,  // 49: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	28,  // 50: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	29,  // 51: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	30,  // 52: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	31,  // 53: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	19,  // 54: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	20,  // 55: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	40,  // 56: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	47,  // 57: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	53,  // 58: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	51,  // 59: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	53,  // 60: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 61: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	57,  // 62: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	57,  // 63: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	62,  // 64: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	63,  // 65: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	66,  // 66: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	68,  // 67: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	69,  // 68: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	70,  // 69: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	64,  // 70: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	66,  // 71: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	51,  // 72: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 73: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	65,  // 74: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	23,  // 75: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	67,  // 76: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 77: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	72,  // 78: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	74,  // 79: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	76,  // 80: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	77,  // 81: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	50,  // 82: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	80,  // 83: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	78,  // 84: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	79,  // 85: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	73,  // 86: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	75,  // 87: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	24,  // 88: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	23,  // 89: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	46,  // 90: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	118, // 91: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	47,  // 92: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	119, // 93: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	120, // 94: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	121, // 95: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	112, // 96: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	115, // 97: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 98: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 99: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 100: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 101: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	61,  // 102: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	93,  // 103: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	95,  // 104: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	97,  // 105: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	99,  // 106: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	101, // 107: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	103, // 108: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	105, // 109: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	109, // 110: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	107, // 111: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	81,  // 112: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	83,  // 113: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	85,  // 114: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	87,  // 115: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	116, // 116: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	89,  // 117: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	91,  // 118: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	113, // 119: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 120: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 121: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 122: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 123: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	71,  // 124: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	94,  // 125: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	96,  // 126: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	98,  // 127: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	100, // 128: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	102, // 129: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	104, // 130: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	106, // 131: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	110, // 132: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	108, // 133: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	82,  // 134: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	84,  // 135: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	86,  // 136: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	88,  // 137: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	117, // 138: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	90,  // 139: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	92,  // 140: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	114, // 141: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	120, // [120:142] is the sub-list for method output_type
-	98,  // [98:120] is the sub-list for method input_type
-	98,  // [98:98] is the sub-list for extension type_name
-	98,  // [98:98] is the sub-list for extension extendee
-	0,   // [0:98] is the sub-list for field type_name
+	46,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
+	69,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	47,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
+	61,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	49,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
+	71,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	72,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	73,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	73,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	51,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
+	56,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
+	55,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
+	57,  // 17: lcfs.v1.Up.changes:type_name -> lcfs.v1.Changes
+	43,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
+	41,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
+	38,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
+	11,  // 21: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 22: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	15,  // 23: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	20,  // 24: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	45,  // 25: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	48,  // 26: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	63,  // 27: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	67,  // 28: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	68,  // 29: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	62,  // 30: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	27,  // 31: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	50,  // 32: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	52,  // 33: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	59,  // 34: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	54,  // 35: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	58,  // 36: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	44,  // 37: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	42,  // 38: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	39,  // 39: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	40,  // 40: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	70,  // 41: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	73,  // 42: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	70,  // 43: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	64,  // 44: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 45: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	124, // 46: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	14,  // 47: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	17,  // 48: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	18,  // 49: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	19,  // 50: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	19,  // 51: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	21,  // 52: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	22,  // 53: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 54: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	23,  // 55: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	26,  // 56: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	28,  // 57: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	29,  // 58: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	30,  // 59: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	31,  // 60: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	32,  // 61: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	33,  // 62: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	34,  // 63: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	36,  // 64: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	19,  // 65: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	35,  // 66: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	35,  // 67: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	35,  // 68: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	35,  // 69: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	20,  // 70: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	37,  // 71: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	53,  // 72: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	60,  // 73: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	66,  // 74: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	64,  // 75: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	66,  // 76: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 77: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	70,  // 78: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	70,  // 79: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	75,  // 80: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	76,  // 81: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	79,  // 82: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	81,  // 83: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	82,  // 84: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	83,  // 85: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	77,  // 86: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	79,  // 87: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	64,  // 88: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 89: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	78,  // 90: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	23,  // 91: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	80,  // 92: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 93: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	85,  // 94: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	87,  // 95: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	89,  // 96: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	90,  // 97: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	63,  // 98: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	93,  // 99: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	91,  // 100: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	92,  // 101: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	86,  // 102: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	88,  // 103: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	24,  // 104: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	23,  // 105: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	59,  // 106: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	131, // 107: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	60,  // 108: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	132, // 109: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	133, // 110: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	134, // 111: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	125, // 112: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	128, // 113: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 114: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 115: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 116: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 117: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	74,  // 118: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	106, // 119: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	108, // 120: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	110, // 121: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	112, // 122: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	114, // 123: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	116, // 124: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	118, // 125: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	122, // 126: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	120, // 127: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	94,  // 128: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	96,  // 129: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	98,  // 130: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	100, // 131: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	129, // 132: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	102, // 133: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	104, // 134: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	126, // 135: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 136: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 137: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 138: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 139: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	84,  // 140: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	107, // 141: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	109, // 142: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	111, // 143: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	113, // 144: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	115, // 145: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	117, // 146: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	119, // 147: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	123, // 148: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	121, // 149: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	95,  // 150: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	97,  // 151: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	99,  // 152: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	101, // 153: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	130, // 154: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	103, // 155: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	105, // 156: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	127, // 157: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	136, // [136:158] is the sub-list for method output_type
+	114, // [114:136] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -9563,6 +10538,9 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_ListSnapshots)(nil),
 		(*Up_Flushed)(nil),
 		(*Up_Changes)(nil),
+		(*Up_ListProjects)(nil),
+		(*Up_FindRuling)(nil),
+		(*Up_MakeRoom)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
@@ -9580,6 +10558,10 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Snapshots)(nil),
 		(*Down_Flush)(nil),
 		(*Down_Changes)(nil),
+		(*Down_Projects)(nil),
+		(*Down_Ruling)(nil),
+		(*Down_RoomMade)(nil),
+		(*Down_RecallRoom)(nil),
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
@@ -9590,8 +10572,14 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_NewRange)(nil),
 		(*Command_PutKeyring)(nil),
 		(*Command_EndSession)(nil),
+		(*Command_CreateProject)(nil),
+		(*Command_SetProject)(nil),
+		(*Command_DeleteProject)(nil),
+		(*Command_ReserveRoom)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[60].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[32].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[47].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[73].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -9600,7 +10588,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[70].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[83].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -9617,7 +10605,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   121,
+			NumMessages:   134,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

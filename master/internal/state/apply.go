@@ -101,12 +101,18 @@ func (t *tx) command(cmd Command) *Result {
 	case *Sweep:
 		return sweeper{t}.sweep()
 	case *PutSecrets:
-		c, _ := t.cluster()
-		c.Secrets = k.Secrets
-		t.putRecord(key(tCluster), &c)
-		return &Result{}
+		return t.putSecrets(k.Secrets)
+	case *ExpireReservation:
+		return ledger{&t.history}.expire(k)
 	}
 	return t.replicaCommand(cmd)
+}
+
+func (t *tx) putSecrets(sealed []byte) *Result {
+	c, _ := t.cluster()
+	c.Secrets = sealed
+	t.putRecord(key(tCluster), &c)
+	return &Result{}
 }
 
 // replicaCommand applies the commands that change one replica.

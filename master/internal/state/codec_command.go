@@ -75,6 +75,11 @@ var commands = [...]func() Command{
 	kindPlaceReplica:        empty[PlaceReplica],
 	kindTrimReplica:         empty[TrimReplica],
 	kindAdoptReplica:        empty[AdoptReplica],
+	kindCreateProject:       empty[CreateProject],
+	kindSetProject:          empty[SetProject],
+	kindDeleteProject:       empty[DeleteProject],
+	kindReserveRoom:         empty[ReserveRoom],
+	kindExpireReservation:   empty[ExpireReservation],
 }
 
 func empty[T any, P interface {
@@ -122,7 +127,8 @@ func parseEntry(b []byte) (e entry, err error) {
 // allowed reports whether a session may send m.Body.
 func (m *SessionCommand) allowed() bool {
 	switch m.Body.(type) {
-	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession:
+	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession, *CreateProject, *SetProject,
+		*DeleteProject, *ReserveRoom:
 		return true
 	}
 	return false

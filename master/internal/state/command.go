@@ -53,6 +53,11 @@ const (
 	kindPlaceReplica
 	kindTrimReplica
 	kindAdoptReplica
+	kindCreateProject
+	kindSetProject
+	kindDeleteProject
+	kindReserveRoom
+	kindExpireReservation
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
@@ -98,7 +103,7 @@ type SessionCommand struct {
 	// Held lists the inodes that a Commit creates or unlinks for the last time, and that the
 	// session holds open.
 	Held []lcfs.Ino
-	Body Command // *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring or *EndSession
+	Body Command // see SessionCommand.allowed
 }
 
 // Commit carries an encoded meta.Commit; package meta has the rules. The leader has checked the
@@ -111,7 +116,8 @@ type SessionCommand struct {
 // The rows follow if the chunks took effect, again all or none. The chunks stay changed even if the
 // rows are refused. Conflict: Result.Inodes are gone, or have other versions than the commit
 // replaces. ChunkClosed with Result.Length 0: an extent refers to bytes of Result.Chunk that are
-// gone; write them again elsewhere. Other refusals are Exist, NotEmpty and Invalid.
+// gone; write them again elsewhere. Quota: a project has no room. CrossDomain: a name would cross
+// the border of a project. Other refusals are Exist, NotEmpty and Invalid.
 type Commit struct {
 	Rows []byte
 

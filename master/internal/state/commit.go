@@ -33,6 +33,11 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 		if r != nil {
 			return refusal(r)
 		}
+		if t.m.sys.Projects > 0 {
+			if r := chargeCommit(v, c, changes); r != nil {
+				return r
+			}
+		}
 		slices.Sort(k.Held)
 		for i := range changes {
 			v.countLinks(&changes[i], k.Held)

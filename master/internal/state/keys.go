@@ -46,6 +46,9 @@ const (
 	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
+	tProject     table = 'J' // project → Project
+	tReservation table = 'j' // project, session → Reservation
+
 	tEvent     table = 'L' // number % MaxEvents → Event
 	tLastEvent table = 'l' // → number of the newest event
 	tSample    table = 'D' // minute of the day → Sample

@@ -60,6 +60,9 @@ type sys struct {
 	Indexed     lcfs.ChunkID   // chunks up to this one are in the indexes of index.go
 	UsesTo      meta.ExtentKey // extents up to this one are counted in tUses
 	Transitions uint64         // rows in tTransition
+
+	// From format projectSys on.
+	Projects uint64 // rows in tProject
 }
 
 // StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
@@ -93,6 +96,9 @@ func (s *sys) fields(c *codec) {
 		u64(c, &s.UsesTo.Off)
 		u64(c, &s.Transitions)
 	}
+	if s.format >= projectSys {
+		u64(c, &s.Projects)
+	}
 }
 
 // Formats of the row tSys after the first. An older master would leave rows that it does not know
@@ -103,6 +109,7 @@ const (
 	snapshotSys  = 3 // a snapshot exists or has existed
 	indexedSys   = 4 // the indexes of index.go exist or are being built
 	codedSys     = 5 // a chunk has or has had a shard
+	projectSys   = 6 // a project exists or has existed
 )
 
 func (s *sys) encode() []byte {
@@ -112,7 +119,7 @@ func (s *sys) encode() []byte {
 }
 
 func parseSys(b []byte) (s sys, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= codedSys {
+	if len(b) > 0 && b[0] > version && b[0] <= projectSys {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}

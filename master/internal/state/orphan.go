@@ -11,6 +11,11 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 	if t.get(orphan) == nil {
 		return &Result{}
 	}
+	var freed lcfs.Amount
+	if t.m.sys.Projects > 0 {
+		n, _ := row(&t.reader, meta.Inodes.Key(ino), meta.ParseInode)
+		defer func() { ledger{&t.history}.free(n.Project(), freed) }()
+	}
 	left := FreeStep - 2 // for the inode itself
 	for _, table := range []table{meta.Extents, meta.Xattrs, meta.Windows} {
 		keys := t.keys(table.Key(ino), left)
@@ -19,6 +24,7 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 				e := parsed(k, t.get(k), meta.ParseExtent)
 				t.use(&e, -1)
 				t.noteUse(k, e.Chunk, -1)
+				freed.Bytes += int64(e.Len)
 			}
 			t.replace(k, gone)
 		}
@@ -28,6 +34,7 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 	}
 	t.replace(meta.Inodes.Key(ino), gone)
 	t.del(orphan)
+	freed.Files = 1
 	n := t.counters()
 	n.Inodes--
 	n.Orphans--

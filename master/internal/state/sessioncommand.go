@@ -40,6 +40,7 @@ func (t *tx) endSession(sid lcfs.SessionID) *Result {
 		t.close(t.load(lcfs.ChunkID(lastID(k))))
 	}
 	t.delAll(t.keys(key(tResult, sid[:]), math.MaxInt))
+	ledger{&t.history}.endSession(sid)
 	t.del(key(tSession, sid[:]))
 	t.putSleepNote(&PutSleepNote{SID: sid})
 	t.putNumber(key(tEnded, sid[:]), uint64(t.now))
@@ -139,6 +140,14 @@ func (t *tx) body(k *SessionCommand) *Result {
 		return t.newRange(k.SID, b.Count)
 	case *PutKeyring:
 		return t.putKeyring(&b.Keyring)
+	case *CreateProject:
+		return ledger{&t.history}.create(k.SID, b)
+	case *SetProject:
+		return ledger{&t.history}.set(b)
+	case *DeleteProject:
+		return ledger{&t.history}.delete(b.ID)
+	case *ReserveRoom:
+		return ledger{&t.history}.reserve(k.SID, b)
 	}
 	panic("state: a mount's command that parseEntry let through")
 }

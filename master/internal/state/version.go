@@ -15,9 +15,11 @@ const (
 	Release2 = ClusterVersion(kindFreeOrphans)
 	// Release3 adds shards.
 	Release3 = ClusterVersion(kindAdoptReplica)
+	// Release4 adds projects.
+	Release4 = ClusterVersion(kindExpireReservation)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release3
+	NewestVersion = Release4
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it

@@ -1,0 +1,48 @@
+package projects
+
+import (
+	"lcfs/internal/status"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const pageSize = 1000
+
+// List returns a page of the projects with numbers above after. The next page begins behind next,
+// which is 0 at the end.
+func List(v *state.View, after lcfs.ProjectID) (page []status.Project, next lcfs.ProjectID) {
+	rows, more := v.Projects(after, pageSize)
+	if more {
+		next = rows[len(rows)-1].ID
+	}
+	for _, p := range rows {
+		if p.Deleted || p.Top == 0 {
+			continue
+		}
+		rules := v.Rules(p.ID)
+		page = append(page, status.Project{ID: p.ID, Label: p.Label, Outer: v.Ruling(p.Outer), Inode: p.Top,
+			Bytes:    status.Quota{Used: p.Used.Bytes, Limit: p.Quota.Bytes},
+			Files:    status.Quota{Used: p.Used.Files, Limit: p.Quota.Files},
+			Replicas: int(rules.Replicas), Snapshots: !rules.NoSnapshots})
+	}
+	return page, next
+}
+
+// StatFS returns the figures for df in a project, given those of the volume. The free space is the
+// room that the quotas leave, or the volume's if that is less. The size is the use plus that, so df
+// always shows the right use.
+func StatFS(v *state.View, id lcfs.ProjectID, volume *wire.StatFSReply) *wire.StatFSReply {
+	chain := v.Chain(v.Ruling(id))
+	if len(chain) == 0 {
+		return volume
+	}
+	room, _ := state.Room(chain)
+	used, free := chain[0].Used, min(uint64(room.Bytes), volume.Available)
+	reply := &wire.StatFSReply{Capacity: uint64(used.Bytes) + free, Free: free, Available: free,
+		Inodes: uint64(used.Files)}
+	if files := uint64(room.Files); files < lcfs.MaxQuota {
+		reply.FreeInodes = &files
+	}
+	return reply
+}

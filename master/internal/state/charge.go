@@ -1,0 +1,164 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// charger applies the rules of projects to a Commit whose rows are written. It trusts no number
+// that the mount has sent. Its steps run in the order of their functions here.
+type charger struct {
+	ledger
+	volume volume
+	at     map[lcfs.Ino]*meta.Change
+	// for each new inode whose project is not checked yet: the directory that decides it
+	unchecked map[lcfs.Ino]lcfs.Ino
+	rulings   map[lcfs.ProjectID]lcfs.ProjectID // caches ruling
+}
+
+// chargeCommit gives the new inodes their projects, checks the borders and charges the growth. It
+// returns nil unless it refuses.
+func chargeCommit(v volume, c *meta.Commit, changes []meta.Change) *Result {
+	k := &charger{ledger: ledger{v.history}, volume: v, at: make(map[lcfs.Ino]*meta.Change, len(changes)),
+		unchecked: map[lcfs.Ino]lcfs.Ino{}, rulings: map[lcfs.ProjectID]lcfs.ProjectID{}}
+	for i := range changes {
+		n := &changes[i]
+		if k.at[n.Ino] = n; n.Old.V == 0 {
+			k.unchecked[n.Ino] = n.Parent
+		}
+	}
+	for i := range c.Dentries {
+		if d := &c.Dentries[i]; k.at[d.Ino].Old.V == 0 {
+			k.unchecked[d.Ino] = d.Parent
+		}
+	}
+	for i := range changes {
+		if r := k.assign(&changes[i]); r != nil {
+			return r
+		}
+	}
+	for i := range c.Dentries {
+		if d := &c.Dentries[i]; k.crosses(k.at[d.Parent], k.at[d.Ino]) {
+			return &Result{Kind: lcfs.CrossDomain, Text: "the name lies in another project", Inodes: []lcfs.Ino{d.Ino}}
+		}
+	}
+	return k.chargeGrowth(changes)
+}
+
+func (k *charger) ruling(id lcfs.ProjectID) lcfs.ProjectID {
+	if id == 0 {
+		return 0
+	}
+	ruling, ok := k.rulings[id]
+	if !ok {
+		ruling = k.ledger.ruling(id)
+		k.rulings[id] = ruling
+	}
+	return ruling
+}
+
+// assign gives a new inode its project. The mount's number stays if it belongs inside the same
+// border as the directory: it may be that of a deleted project, in which the mount has reserved.
+func (k *charger) assign(n *meta.Change) *Result {
+	parent, unchecked := k.unchecked[n.Ino]
+	if !unchecked {
+		return nil
+	}
+	delete(k.unchecked, n.Ino)
+	var dir meta.Inode
+	if d := k.at[parent]; d != nil {
+		if r := k.assign(d); r != nil {
+			return r
+		}
+		dir = *d.Inode
+	} else {
+		dir, _ = row(&k.reader, meta.Inodes.Key(parent), meta.ParseInode)
+	}
+	sent, known := k.project(n.Project())
+	id := dir.Project()
+	switch _, creator := k.reservation(sent.ID, k.volume.sid); {
+	case known && sent.Top == 0:
+		if creator && n.IsDir() && n.Nlink > 0 {
+			return k.claim(sent, n.Ino, k.ruling(id))
+		}
+	case known && dir.V == 0: // a file without a name, in a directory that is gone
+		return nil
+	case (known || n.Project() == 0) && k.ruling(sent.ID) == k.ruling(id):
+		return nil
+	}
+	if p, _ := k.project(id); p.Top == 0 {
+		id = 0
+	}
+	n.Quota = lcfs.Ino(id)
+	k.volume.Put(meta.Inodes.Key(n.Ino), n.Inode)
+	return nil
+}
+
+// claim makes a new directory the top of a project.
+func (k *charger) claim(p Project, top lcfs.Ino, outer lcfs.ProjectID) *Result {
+	if len(k.chain(outer)) >= lcfs.MaxProjectDepth {
+		return refuse(lcfs.Limit, "too many projects lie inside one another")
+	}
+	p.Top, p.Outer = top, outer
+	k.putProject(&p)
+	k.del(reservationKey(p.ID, k.volume.sid))
+	return nil
+}
+
+// crosses reports whether a name of n in dir would cross a border. The name of a project's top
+// directory lies in the outer project.
+func (k *charger) crosses(dir, n *meta.Change) bool {
+	id := n.Project()
+	if n.IsDir() {
+		if p, _ := k.project(id); p.Top == n.Ino {
+			id = p.Outer
+		}
+	}
+	return k.ruling(id) != k.ruling(dir.Project())
+}
+
+// chargeGrowth adds the growth of each project to its use. Shrinking comes first, as it makes room.
+func (k *charger) chargeGrowth(changes []meta.Change) *Result {
+	growth := map[lcfs.ProjectID]lcfs.Amount{}
+	for i := range changes {
+		n := &changes[i]
+		grown := lcfs.Amount{Bytes: n.Grown}
+		if n.Old.V == 0 {
+			grown.Files = 1
+		}
+		if id := n.Project(); id != 0 && grown != (lcfs.Amount{}) {
+			growth[id] = growth[id].Add(grown)
+		}
+	}
+	ids := slices.Sorted(maps.Keys(growth))
+	for _, id := range ids {
+		if shrunk := growth[id].Min(lcfs.Amount{}); shrunk != (lcfs.Amount{}) {
+			k.count(k.chain(id), shrunk, lcfs.Amount{})
+		}
+	}
+	for _, id := range ids {
+		if !k.grow(id, growth[id].Max(lcfs.Amount{})) {
+			return refuse(lcfs.Quota, "project "+id.String()+" is full")
+		}
+	}
+	return nil
+}
+
+// grow takes room from the session's reservation first, then from the free room. It reports whether
+// there was enough.
+func (k *charger) grow(id lcfs.ProjectID, by lcfs.Amount) bool {
+	chain := k.chain(id)
+	r, _ := k.reservation(id, k.volume.sid)
+	consumed := by.Min(r.Held)
+	if _, free := Room(chain); !free.Covers(by.Sub(consumed)) {
+		return false
+	}
+	k.count(chain, by, lcfs.Amount{}.Sub(consumed))
+	if consumed != (lcfs.Amount{}) {
+		k.putReservation(r, r.Held.Sub(consumed))
+	}
+	return true
+}

@@ -1,0 +1,163 @@
+package state
+
+import "lcfs/pkg/lcfs"
+
+// Reservation is room in a project that only one session may use. The session's commits consume it.
+type Reservation struct {
+	Project lcfs.ProjectID
+	Session lcfs.SessionID
+	Held    lcfs.Amount
+	Renewed int64 // time of the last ReserveRoom
+}
+
+// ReserveRoom replaces a session's reservation; Result.Held is the new one. The amounts are totals.
+// The session gets Need if that fits, and then a share of the free room, up to Want. Otherwise it
+// gets all room that is left, unless other reservations are in the way: then it gets at most Keep,
+// and Result.More is set. So two sessions never hold the last room between them while both wait.
+// NotFound: the number stands for the volume.
+type ReserveRoom struct {
+	Project          lcfs.ProjectID
+	Keep, Need, Want lcfs.Amount
+}
+
+// ExpireReservation deletes the reservation of a silent session. It does nothing if the session has
+// renewed the reservation since the leader read it.
+type ExpireReservation struct{ Reservation }
+
+func (*ReserveRoom) kind() kind       { return kindReserveRoom }
+func (*ExpireReservation) kind() kind { return kindExpireReservation }
+
+func (r *Reservation) fields(c *codec) {
+	u64(c, &r.Project)
+	c.fixed(r.Session[:])
+	amount(c, &r.Held)
+	u64(c, &r.Renewed)
+}
+
+func (k *ReserveRoom) fields(c *codec) {
+	u64(c, &k.Project)
+	amount(c, &k.Keep)
+	amount(c, &k.Need)
+	amount(c, &k.Want)
+}
+
+// Held returns the reservation that a ReserveRoom has made.
+func (r *Result) Held() lcfs.Amount { return lcfs.Amount{Bytes: int64(r.First), Files: int64(r.Count)} }
+
+var (
+	unlimited = lcfs.Amount{Bytes: lcfs.MaxQuota, Files: lcfs.MaxQuota}
+	// mostHeld bounds one reservation, so that no sum overflows and Result.Count holds the files.
+	mostHeld = lcfs.Amount{Bytes: 1 << 44, Files: 1 << 30}
+)
+
+// spareShare is the part of the free room that a session may reserve beyond its need.
+const spareShare = 4
+
+func reservationKey(id lcfs.ProjectID, sid lcfs.SessionID) []byte {
+	return append(idKey(tReservation, uint64(id)), sid[:]...)
+}
+
+// Reservations returns the reservations in all projects. Only sessions that write have one.
+func (v *View) Reservations() []Reservation { return all(v.r, key(tReservation), parse[Reservation]) }
+
+func (r *reader) reservations(id lcfs.ProjectID) []Reservation {
+	return all(r, idKey(tReservation, uint64(id)), parse[Reservation])
+}
+
+// reservation returns the reservation of a session, which is empty if there is no row.
+func (r *reader) reservation(id lcfs.ProjectID, sid lcfs.SessionID) (_ Reservation, ok bool) {
+	held, ok := row(r, reservationKey(id, sid), parse[Reservation])
+	held.Project, held.Session = id, sid
+	return held, ok
+}
+
+// Room returns by how much the innermost project of a chain may grow: unused counts reserved room
+// as available, free does not. Without any limit, both are lcfs.MaxQuota.
+func Room(chain []Project) (unused, free lcfs.Amount) {
+	unused, free = unlimited, unlimited
+	for _, p := range chain {
+		if left := p.Quota.Bytes - p.Used.Bytes; p.Quota.Bytes > 0 {
+			unused.Bytes, free.Bytes = min(unused.Bytes, left), min(free.Bytes, left-p.Reserved.Bytes)
+		}
+		if left := p.Quota.Files - p.Used.Files; p.Quota.Files > 0 {
+			unused.Files, free.Files = min(unused.Files, left), min(free.Files, left-p.Reserved.Files)
+		}
+	}
+	return unused.Max(lcfs.Amount{}), free.Max(lcfs.Amount{})
+}
+
+func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom) *Result {
+	chain := l.chain(k.Project)
+	if l.ruling(k.Project) == 0 {
+		return refuse(lcfs.NotFound, noProject)
+	}
+	if chain[0].Top == 0 || !k.Keep.Covers(lcfs.Amount{}) || !k.Need.Covers(k.Keep) || !k.Want.Covers(k.Need) {
+		return refuse(lcfs.Invalid, "not a reservation")
+	}
+	r, _ := l.reservation(k.Project, sid)
+	for i := range chain {
+		chain[i].Reserved = chain[i].Reserved.Sub(r.Held)
+	}
+	unused, free := Room(chain)
+	// A quota that was lowered takes back no room that the mount has promised.
+	free = free.Max(r.Held.Min(k.Keep)).Min(mostHeld)
+	unused = unused.Min(mostHeld)
+	bytes, moreBytes := grant(k.Keep.Bytes, k.Need.Bytes, k.Want.Bytes, free.Bytes, unused.Bytes)
+	files, moreFiles := grant(k.Keep.Files, k.Need.Files, k.Want.Files, free.Files, unused.Files)
+	r.Renewed = l.now
+	l.hold(r, lcfs.Amount{Bytes: bytes, Files: files})
+	return &Result{First: lcfs.Ino(bytes), Count: uint32(files), More: moreBytes || moreFiles}
+}
+
+// grant applies the rule of ReserveRoom to bytes or to files.
+func grant(keep, need, want, free, unused int64) (held int64, others bool) {
+	switch {
+	case need <= free:
+		return need + min(want-need, (free-need)/spareShare), false
+	case free < unused:
+		return min(keep, free), true
+	}
+	return free, false
+}
+
+// hold changes the amount of a reservation.
+func (l ledger) hold(r Reservation, held lcfs.Amount) {
+	l.count(l.chain(r.Project), lcfs.Amount{}, held.Sub(r.Held))
+	l.putReservation(r, held)
+}
+
+// putReservation stores a reservation with a new amount, and leaves the totals to the caller.
+func (l ledger) putReservation(r Reservation, held lcfs.Amount) {
+	row := reservationKey(r.Project, r.Session)
+	if r.Held = held; held != (lcfs.Amount{}) {
+		l.putRecord(row, &r)
+	} else if l.get(row) != nil {
+		l.del(row)
+	}
+}
+
+func (l ledger) expire(k *ExpireReservation) *Result {
+	if r, ok := l.reservation(k.Project, k.Session); ok && r.Renewed == k.Renewed {
+		l.release(r)
+	}
+	return &Result{}
+}
+
+func (l ledger) endSession(sid lcfs.SessionID) {
+	if l.m.sys.Projects == 0 {
+		return
+	}
+	for _, r := range all(&l.reader, key(tReservation), parse[Reservation]) {
+		if r.Session == sid {
+			l.release(r)
+		}
+	}
+}
+
+// release deletes a reservation, and with it a project that still waits for its directory.
+func (l ledger) release(r Reservation) {
+	l.hold(r, lcfs.Amount{})
+	if p, ok := l.project(r.Project); ok && p.Top == 0 {
+		l.remove(p.ID)
+	}
+}
