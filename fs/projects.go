@@ -1,0 +1,190 @@
+package fs
+
+import (
+	"context"
+	"path"
+	"time"
+	"unicode/utf8"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/salvage"
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// Project is a directory tree with a quota and rules of its own.
+type Project = status.Project
+
+// ProjectChange changes the parts of a project that are not nil. 0 means no limit, or as many
+// replicas as outside the project. Processes of different releases exchange it as JSON.
+type ProjectChange struct {
+	Bytes     *int64  `json:"bytes,omitempty"`
+	Files     *int64  `json:"files,omitempty"`
+	Replicas  *int    `json:"replicas,omitempty"`
+	Snapshots *bool   `json:"snapshots,omitempty"`
+	Label     *string `json:"label,omitempty"` // the masters can read it
+}
+
+// CreateProject creates a directory as the top of a new project. The directory gets its owner, mode
+// and access control lists as from Files.Create; like that method, CreateProject checks no
+// permission on parent. Error kinds:
+//   - Exist: the name is taken.
+//   - NotPermitted: this member may not manage projects, or the mount is read-only.
+//   - Invalid: a value is out of range, or the name is that of lost+found.
+//   - Limit: there are too many projects, or they lie too deep.
+//   - Quota: the outer project is full.
+//   - Unsupported: a master runs an older release.
+func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
+	c ProjectChange) (lcfs.ProjectID, error) {
+	const op = "create project"
+	switch {
+	case parent == lcfs.RootIno && name == salvage.Home(1):
+		return 0, lcfs.Errorf(op, lcfs.Invalid,
+			"mounts rescue data into lost+found, which no quota may hinder; choose another name")
+	case v.past.Hidden(ctx, name):
+		return 0, lcfs.Errorf(op, lcfs.Exist, "this name shows the snapshots; choose another name")
+	}
+	session := v.names.Session()
+	r, err := v.manage(ctx, &wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}})
+	if err != nil {
+		return 0, err
+	}
+	id := lcfs.ProjectID(r.GetFirst())
+	if id == 0 {
+		return 0, lcfs.Errorf(op, lcfs.Corrupt, "answer without a number")
+	}
+	if c != (ProjectChange{}) {
+		err = v.SetProject(ctx, id, c)
+	}
+	if err == nil {
+		err = ops.CreateTop(ctx, v.ops, parent, name, mode, who, id, session)
+	}
+	if err != nil {
+		// if this fails too, the number ends with the session
+		brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		defer cancel()
+		_ = v.DeleteProject(brief, id)
+		return 0, err
+	}
+	if kernel := v.kernel.Load(); kernel != nil {
+		kernel.Named(parent, name)
+	}
+	return id, nil
+}
+
+// SetProject changes the quota, rules or label of a project. A quota may be lower than the use.
+// Kind NotFound: there is no such project. See CreateProject for the other kinds.
+func (v *Volume) SetProject(ctx context.Context, id lcfs.ProjectID, c ProjectChange) error {
+	set := &wire.SetProject{Project: uint64(id), Bytes: c.Bytes, Files: c.Files, Label: c.Label}
+	if c.Replicas != nil {
+		if *c.Replicas < 0 || *c.Replicas > lcfs.MaxReplicas {
+			return lcfs.Errorf("change project", lcfs.Invalid, "a chunk has at most %d replicas", lcfs.MaxReplicas)
+		}
+		n := uint32(*c.Replicas)
+		set.Replicas = &n
+	}
+	if c.Snapshots != nil {
+		off := !*c.Snapshots
+		set.NoSnapshots = &off
+	}
+	if c.Label != nil && !utf8.ValidString(*c.Label) { // the message could not be sent
+		return lcfs.Errorf("change project", lcfs.Invalid, "the label is not UTF-8")
+	}
+	_, err := v.manage(ctx, &wire.Command{Body: &wire.Command_SetProject{SetProject: set}})
+	return err
+}
+
+// DeleteProject removes the rules and the border of a project. Its files stay, and follow the rules
+// of the project around it. Kind NotFound: there is no such project.
+func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
+	_, err := v.manage(ctx,
+		&wire.Command{Body: &wire.Command_DeleteProject{DeleteProject: &wire.DeleteProject{Project: uint64(id)}}})
+	return err
+}
+
+// Projects lists the projects in the order of their numbers. Their use lacks the changes that
+// mounts have not committed yet. Kind Unsupported: a master runs an older release.
+func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
+	all, err := v.session.Projects(ctx)
+	return all, explainOldMaster(err)
+}
+
+// manage sends a command about a project.
+func (v *Volume) manage(ctx context.Context, cmd *wire.Command) (*wire.Result, error) {
+	if v.cfg.ReadOnly {
+		return nil, lcfs.Errorf("change projects", lcfs.NotPermitted,
+			"this mount is read-only; use a mount that may write")
+	}
+	r, err := v.session.Do(ctx, cmd)
+	return r, explainOldMaster(err)
+}
+
+func explainOldMaster(err error) error {
+	if lcfs.KindOf(err) == lcfs.Unsupported {
+		return lcfs.Errorf("use projects", lcfs.Unsupported,
+			"a master runs a release without projects; upgrade all masters")
+	}
+	return err
+}
+
+// DirPaths returns the paths of directories, relative to the top of the volume. The result omits
+// directories that are removed, or that lie below a damaged one.
+func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]string, error) {
+	f := pathFinder{in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
+	paths := map[lcfs.Ino]string{}
+	for _, dir := range dirs {
+		p, err := f.find(ctx, dir)
+		if kind := lcfs.KindOf(err); err == nil {
+			paths[dir] = p
+		} else if kind != lcfs.Stale && kind != lcfs.NotDir && kind != lcfs.Corrupt {
+			return nil, err
+		}
+	}
+	return paths, nil
+}
+
+// pathFinder finds the paths of directories. It lists each parent once.
+type pathFinder struct {
+	in    lister
+	names map[lcfs.Ino]map[lcfs.Ino]string // for each parent: the names of its subdirectories
+}
+
+// find returns the path of a directory. Kind Stale: the directory has no name.
+func (f *pathFinder) find(ctx context.Context, dir lcfs.Ino) (below string, err error) {
+	for seen := map[lcfs.Ino]bool{}; dir != lcfs.RootIno; {
+		a, err := f.in.GetAttr(ctx, dir)
+		if err != nil {
+			return "", err
+		}
+		if a.Nlink == 0 || seen[dir] {
+			return "", &lcfs.Error{Op: "find path", Kind: lcfs.Stale, Ino: dir}
+		}
+		seen[dir] = true
+		if f.names[a.Parent][dir] == "" { // also if the directory was moved after the listing
+			list, _, err := f.in.List(ctx, a.Parent)
+			if err != nil {
+				return "", err
+			}
+			f.names[a.Parent] = subdirs(list)
+		}
+		name := f.names[a.Parent][dir]
+		if name == "" {
+			return "", &lcfs.Error{Op: "find path", Kind: lcfs.Stale, Ino: dir}
+		}
+		dir, below = a.Parent, path.Join(name, below)
+	}
+	return below, nil
+}
+
+func subdirs(list []metadata.Entry) map[lcfs.Ino]string {
+	names := map[lcfs.Ino]string{}
+	for _, e := range list {
+		if e.Type == meta.TypeDir>>12 {
+			names[e.Ino] = e.Name
+		}
+	}
+	return names
+}
