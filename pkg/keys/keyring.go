@@ -81,6 +81,8 @@ type epoch struct {
 const (
 	RightRead  uint8 = 1
 	RightWrite uint8 = 2
+	// RightProjects lets a member create, change and delete projects; see Keyring.ManagesProjects.
+	RightProjects uint8 = 4
 )
 
 // Slot gives one member access to the volume's keys.

@@ -42,6 +42,13 @@ func (k *Keyring) Member(key [32]byte) (Slot, bool) {
 	return Slot{}, false
 }
 
+// ManagesProjects reports whether the member with this key may create, change and delete projects.
+// The first slot is the creator's for ever, and has the right without RightProjects.
+func (k *Keyring) ManagesProjects(key [32]byte) bool {
+	s, ok := k.Member(key)
+	return ok && !s.OnlyReads() && (s.Rights&RightProjects != 0 || key == k.slots[0].member)
+}
+
 // Closed reports whether only members may have sessions. A keyring is closed once the volume's key
 // has been changed, or while a member may only read. Until then the masters accept mounts without a
 // claim, because mounts of the first releases send none.

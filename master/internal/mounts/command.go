@@ -30,7 +30,7 @@ type proposal struct {
 	wait    func() (any, error) // returns the result from consensus; call it once
 }
 
-const maxAside = 64 // most chunks that one mount opens out of order at a time
+const maxAside = 64 // most commands of one mount that run out of order at a time
 
 // commands holds one mount's commands on their way through the log. Their results go out in the
 // order in which the commands arrived.
@@ -41,7 +41,7 @@ type commands struct {
 	many     budget // number of the commands under way
 	results  workQueue[*proposal]
 	lost     atomic.Bool   // a command may have missed the log: later ones must not overtake it
-	aside    chan struct{} // semaphore for chunks that are opened out of order
+	aside    chan struct{} // semaphore for commands that run out of order
 }
 
 func newCommands(t *mountStream) *commands {
@@ -51,16 +51,20 @@ func newCommands(t *mountStream) *commands {
 	return q
 }
 
-// propose submits a command to the log; answerResults sends its result. An OpenChunk that names
-// servers to avoid runs in its own goroutine: it may have to probe chunkservers, and it needs no
-// fixed place in the order. If the command was handed over, its sender runs rest, and so need not
-// wait for another goroutine.
+// propose submits a command to the log; answerResults sends its result. Three commands need no
+// fixed place in the order, and run in goroutines of their own because they may wait: an OpenChunk
+// that names servers to avoid probes chunkservers, CreateProject may ask the other masters for
+// their version, and SetProject recalls reservations. If the command was handed over, its sender
+// runs rest, and so need not wait for another goroutine.
 func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()) {
 	p := &proposal{id: id, size: kept(c), began: time.Now(), command: c}
 	q.proposed.reserve(p.size)
-	if len(c.GetOpenChunk().GetAvoid()) > 0 {
+	if len(c.GetOpenChunk().GetAvoid()) > 0 || c.GetCreateProject() != nil || c.GetSetProject() != nil {
 		q.aside <- struct{}{}
 		q.term.Streams.Go(func() {
+			if c.GetCreateProject() != nil {
+				q.t.prepareProjects()
+			}
 			q.submit(p)
 			q.complete(p)
 			<-q.aside
@@ -85,6 +89,10 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 }
 
 func (q *commands) submit(p *proposal) {
+	if q.t.reservesInVain(p.command) {
+		p.wait = func() (any, error) { return &state.Result{Kind: lcfs.NotFound}, nil }
+		return
+	}
 	entry, err := q.translate(p)
 	if err == nil && q.lost.Load() {
 		err = lcfs.Errorf("propose", lcfs.Unknown, "the lead was lost while an earlier command was under way")
@@ -113,12 +121,14 @@ func (q *commands) repeated(seq uint64) (yes bool) {
 	return yes
 }
 
-// frees reports whether a command only closes or deletes. The log accepts such a command even when
-// its disk is nearly full.
+// frees reports whether a command only closes, deletes or returns room. The log accepts such a
+// command even when its disk is nearly full.
 func (p *proposal) frees() bool {
-	switch p.command.Body.(type) {
-	case *wire.Command_CloseChunk, *wire.Command_EndSession:
+	switch b := p.command.Body.(type) {
+	case *wire.Command_CloseChunk, *wire.Command_EndSession, *wire.Command_DeleteProject:
 		return true
+	case *wire.Command_ReserveRoom:
+		return amountOf(b.ReserveRoom.Keep).Covers(amountOf(b.ReserveRoom.Want))
 	case *wire.Command_Commit:
 		c := p.commit
 		for i := range c.Chunks {
@@ -131,11 +141,13 @@ func (p *proposal) frees() bool {
 	return false
 }
 
+var errOnlyReads = lcfs.Errorf("change the volume", lcfs.NotPermitted, "this machine may only read")
+
 // translate checks a command and encodes its log entry.
 func (q *commands) translate(p *proposal) ([]byte, error) {
 	c := p.command
 	if c.GetEndSession() == nil && !q.t.mayWrite() {
-		return nil, lcfs.Errorf("change the volume", lcfs.NotPermitted, "this machine may only read")
+		return nil, errOnlyReads
 	}
 	m := &state.SessionCommand{SID: q.t.sid, Seq: c.Seq, Acked: c.Acked, Hash: contentHash(c)}
 	var err error
@@ -158,6 +170,16 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		m.Body, err = q.t.keyring(c.Seq, b.PutKeyring.Keyring)
 	case *wire.Command_EndSession:
 		m.Body = &state.EndSession{SID: q.t.sid}
+	case *wire.Command_CreateProject:
+		m.Body, err = q.t.createProject(c.Seq)
+	case *wire.Command_SetProject:
+		m.Body, err = q.t.setProject(c.Seq, b.SetProject)
+	case *wire.Command_DeleteProject:
+		m.Body, err = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}, q.t.checkManager(c.Seq)
+	case *wire.Command_ReserveRoom:
+		r := b.ReserveRoom
+		m.Body = &state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountOf(r.Keep), Need: amountOf(r.Need),
+			Want: amountOf(r.Want)}
 	default:
 		err = lcfs.Errorf("read command", lcfs.Unsupported, "%T is not known here", c.Body)
 	}
@@ -269,6 +291,9 @@ func (q *commands) complete(p *proposal) {
 	if r == nil { // applied, but by a replay that gives no answers
 		r = &state.Result{Kind: lcfs.Unknown}
 	}
+	if s := p.command.GetSetProject(); r.Kind == 0 && s.GetBytes()|s.GetFiles() != 0 {
+		q.t.all.enforceQuota(q.t.ctx, lcfs.ProjectID(s.Project))
+	}
 	q.t.reply(q.answer(p, r))
 	if p.access != nil {
 		q.t.leave(p.access, r.Kind == 0)
@@ -292,6 +317,10 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 		}
 	}
 	switch {
+	case p.command.GetReserveRoom() != nil:
+		if result.First, result.Reservation = 0, reservationOf(r); result.Reservation != nil {
+			d.Kind, d.Error = 0, ""
+		}
 	case r.Kind == lcfs.Conflict && p.commit != nil:
 		get := &wire.Get{}
 		for i := range p.commit.Inodes {

@@ -112,6 +112,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		}
 		all.byID[t.sid], all.decoders[t.sid] = t, h.Shards
 		w.Lease = table.Hello(time.Now(), t.sid, claim)
+		table.RecordBorders(t.sid, h.Projects)
 		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
 		if h.Leases {
 			fits = table.Claim(time.Now(), t.sid, readLeases(h, w.Slept))

@@ -119,6 +119,13 @@ func (t *mountStream) mayWrite() bool {
 	return r.write
 }
 
+// managesProjects reports whether the member may create, change and delete projects. A mount that
+// names no member may not: any mount could leave out its key.
+func (t *mountStream) managesProjects() bool {
+	k := t.all.ring.Load()
+	return k != nil && t.memberKey != nil && k.ManagesProjects(*t.memberKey)
+}
+
 // identify verifies and records the mount's member key, if the hello has one.
 func (t *mountStream) identify(h *wire.Hello) error {
 	if len(h.Member) == 0 {

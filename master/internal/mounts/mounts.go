@@ -94,6 +94,7 @@ type Mounts struct {
 	hellos  chan func() // work for handleHellos
 	beats   workQueue[beat]
 	begun   workQueue[state.Session]
+	freeing sync.Mutex // held during a round that frees orphans; take it before mu
 
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
@@ -107,6 +108,9 @@ type Mounts struct {
 	takeovers map[lcfs.SessionID]*status.Takeover
 	decoders  map[lcfs.SessionID]bool // the mount decodes shards, as of its last hello or sleep note
 	gate      chan struct{}           // closed and replaced when waiting requests should try again
+	// when reservations were last recalled; the keys have no amount
+	roomRecalls map[state.Reservation]time.Time
+	round       *freeRound // asked for and not begun yet; nil if there is none
 }
 
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
@@ -115,8 +119,8 @@ func New(c Config) (*Mounts, error) {
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
 		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
-		decoders: map[lcfs.SessionID]bool{},
-		gate:     make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
+		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -130,6 +134,7 @@ func New(c Config) (*Mounts, error) {
 	})
 	now := time.Now()
 	all.table, all.locks.Closed = sessions.New(now, all.term.Number, known), true
+	all.term.View(func(v *state.View) { all.table.Projects = v.HasProjects() })
 	all.readNotes(now)
 	return all, nil
 }

@@ -3,6 +3,8 @@ package mounts
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
@@ -12,6 +14,8 @@ import (
 const (
 	freeWorkers  = 32  // most commands at once
 	freeTogether = 256 // most orphans in one command
+	// after a round that a mount has asked for: programs may retry failed writes in a loop
+	roundPause = 10 * time.Millisecond
 )
 
 // FreeOrphans frees the inodes that have no name and that no session holds open. It does nothing
@@ -19,11 +23,48 @@ const (
 // it schedules another round, since more may follow: the sooner they are freed, the fewer of their
 // rows reach the disk.
 func (all *Mounts) FreeOrphans() {
+	all.freeing.Lock()
+	defer all.freeing.Unlock()
+	all.freeAll()
+}
+
+// freeRound is a round of FreeOrphans for which requests wait.
+type freeRound struct {
+	over     chan struct{}
+	complete bool // read it after over is closed
+}
+
+// nextRound returns a round that begins after this call. All callers share the round until it
+// begins. The round never begins if the term is over.
+func (all *Mounts) nextRound() *freeRound {
 	all.mu.Lock()
-	known := all.table.Settled()
+	defer all.mu.Unlock()
+	if all.round != nil {
+		return all.round
+	}
+	r := &freeRound{over: make(chan struct{})}
+	all.round = r
+	all.term.Go(func() {
+		all.freeing.Lock()
+		defer all.freeing.Unlock()
+		all.mu.Lock()
+		all.round = nil
+		all.mu.Unlock()
+		r.complete = all.freeAll()
+		close(r.over)
+		time.Sleep(roundPause)
+	})
+	return r
+}
+
+// freeAll does the work of FreeOrphans, and reports whether it could do all of it. The caller holds
+// all.freeing.
+func (all *Mounts) freeAll() (complete bool) {
+	all.mu.Lock()
+	complete = all.table.Settled()
 	all.mu.Unlock()
 	freed := 0
-	for after, more := lcfs.Ino(0), known; more && !all.term.Over(); {
+	for after, more := lcfs.Ino(0), complete; more && !all.term.Over(); {
 		var page []state.Orphan
 		all.term.View(func(v *state.View) { page = v.Orphans(after, term.PageSize) })
 		if more = len(page) == term.PageSize; len(page) > 0 {
@@ -31,11 +72,12 @@ func (all *Mounts) FreeOrphans() {
 		}
 		free := all.freeable(page)
 		freed += len(free)
-		all.freeOrphans(free)
+		complete = all.freeOrphans(free) && complete
 	}
 	if freed >= freeWorkers {
 		all.term.Wake()
 	}
+	return complete && !all.term.Over()
 }
 
 // freeable returns the orphans of a page that no session holds open. From now on no session can
@@ -51,28 +93,33 @@ func (all *Mounts) freeable(page []state.Orphan) (inos []lcfs.Ino) {
 	return inos
 }
 
-// freeOrphans frees inodes, and returns when that has succeeded or failed.
-func (all *Mounts) freeOrphans(inos []lcfs.Ino) {
+// freeOrphans frees inodes, and reports whether that has succeeded.
+func (all *Mounts) freeOrphans(inos []lcfs.Ino) bool {
 	if len(inos) == 0 {
-		return
+		return true
 	}
 	together := 1
 	if all.term.ClusterAtLeast(state.Release2) {
 		together = freeTogether
 	}
 	var running sync.WaitGroup
+	var failed atomic.Bool
 	slots := make(chan struct{}, freeWorkers)
 	for part := range slices.Chunk(inos, together) {
 		slots <- struct{}{}
 		running.Go(func() {
-			all.free(part)
+			if err := all.free(part); err != nil {
+				all.log.Warn("inodes not freed", "first", part[0], "count", len(part), "err", err)
+				failed.Store(true)
+			}
 			<-slots
 		})
 	}
 	running.Wait()
+	return !failed.Load()
 }
 
-func (all *Mounts) free(inos []lcfs.Ino) {
+func (all *Mounts) free(inos []lcfs.Ino) error {
 	defer func() {
 		all.mu.Lock()
 		for _, ino := range inos {
@@ -87,9 +134,9 @@ func (all *Mounts) free(inos []lcfs.Ino) {
 	for more := true; more; {
 		r, err := all.term.Propose(cmd)
 		if err != nil {
-			all.log.Warn("inodes not freed", "first", inos[0], "count", len(inos), "err", err)
-			return
+			return err
 		}
 		more = r.More
 	}
+	return nil
 }

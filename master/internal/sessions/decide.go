@@ -243,7 +243,7 @@ func (t *Table) unite(now time.Time) []Action {
 	if to.is[working] {
 		others--
 	}
-	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 {
+	if others > 0 || t.are[owing] > 0 || t.are[ending] > 0 || !t.mayWriteAlone(to) {
 		return nil
 	}
 	for ino := range to.leases {

@@ -163,7 +163,7 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 	gift := Action{Kind: Grant, SID: v.sid, Write: v.write}
 	for _, ino := range v.dirs {
 		if done && awake && s.gifts && !v.alone && t.alone == (lcfs.SessionID{}) && t.free(now, ino, v) &&
-			!(v.write && open(ino, v.sid)) {
+			(!v.write || t.mayWriteAlone(s) && !open(ino, v.sid)) {
 			t.grant(ino, v.sid, v.write)
 			gift.Dirs = append(gift.Dirs, ino)
 		}

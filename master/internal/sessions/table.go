@@ -49,6 +49,7 @@ type session struct {
 	place
 
 	gifts    bool // the mount accepts directory leases
+	borders  bool // the mount knows the borders of projects
 	leases   map[lcfs.Ino]struct{}
 	recalled map[lcfs.Ino]time.Time // the leases that it has yet to return, with the time of the recall
 	wanted   time.Time              // when another session last wanted one of its leases
@@ -69,8 +70,10 @@ type Table struct {
 	sessions map[lcfs.SessionID]*session
 	sessionTotals
 	Notes bool // all masters support sleep notes
-	retry bool // see Retry
-	woken bool // a silent session has been heard again; see Retry
+	// Projects says that a project exists, or may soon. It stays true for the rest of the term.
+	Projects bool
+	retry    bool // see Retry
+	woken    bool // a silent session has been heard again; see Retry
 
 	dirs     map[lcfs.Ino]*directory
 	disputes disputes
@@ -116,6 +119,13 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 	t.changed(s)
 	return kept
 }
+
+// RecordBorders records whether a session's mount knows the borders of projects. Call it after
+// Hello.
+func (t *Table) RecordBorders(sid lcfs.SessionID, knows bool) { t.sessions[sid].borders = knows }
+
+// mayWriteAlone reports whether a session may get a write lease.
+func (t *Table) mayWriteAlone(s *session) bool { return s.borders || !t.Projects }
 
 // hold gives the volume lease to a session.
 func (t *Table) hold(sid lcfs.SessionID, number uint64) {
@@ -236,6 +246,12 @@ func (t *Table) Retry() bool {
 		t.retry, t.woken = false, false
 	}
 	return retry
+}
+
+// Silent reports whether this leader has not heard a session for SilentLimit, or has its sleep note.
+func (t *Table) Silent(now time.Time, sid lcfs.SessionID) bool {
+	s := t.sessions[sid]
+	return s != nil && now.Sub(s.heard) >= SilentLimit
 }
 
 // State describes a session for people: "live", "late", or "lost" if it has not said hello to this

@@ -1,0 +1,120 @@
+package mounts
+
+import (
+	"encoding/json"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/projects"
+	"lcfs/master/internal/sessions"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const maxRulings = 16 // most numbers in one FindRuling
+
+// checkManager returns an error unless the leader may propose a command that creates, changes or
+// deletes a project. The check of a repeated command has passed before.
+func (t *mountStream) checkManager(seq uint64) (err error) {
+	const op = "manage projects"
+	var repeated, upgraded bool
+	t.term.View(func(v *state.View) {
+		repeated, upgraded = v.Answered(t.sid, seq), v.ClusterVersion() >= state.Release4
+	})
+	switch {
+	case repeated:
+	case !t.managesProjects():
+		err = lcfs.Errorf(op, lcfs.NotPermitted,
+			"this machine's key lacks the right; the volume's creator gives it with 'lcfs key add --projects'")
+	case !upgraded:
+		err = lcfs.Errorf(op, lcfs.Unsupported,
+			"%s is of an older release, or does not answer; upgrade and start all masters, then try again",
+			t.term.OlderMaster())
+	}
+	return err
+}
+
+// prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first
+// project. It waits for the other masters. If it fails, the command that follows says why.
+func (t *mountStream) prepareProjects() {
+	if !t.managesProjects() || !t.term.ClusterReaches(state.Release4) {
+		return
+	}
+	sweep := false
+	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && state.Sweeping(v) })
+	if sweep {
+		_, _ = t.term.Propose(&state.Sweep{})
+	}
+}
+
+func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
+	if err := t.checkManager(seq); err != nil {
+		return nil, err
+	}
+	t.all.update(func(table *sessions.Table) { table.Projects = true })
+	k := &state.CreateProject{ID: lcfs.NewProjectID()} // a repeated command gets its first number
+	if t.memberKey != nil {
+		k.Creator = *t.memberKey
+	}
+	return k, nil
+}
+
+func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {
+	const op = "change the project"
+	switch err := t.checkManager(seq); {
+	case err != nil:
+		return nil, err
+	case s.GetReplicas() > lcfs.MaxReplicas:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%d replicas, of at most %d", s.GetReplicas(), lcfs.MaxReplicas)
+	case len(s.GetLabel()) > lcfs.MaxProjectLabel:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "the label has more than %d bytes", lcfs.MaxProjectLabel)
+	}
+	k := &state.SetProject{ID: lcfs.ProjectID(s.Project), Quota: lcfs.Amount{Bytes: s.GetBytes(), Files: s.GetFiles()},
+		Rules: state.Rules{Replicas: uint8(s.GetReplicas()), NoSnapshots: s.GetNoSnapshots()}, Label: s.GetLabel()}
+	for part, present := range map[state.ProjectParts]bool{state.PartBytes: s.Bytes != nil,
+		state.PartFiles: s.Files != nil, state.PartReplicas: s.Replicas != nil,
+		state.PartSnapshots: s.NoSnapshots != nil, state.PartLabel: s.Label != nil} {
+		if present {
+			k.Parts |= part
+		}
+	}
+	return k, nil
+}
+
+// statFS returns the figures for df, in a project or in the volume.
+func (all *Mounts) statFS(id lcfs.ProjectID) *wire.StatFSReply {
+	reply := all.cfg.Chunks.StatFS()
+	if id != 0 {
+		all.term.View(func(v *state.View) { reply = projects.StatFS(v, id, reply) })
+	}
+	return reply
+}
+
+func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
+	page := []status.Project{} // so that an empty page is a list, not null
+	var next lcfs.ProjectID
+	all.term.View(func(v *state.View) {
+		var found []status.Project
+		found, next = projects.List(v, after)
+		page = append(page, found...)
+	})
+	text, err := json.Marshal(page)
+	if err != nil {
+		panic(err) // the type has only numbers and text
+	}
+	return &wire.Projects{Json: text, Next: uint64(next)}
+}
+
+func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
+	if len(numbers) > maxRulings {
+		t.refuse(id, lcfs.Errorf("find projects", lcfs.Limit, "%d numbers, of at most %d", len(numbers), maxRulings))
+		return
+	}
+	r := &wire.Ruling{}
+	t.term.View(func(v *state.View) {
+		for _, n := range numbers {
+			r.Projects = append(r.Projects, uint64(v.Ruling(lcfs.ProjectID(n))))
+		}
+	})
+	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Ruling{Ruling: r}})
+}

@@ -1,0 +1,168 @@
+package mounts
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lcfs/master/internal/sessions"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	maxMakingRoom = 16          // most MakeRoom requests of one mount that run at once
+	makeRoomLimit = time.Second // the longest wait of a MakeRoom
+	// the longest wait of a SetProject for reservations that exceed the new quota
+	returnLimit = 2 * time.Second
+	returnPoll  = 10 * time.Millisecond
+	recallAgain = time.Second // least time between two recalls of a reservation that is not renewed
+)
+
+func amountOf(a *wire.Amount) lcfs.Amount {
+	return lcfs.Amount{Bytes: a.GetBytes(), Files: a.GetFiles()}
+}
+
+// reservesInVain reports whether a command is a ReserveRoom that the log may not contain yet. Such
+// a cluster has no projects, so every number stands for the volume.
+func (t *mountStream) reservesInVain(c *wire.Command) (yes bool) {
+	if c.GetReserveRoom() != nil {
+		t.term.View(func(v *state.View) { yes = v.ClusterVersion() < state.Release4 })
+	}
+	return yes
+}
+
+// reservationOf returns the answer to a ReserveRoom, or nil if the state has refused the command.
+func reservationOf(r *state.Result) *wire.Reservation {
+	switch held := r.Held(); r.Kind {
+	case 0:
+		return &wire.Reservation{Held: &wire.Amount{Bytes: held.Bytes, Files: held.Files}, Others: r.More}
+	case lcfs.NotFound:
+		return &wire.Reservation{Unlimited: true}
+	}
+	return nil
+}
+
+// answerMakeRoom answers a MakeRoom from a goroutine of its own.
+func (t *mountStream) answerMakeRoom(id uint64, project lcfs.ProjectID) {
+	answer := func(again bool) {
+		t.out.push(&wire.Down{Id: id, Body: &wire.Down_RoomMade{RoomMade: &wire.RoomMade{Again: again}}})
+	}
+	if !t.mayWrite() {
+		t.refuse(id, errOnlyReads)
+		return
+	}
+	if t.makingRoom.Add(1) > maxMakingRoom {
+		t.makingRoom.Add(-1)
+		answer(true)
+		return
+	}
+	t.term.Streams.Go(func() {
+		ctx, cancel := context.WithTimeout(t.ctx, makeRoomLimit)
+		defer cancel()
+		done := t.all.makeRoom(ctx, t.sid, project)
+		t.makingRoom.Add(-1)
+		answer(!done)
+	})
+}
+
+// makeRoom recalls the reservations that compete with a session's reservation in a project, and
+// frees removed files. It does not wait for the mounts, and reports whether it has done the rest.
+func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcfs.ProjectID) (done bool) {
+	var rivals []state.Reservation
+	var orphans bool
+	all.term.View(func(v *state.View) {
+		rivals, orphans = reservedUnder(v, v.Chain(project)), v.Counters().Orphans > 0
+	})
+	done = all.recallRoom(slices.DeleteFunc(rivals, func(r state.Reservation) bool {
+		return r.Session == sid && r.Project == project
+	}))
+	if !orphans {
+		return done
+	}
+	round := all.nextRound()
+	select {
+	case <-round.over:
+		return done && round.complete
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// enforceQuota recalls the reservations in a project if they exceed its quota, which may be new. It
+// waits a moment for the mounts to return them.
+func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
+	ctx, cancel := context.WithTimeout(ctx, returnLimit)
+	defer cancel()
+	for {
+		var excess []state.Reservation
+		all.term.View(func(v *state.View) {
+			p, _ := v.Project(project)
+			if promised := p.Used.Add(p.Reserved); p.Quota.Bytes > 0 && promised.Bytes > p.Quota.Bytes ||
+				p.Quota.Files > 0 && promised.Files > p.Quota.Files {
+				excess = reservedUnder(v, []state.Project{p})
+			}
+		})
+		if len(excess) == 0 {
+			return
+		}
+		all.recallRoom(excess)
+		select {
+		case <-time.After(returnPoll):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// reservedUnder returns the reservations that count against a quota of one of these projects.
+func reservedUnder(v *state.View, quotas []state.Project) []state.Reservation {
+	limits := func(p state.Project, held lcfs.Amount) bool {
+		return p.Quota.Bytes > 0 && held.Bytes > 0 || p.Quota.Files > 0 && held.Files > 0
+	}
+	if !slices.ContainsFunc(quotas, func(p state.Project) bool { return limits(p, p.Reserved) }) {
+		return nil
+	}
+	chains := map[lcfs.ProjectID][]state.Project{}
+	return slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {
+		if chains[r.Project] == nil {
+			chains[r.Project] = v.Chain(r.Project)
+		}
+		return !slices.ContainsFunc(chains[r.Project], func(p state.Project) bool {
+			return limits(p, r.Held) && slices.ContainsFunc(quotas, func(q state.Project) bool { return q.ID == p.ID })
+		})
+	})
+}
+
+// recallRoom asks the mounts to return reservations, and deletes the reservations that their mounts
+// no longer trust. It reports whether the log took all deletions.
+func (all *Mounts) recallRoom(list []state.Reservation) (done bool) {
+	var expired []state.Reservation
+	now := time.Now()
+	all.mu.Lock()
+	maps.DeleteFunc(all.roomRecalls, func(_ state.Reservation, at time.Time) bool { return now.Sub(at) >= recallAgain })
+	for _, r := range list {
+		r.Held = lcfs.Amount{} // the mount's commits change it
+		_, recalled := all.roomRecalls[r]
+		// Renewed may be by the clock of an earlier leader, and so lie in the future.
+		old := now.Sub(time.Unix(0, r.Renewed)).Abs() > sessions.SilentLimit
+		if old && all.table.Silent(now, r.Session) {
+			expired = append(expired, r)
+		} else if t := all.byID[r.Session]; t != nil && !recalled {
+			all.roomRecalls[r] = now
+			t.out.push(&wire.Down{Body: &wire.Down_RecallRoom{RecallRoom: &wire.RecallRoom{Project: uint64(r.Project)}}})
+		}
+	}
+	all.mu.Unlock()
+	waits := make([]func() error, min(len(expired), freeWorkers))
+	for i := range waits {
+		waits[i] = all.term.Submit(&state.ExpireReservation{Reservation: expired[i]})
+	}
+	done = len(waits) == len(expired)
+	for _, wait := range waits {
+		done = wait() == nil && done
+	}
+	return done
+}
