@@ -104,5 +104,6 @@ func (v *Volume) Ended(err error, renew func()) {
 	}
 	v.data.Lose(err)
 	v.ops.LoseLocks()
+	v.rooms.Reset()
 	v.names.Reset(err, renew)
 }

@@ -79,6 +79,7 @@ func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err
 	if err := v.data.Inherit(); err != nil {
 		return nil, err
 	}
+	v.rooms.Inherit()
 	promises, err := metadata.Inherit(v.names, v.session.Resend)
 	if err != nil {
 		return nil, err

@@ -16,6 +16,7 @@ import (
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/rooms"
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
@@ -77,6 +78,7 @@ type Volume struct {
 	chunks  chunks
 	names   *metadata.DB
 	data    *filedata.Data
+	rooms   *rooms.Rooms
 	ops     *ops.Volume
 	keeper  *salvage.Salvager
 	stop    context.CancelFunc
@@ -176,6 +178,13 @@ func (v *Volume) sessionConfig() session.Config {
 				v.ops.RecallLocks(file)
 			}
 		},
+		RecallRoom: func(id lcfs.ProjectID) {
+			v.mu.Lock()
+			defer v.mu.Unlock()
+			if v.joined {
+				v.rooms.Recall(id)
+			}
+		},
 		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)}
 }
 
@@ -188,8 +197,9 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	lost := losses.Shared(v.shared)
 	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: uint32(os.Getuid()),
 		GID: uint32(os.Getgid()), Told: v.session.Undid, Log: v.cfg.Log})
+	v.rooms = rooms.New(v.session)
 	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
-		Keep: v.keeper, Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
+		Keep: v.keeper, Rooms: v.rooms, Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
@@ -209,6 +219,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.past.Join(v.data)
+	v.rooms.Join(v.data, func() { metadata.SendJournal(v.names) })
 	v.keeper.Join(v.names, v.data)
 	v.ops = ops.New(v.names, v.data, v.session, written, fragmented, lost, v.cfg.Log)
 	ops.ShareLocks(v.ops, v.shared)
@@ -224,6 +235,7 @@ func (v *Volume) run() {
 	v.running.Go(func() { _ = v.names.Run(run) })
 	v.running.Go(func() { _ = v.data.Run(run) })
 	v.running.Go(func() { _ = v.ops.Run(run) })
+	v.running.Go(func() { _ = v.rooms.Run(run) })
 	v.running.Go(func() { _ = v.keeper.Run(run) })
 	v.mu.Lock()
 	v.joined = true

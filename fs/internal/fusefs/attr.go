@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -166,7 +167,11 @@ func (r *request) labelled(err error) error {
 
 func (fs *filesystem) statfs(r *request) error {
 	r.brief = true
-	f, err := fs.vol.StatFS(r.call)
+	ino := r.ino()
+	if snapshotfs.Is(ino) {
+		ino = lcfs.RootIno
+	}
+	f, err := fs.vol.StatFSOf(r.call, ino)
 	if err != nil {
 		return fs.cut.explain(err)
 	}
@@ -174,7 +179,10 @@ func (fs *filesystem) statfs(r *request) error {
 	out := result[fuse.StatfsOut](r)
 	out.Bsize, out.Frsize, out.NameLen = unit, unit, lcfs.MaxName
 	out.Blocks, out.Bfree, out.Bavail = f.Capacity/unit, f.Free/unit, f.Available/unit
-	out.Files, out.Ffree = f.Inodes+1<<40, 1<<40
+	if out.Ffree = 1 << 40; f.FreeInodes != nil {
+		out.Ffree = *f.FreeInodes
+	}
+	out.Files = f.Inodes + out.Ffree
 	return nil
 }
 

@@ -110,8 +110,14 @@ func (f *files) write(r *request) error {
 	if err := f.dropPrivileges(r, r.ino(), in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0, direct); err != nil {
 		return err
 	}
-	write := func() error {
-		return f.vol.Write(r.call, file, int64(in.Offset), r.in[unsafe.Sizeof(*in):][:in.Size])
+	p := r.in[unsafe.Sizeof(*in):][:in.Size]
+	n := len(p)
+	write := func() (err error) {
+		if mapped {
+			return ops.WriteMapped(r.call, f.vol, file, int64(in.Offset), p)
+		}
+		n, err = f.vol.WriteSome(r.call, file, int64(in.Offset), p)
+		return err
 	}
 	var err error
 	if direct {
@@ -128,7 +134,7 @@ func (f *files) write(r *request) error {
 			return err
 		}
 	}
-	result[fuse.WriteOut](r).Size = in.Size
+	result[fuse.WriteOut](r).Size = uint32(n)
 	return nil
 }
 

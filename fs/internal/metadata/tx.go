@@ -33,6 +33,7 @@ type Tx struct {
 	used       int                         // number of inodes that Inode has returned
 	kernel     time.Duration               // how long the kernel may cache all of these inodes
 	miss       func(context.Context) error // fetches the missing row, or waits for it
+	projects   projectWork
 }
 
 func (tx *Tx) start() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/losses"
+	"lcfs/fs/internal/rooms"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -56,6 +57,7 @@ type Config struct {
 	ReadOnly bool          // refuses every change
 	Losses   *losses.Log   // records changes refused after their operations had returned
 	Keep     UndoneHandler // receives undone changes; nil: they are dropped
+	Rooms    *rooms.Rooms  // nil: only the masters check quotas and borders
 	Log      *slog.Logger
 	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
 	// nil except in tests. The fault point names.current makes reads trust old cached records. A
@@ -68,6 +70,7 @@ type DB struct {
 	master   Master
 	readOnly bool
 	fault    *fault.Set
+	rooms    *rooms.Rooms
 	renewed  chan struct{} // signals that a session has ended
 
 	*cache   // cache.mu also guards the fields below
@@ -99,7 +102,7 @@ func New(cfg Config, m Master) *DB {
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
 		soon: make(chan lcfs.Ino, 1)}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, renewed: make(chan struct{}, 1), cache: c,
-		journal: j, fetch: f}
+		journal: j, fetch: f, rooms: cfg.Rooms}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and
@@ -194,6 +197,7 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	defer tx.projects.claim.End()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
 		tx.begin, tx.strict = v.tick(), !tx.writes && !tx.peek && v.fault.At("names.current") == nil

@@ -73,11 +73,11 @@ func (v *DB) refill(ctx context.Context) error {
 	return nil
 }
 
-// New creates an inode without a name in the key domain of dir. The caller sets mode, owner and
-// times in rec; New sets the other fields.
+// New creates an inode without a name in the key domain and the project of dir. The caller sets
+// mode, owner and times in rec; New sets the other fields.
 func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 	v := tx.v
-	rec.Ino, rec.FID = lcfs.Ino(v.inos.next), lcfs.NewFID()
+	rec.Ino, rec.FID, rec.Quota = lcfs.Ino(v.inos.next), lcfs.NewFID(), dir.Rec.Quota
 	v.inos.next++
 	tx.add(dir.Rec.Ino, dir.Rec.FID, &rec)
 	return v.nodes[rec.Ino]

@@ -43,8 +43,8 @@ type copying struct {
 // Copy implements copy_file_range(2). It copies n bytes from offset off of one file to offset at of
 // another file, or of the same file. The files then share extents: no data is read or sealed, and
 // holes stay holes. Copy returns the number of bytes copied, which is less than n at the end of the
-// source or at the limit for one call. Kind Unsupported means that the caller should read and write
-// the bytes instead.
+// source, at the limit for one call or at the quota. Kind Unsupported means that the caller should
+// read and write the bytes instead.
 func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, n int64) (int64, error) {
 	c := &copying{v: v, from: from, to: to, src: lcfs.Range{Off: off, Len: min(n, mostCopied)}, dst: at}
 	fail := func(kind lcfs.Kind) (int64, error) { return 0, &lcfs.Error{Op: "copy", Kind: kind, Ino: to.Ino} }
@@ -160,6 +160,16 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		r.Len = to.Len
 	}
 	list, stored := c.moved(extents, r)
+	growth := max(0, stored-storedIn(old, to))
+	switch room, err := metadata.ClaimRoom(tx, n, lcfs.Amount{Bytes: growth}); {
+	case err != nil:
+		return 0, err
+	case room.Bytes == 0 && growth > 0:
+		return 0, metadata.Full(n.Rec.Project())
+	case room.Bytes < growth:
+		r.Len, to.Len = room.Bytes, room.Bytes
+		list, stored = c.moved(extents, r)
+	}
 	if len(old) > 0 && len(list) > 0 {
 		list[0] = joined(old[0], list[0])
 	}

@@ -17,7 +17,7 @@ const (
 )
 
 // Create creates an inode of any type except a symbolic link. mode has the type and the
-// permissions. Kind Exist.
+// permissions. Kinds Exist, Quota.
 func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (a Attr,
 	err error) {
 	if ino, ok := made(ctx); ok {
@@ -97,6 +97,9 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller
 		return nil, err
 	}
 	if err := tx.Reserve(); err != nil {
+		return nil, err
+	}
+	if err := metadata.NeedRoom(tx, dir, lcfs.Amount{Files: 1}); err != nil {
 		return nil, err
 	}
 	now := tx.Now(dir)

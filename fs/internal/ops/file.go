@@ -9,6 +9,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -31,6 +32,9 @@ type File struct {
 	// Quiet says that close need not commit data, so the caller may skip FlushFile. If that changes
 	// later, Write commits its data itself.
 	Quiet bool
+
+	project lcfs.ProjectID
+	late    *lateProject // not nil: takes the place of project
 }
 
 // openFiles serves the open files and directories: it reads and writes their content, and commits
@@ -41,6 +45,7 @@ type openFiles struct {
 	data    *filedata.Data
 	losses  *losses.Log
 	space   *freeSpace
+	quotas  quotas
 	appends appends
 }
 
@@ -67,7 +72,7 @@ func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, er
 		n, err := tx.Inode(ino)
 		if err == nil {
 			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.ContentVersion(n),
-				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load()}
+				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load(), project: n.Rec.Project()}
 			*a = o.inodes.attr(tx, n)
 			f.Read, f.Size = a.Read, a.Size
 		}
@@ -135,19 +140,30 @@ const maxReads = 5
 
 // Write writes p at offset off. It returns when the bytes are in the mount's memory, which is
 // bounded. If data of the file was lost since the last write through f, Write writes nothing and
-// reports the loss once, for example as NoSpace. Kind TooLarge.
+// reports the loss once, for example as NoSpace. Kinds TooLarge, and Quota unless all of p fits.
 func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) error {
+	_, err := o.write(ctx, f, off, p, len(p))
+	return err
+}
+
+// WriteSome is like Write, but writes as much as the quota allows. It returns the number of bytes
+// written. Kind Quota if not one byte fits.
+func (o *openFiles) WriteSome(ctx context.Context, f File, off int64, p []byte) (int, error) {
+	return o.write(ctx, f, off, p, min(1, len(p)))
+}
+
+// write writes the part of p that fits, unless that is shorter than least.
+func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, least int) (n int, err error) {
 	if off < 0 || off+int64(len(p)) > lcfs.MaxFileSize {
-		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: f.Ino}
+		return 0, &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: f.Ino}
 	}
-	err := f.Heard.Write()
-	if err != nil {
-		return err
+	if err := f.Heard.Write(); err != nil {
+		return 0, err
 	}
-	if f.Append {
-		err = o.append(ctx, f, p)
+	if _, appended := made(ctx); appended && f.Append {
+		n = len(p)
 	} else {
-		err = o.data.Write(ctx, f.Ino, f.FID, off, p, o.names.Now())
+		n, err = o.accept(ctx, f, off, p, least)
 	}
 	o.space.written.Store(true)
 	if err == nil && f.Quiet && !o.mayCommitLater(f.Ino) {
@@ -156,15 +172,33 @@ func (o *openFiles) Write(ctx context.Context, f File, off int64, p []byte) erro
 			err = f.Heard.Write()
 		}
 	}
-	return err
+	return n, err
+}
+
+// accept claims room and takes the bytes. The claim comes first, because the return of a lease
+// waits for appends, and must not wait for room.
+func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
+	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))})
+	defer claim.EndWrite(f.Ino)
+	switch {
+	case err != nil:
+		return 0, err
+	case fits < int64(least):
+		return 0, metadata.Full(claim.Project)
+	case !f.Append:
+		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.names.Now())
+	}
+	if note := handover.NoteOf(ctx); note != nil && fits < int64(len(p)) {
+		// the next process would report all of p as written
+		note.Unknown()
+		ctx = context.WithValue(ctx, handover.NoteKey{}, (*handover.Note)(nil))
+	}
+	return int(fits), o.append(ctx, f, p[:fits])
 }
 
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
-	if _, ok := made(ctx); ok {
-		return nil
-	}
 	done := o.appends.begin()
 	if !o.names.Owns(f.Ino) {
 		done()

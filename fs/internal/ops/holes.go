@@ -96,7 +96,7 @@ const (
 
 // Allocate implements fallocate(2): it extends the file, or makes a range read as zeros. It
 // reserves no space: chunks take space when data is written. Kinds: Unsupported for other modes,
-// NoSpace if the file would grow by more than the available space.
+// NoSpace or Quota if the file would grow by more than the space or the room that is left.
 func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) error {
 	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	if mode&^(AllocateKeepSize|AllocatePunchHole|AllocateZeroRange) != 0 || mode == AllocatePunchHole {
@@ -121,6 +121,12 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 				return err
 			}
 			end = r.End()
+			if !zeroes && off == r.Off { // the room stays unused
+				growth := lcfs.Amount{Bytes: min(r.Len, max(0, end-n.Rec.Size))}
+				if err := metadata.NeedRoom(tx, n, growth); err != nil {
+					return err
+				}
+			}
 			windows, err := tx.Windows(n, lcfs.Range{Off: off, Len: min(end, n.Rec.Size) - off})
 			if err != nil {
 				return err

@@ -29,7 +29,7 @@ func Settled(v *Volume) <-chan struct{} { return metadata.Inherited(v.names) }
 // fills in f.Heard. Call it before the session says hello. The file needs a Release.
 func Reopen(v *Volume, f *File) {
 	metadata.Reopen(v.names, f.Ino, f.FID)
-	f.Heard = v.losses.Reopen(f.Ino)
+	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
 }
 
 // ReopenDir opens a directory that the previous process had open. It needs a CloseDir.

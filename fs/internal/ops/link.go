@@ -13,7 +13,7 @@ import (
 const soonDurable = 1 << 20
 
 // Link gives an inode another name. After a crash, the name either does not exist or has at least
-// the data written before Link. Kinds Exist, NotPermitted (directories).
+// the data written before Link. Kinds Exist, NotPermitted (directories), CrossDomain.
 func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, err error) {
 	if _, ok := made(ctx); ok {
 		return v.GetAttr(ctx, ino)
@@ -59,7 +59,9 @@ func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metad
 	case n.Rec.Nlink == 0 && n.Rec.Flags&metadata.FlagUnnamed == 0:
 		err = &lcfs.Error{Op: "link", Kind: lcfs.NotFound, Ino: ino}
 	default:
-		err = vacant(dir, name)
+		if err = vacant(dir, name); err == nil {
+			err = metadata.CheckBorder(tx, n, dir)
+		}
 	}
 	return dir, n, err
 }

@@ -104,7 +104,8 @@ func (r *replaced) next() (old []lcfs.Ino) {
 
 // Rename moves a name, and replaces an existing target unless the flags forbid that. RenameWhiteout
 // leaves a whiteout under the old name, which hides the lower layers of an overlayfs. Kinds
-// NotFound, Exist, NotDir, IsDir, NotEmpty, Invalid (a directory into itself, unknown flags).
+// NotFound, Exist, NotDir, IsDir, NotEmpty, Invalid (a directory into itself, unknown flags),
+// CrossDomain (into another project).
 func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string,
 	flags uint32) error {
 	if flags > RenameExchange && flags&^RenameNoReplace != RenameWhiteout {
@@ -154,6 +155,9 @@ func Move(tx *metadata.Tx, from lcfs.Ino, name string, to lcfs.Ino, newName stri
 		return nil, nil, err
 	}
 	if err := vacant(dst, newName); err != nil {
+		return nil, nil, err
+	}
+	if err := metadata.CheckBorder(tx, src, dst); err != nil {
 		return nil, nil, err
 	}
 	if err := mayRename(tx, src, n, dst, old, flags); err != nil || old == n {

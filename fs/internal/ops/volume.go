@@ -17,6 +17,7 @@ import (
 // Master is the part of the session that the operations use directly.
 type Master interface {
 	StatFS(context.Context) (*wire.StatFSReply, error)
+	StatProject(context.Context, lcfs.ProjectID) (*wire.StatFSReply, error)
 	Locker
 }
 
@@ -48,6 +49,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmente
 	space := &freeSpace{master: m}
 	space.written.Store(true)
 	files := &openFiles{inodes: in, names: n, data: d, losses: lost, space: space}
+	files.quotas = quotas{files: files, rooms: metadata.RoomsOf(n)}
 	running, stop := context.WithCancel(context.Background())
 	return &Volume{
 		inodes:    in,

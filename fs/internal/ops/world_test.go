@@ -95,6 +95,10 @@ type mount struct {
 // master answers what operations ask of the session themselves.
 type master struct{ ops.Locker }
 
+func (m master) StatProject(ctx context.Context, _ lcfs.ProjectID) (*wire.StatFSReply, error) {
+	return m.StatFS(ctx)
+}
+
 func (master) StatFS(context.Context) (*wire.StatFSReply, error) {
 	return &wire.StatFSReply{Free: 1 << 40, Available: 1 << 40, Yields: 1 << 40}, nil
 }

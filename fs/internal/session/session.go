@@ -88,6 +88,8 @@ type Config struct {
 	// RecallLocks is called when another mount needs the lease on a file's locks. It must return
 	// soon, and may name a lease that this mount does not have. LeaseLocks requires it.
 	RecallLocks func(locks.File)
+	// RecallRoom is called when others need this mount's room in a project. It must return soon.
+	RecallRoom func(lcfs.ProjectID)
 	// Claim returns the member key and a signature for a session. They prove to the masters which
 	// member the session belongs to.
 	Claim func(lcfs.SessionID) (member, proof []byte)

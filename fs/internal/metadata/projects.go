@@ -1,0 +1,83 @@
+package metadata
+
+import (
+	"context"
+
+	"lcfs/fs/internal/rooms"
+	"lcfs/pkg/lcfs"
+)
+
+// projectWork is what an operation has learnt about projects. It lasts over all runs of its Tx.
+type projectWork struct {
+	claim rooms.Claim
+	full  bool // claim has all room that its project has left
+	// the last two projects that the leader was asked about, and its answer
+	asked  [2]lcfs.ProjectID
+	joined bool
+}
+
+// ClaimRoom claims room for the growth of an operation in the project of n. It returns less than
+// need only if the project is full. Call it once, before the first write.
+func ClaimRoom(tx *Tx, n *Node, need lcfs.Amount) (lcfs.Amount, error) {
+	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
+	if id == 0 || all == nil {
+		return need, nil
+	}
+	if w.claim.Project == id && (w.full || w.claim.Covers(need)) {
+		return need.Min(w.claim.Amount), nil
+	}
+	w.claim.End()
+	var ok bool
+	if w.claim, ok = all.Try(id, need); ok {
+		w.full = false
+		return need, nil
+	}
+	return lcfs.Amount{}, tx.fetch(func(ctx context.Context) (err error) {
+		if w.claim, ok, err = all.Ask(ctx, id, need); !ok && err == nil {
+			w.claim, err = all.Take(ctx, id, need)
+		}
+		w.full = !w.claim.Covers(need)
+		return err
+	})
+}
+
+// NeedRoom is like ClaimRoom, but fails with Kind Quota unless all of need fits.
+func NeedRoom(tx *Tx, n *Node, need lcfs.Amount) error {
+	got, err := ClaimRoom(tx, n, need)
+	if err == nil && got != need {
+		return Full(n.Rec.Project())
+	}
+	return err
+}
+
+// Full returns the error of an operation that finds no room in a project.
+func Full(id lcfs.ProjectID) error {
+	return lcfs.Errorf("reserve room", lcfs.Quota, "project %s is full", id)
+}
+
+// CheckBorder fails with Kind CrossDomain if the border of a project lies between two inodes. Call
+// it before the first write.
+func CheckBorder(tx *Tx, a, b *Node) error {
+	pair, all, w := [2]lcfs.ProjectID{a.Rec.Project(), b.Rec.Project()}, tx.v.rooms, &tx.projects
+	switch {
+	case pair[0] == pair[1] || all == nil || all.Joined(pair[0], pair[1]) || w.asked == pair && w.joined:
+		return nil
+	case w.asked == pair:
+		return &lcfs.Error{Op: "cross projects", Kind: lcfs.CrossDomain, Ino: a.Rec.Ino}
+	}
+	return tx.fetch(func(ctx context.Context) (err error) {
+		w.asked = pair
+		w.joined, err = all.AskJoined(ctx, pair[0], pair[1])
+		return err
+	})
+}
+
+// SendJournal submits the changes that the journal has collected, and does not wait.
+func SendJournal(v *DB) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.journal.sendNext()
+}
+
+// RoomsOf returns Config.Rooms.
+func RoomsOf(v *DB) *rooms.Rooms { return v.rooms }

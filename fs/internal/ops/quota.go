@@ -1,0 +1,134 @@
+package ops
+
+import (
+	"context"
+	"sync/atomic"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/rooms"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// quotas finds room for writes to the files of projects. Transactions claim their room themselves,
+// with metadata.ClaimRoom.
+type quotas struct {
+	files *openFiles
+	rooms *rooms.Rooms // nil: only the masters check quotas
+}
+
+// lateProject holds the project of a file that the previous process has opened, once it is known.
+type lateProject struct {
+	id atomic.Pointer[lcfs.ProjectID]
+}
+
+func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
+	if f.late == nil {
+		return f.project, nil
+	}
+	if id := f.late.id.Load(); id != nil {
+		return *id, nil
+	}
+	rec, err := ReadRecord(ctx, q.files.names.Peek, f.Ino)
+	if err != nil && lcfs.KindOf(err) != lcfs.Stale { // the flush reports a file that is gone
+		return 0, err
+	}
+	id := rec.Project()
+	f.late.id.Store(&id)
+	return id, nil
+}
+
+// claim claims room for a write to r. fits is how many bytes from the start of r have room. The
+// caller ends the claim.
+func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim, fits int64, err error) {
+	id, err := q.projectOf(ctx, f)
+	if err != nil || id == 0 || q.rooms == nil {
+		return c, r.Len, err
+	}
+	c, ok := q.rooms.Try(id, lcfs.Amount{Bytes: r.Len})
+	if ok {
+		return c, r.Len, nil
+	}
+	holes := []lcfs.Range{r}
+	if q.rooms.Scarce(id) {
+		if holes, err = q.holes(ctx, f, r); err != nil {
+			return c, 0, err
+		}
+	}
+	if c, ok, err = q.rooms.Ask(ctx, id, sizeOf(holes)); ok || err != nil {
+		return c, r.Len, err
+	}
+	// bytes that replace the file's own dirty data need no room either
+	if err = q.files.data.WriteOut(ctx, f.Ino); err == nil {
+		holes, err = q.holes(ctx, f, r)
+	}
+	if err == nil {
+		c, err = q.rooms.Take(ctx, id, sizeOf(holes))
+	}
+	left := c.Bytes
+	for _, h := range holes {
+		if h.Len > left {
+			return c, h.Off + left - r.Off, err
+		}
+		left -= h.Len
+	}
+	return c, r.Len, err
+}
+
+// holes returns the parts of r by which a write would grow the file's committed extents.
+func (q quotas) holes(ctx context.Context, f File, r lcfs.Range) (holes []lcfs.Range, err error) {
+	var stored []meta.Extent
+	if !f.Append {
+		_, stored, err = ReadExtents(ctx, q.files.names.ViewBytes, f.Ino, r)
+	}
+	off := r.Off
+	for _, e := range stored {
+		if e.Off > off {
+			holes = append(holes, lcfs.Range{Off: off, Len: e.Off - off})
+		}
+		off = e.Range().End()
+	}
+	if off < r.End() {
+		holes = append(holes, lcfs.Range{Off: off, Len: r.End() - off})
+	}
+	return holes, err
+}
+
+func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
+	for _, h := range holes {
+		size.Bytes += h.Len
+	}
+	return size
+}
+
+// storedIn returns how many bytes of r lie in the extents.
+func storedIn(extents []meta.Extent, r lcfs.Range) (n int64) {
+	for _, e := range extents {
+		n += max(0, e.Range().Intersect(r).Len)
+	}
+	return n
+}
+
+// StatFSOf is like StatFS, within the quotas of an inode's project.
+func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply, error) {
+	if ino == lcfs.RootIno {
+		return v.StatFS(ctx)
+	}
+	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	if err != nil || rec.Project() == 0 {
+		return v.StatFS(ctx)
+	}
+	metadata.SendJournal(v.names)
+	return v.master.StatProject(ctx, rec.Project())
+}
+
+// WriteMapped is like Write, for pages that a program has changed through a mapping. The program
+// took these bytes for accepted, so a refusal by the quota counts as a loss of the file.
+func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
+	err := v.Write(ctx, f, off, p)
+	if lcfs.KindOf(err) == lcfs.Quota {
+		v.losses.Add(f.Ino, &lcfs.Error{Op: "write back", Kind: lcfs.Quota, Ino: f.Ino, Err: err})
+	}
+	return err
+}

@@ -1,0 +1,129 @@
+package rooms
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+// Claim is room that one operation may use. The zero Claim has none.
+type Claim struct {
+	lcfs.Amount
+	Project lcfs.ProjectID
+
+	rooms *Rooms
+	room  *room // nil: the claim needs no reservation
+}
+
+// End ends a claim whose change is in the journal, is applied or has failed. It may be called
+// again.
+func (c *Claim) End() { c.EndWrite(0) }
+
+// EndWrite ends a claim whose bytes are now dirty data of a file.
+func (c *Claim) EndWrite(ino lcfs.Ino) {
+	if r := c.room; r != nil {
+		c.rooms.mu.Lock()
+		defer c.rooms.mu.Unlock()
+		if r.claimed = r.claimed.Sub(c.Amount); ino != 0 {
+			r.written[ino] += c.Bytes
+		}
+	}
+	*c = Claim{}
+}
+
+// Try claims spare room. It never waits.
+func (rs *Rooms) Try(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return rs.try(id, need)
+}
+
+// try is Try with mu held.
+func (rs *Rooms) try(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
+	if ruling, known := rs.rulings[id]; known && ruling == 0 || need == (lcfs.Amount{}) {
+		return Claim{Amount: need, Project: id}, true
+	}
+	r, now := rs.of[id], rs.master.Clock()
+	if r == nil || now >= r.trusted || !r.spare.Covers(need) {
+		return Claim{}, false
+	}
+	r.spare, r.claimed, r.taken, r.used = r.spare.Sub(need), r.claimed.Add(need), r.taken.Add(need), now
+	return Claim{Amount: need, Project: id, rooms: rs, room: r}, true
+}
+
+// Scarce reports whether a project is nearly full. A write should then claim no room for the stored
+// bytes that it replaces.
+func (rs *Rooms) Scarce(id lcfs.ProjectID) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r := rs.of[id]
+	return r != nil && r.scarce
+}
+
+// Ask is like Try, but asks the masters for free room if the spare room is too small.
+func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (c Claim, ok bool, err error) {
+	if c, ok := rs.Try(id, need); ok {
+		return c, true, nil
+	}
+	r, leave := rs.use(id)
+	defer leave()
+	return rs.request(ctx, r, request{need: need})
+}
+
+// Take claims room after Ask has failed. It flushes the mount's changes in the project, and has the
+// leader recall other mounts' room and free removed files. If the project is full even then, the
+// claim has the room that is left, which may be none.
+func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (Claim, error) {
+	if c, ok := rs.Try(id, need); ok {
+		return c, nil
+	}
+	r, leave := rs.use(id)
+	defer leave()
+	q, began := request{need: need, exact: true}, rs.master.Clock()
+	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
+		c, ok, err := rs.request(ctx, r, q)
+		if ok || err != nil {
+			return c, err
+		}
+		again, err := rs.master.MakeRoom(ctx, id)
+		if err == nil {
+			err = sleep(ctx, pause)
+		}
+		if err != nil {
+			return Claim{}, err
+		}
+		q.freed, q.last = !again, rs.master.Clock()-began >= patience
+	}
+}
+
+// use returns the room of a project, which stays in rs.of until leave.
+func (rs *Rooms) use(id lcfs.ProjectID) (r *room, leave func()) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r = rs.find(id)
+	r.users, r.used = r.users+1, rs.master.Clock()
+	return r, func() {
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		r.users--
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	if d == 0 {
+		return nil
+	}
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return interrupted(ctx)
+	}
+}
+
+func interrupted(ctx context.Context) error {
+	return lcfs.E("reserve room", lcfs.Interrupted, ctx.Err())
+}

@@ -1,0 +1,26 @@
+// Package rooms keeps a mount within the quotas of projects. It reserves room at the masters, and
+// hands the room out to operations before they accept data or change anything. It also remembers
+// which projects have no border between them (borders.go).
+//
+// # Invariant
+//
+// In each project, the masters hold at least this much for the session: the spare room, the open
+// claims, the uncommitted bytes of files that were written under a claim, and the growth in the
+// journal. An operation takes a Claim out of the spare room, and ends the claim when its bytes are
+// dirty or its change is in the journal. The room never comes back by itself, even if the write
+// replaced stored bytes: only the answer to a request raises the spare room.
+//
+// A request states totals. It counts the claims first, then the uncommitted bytes, and then sends
+// the journal ahead of itself. Growth moves in that same order, so a request may count some growth
+// twice, but misses none. A request that must be exact flushes the files first.
+//
+// The masters may take a reservation away 10 s after the last request, so the spare room expires
+// after 8 s. A mount returns its room after 5 s without a claim, or when the leader recalls it.
+//
+// # Goroutines and locks
+//
+// Run returns room, with at most one goroutine for each project. Rooms.mu guards all fields, is
+// taken after the lock of package metadata, and is never held over a call. room.turn admits one
+// request at a time. Its holder waits for flushes and for the masters, but never for another
+// mount's room, and no flush waits for room. So mounts cannot block one another for good.
+package rooms

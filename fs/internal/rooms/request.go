@@ -1,0 +1,167 @@
+package rooms
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// A request that meets the end of a session is repeated in the next one, at most so often.
+const (
+	sessionTries = 40
+	sessionPause = 50 * time.Millisecond
+)
+
+// request describes one ReserveRoom.
+type request struct {
+	need lcfs.Amount // for the operation that waits; zero: the request only returns room
+	// exact: flush the files first, and ask for no spare room
+	exact bool
+	// freed: the leader has freed the removed files. The operation gets less than its need if no
+	// reservation and no pending change can give room back.
+	freed bool
+	last  bool // the operation gets less than its need in any case
+}
+
+// request replaces the reservation, and claims room for q. ok says that the claim is final.
+func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok bool, err error) {
+	select {
+	case r.turn <- struct{}{}:
+	case <-ctx.Done():
+		return c, false, interrupted(ctx)
+	}
+	defer func() { <-r.turn }()
+	if q.need != (lcfs.Amount{}) {
+		if c, ok := rs.Try(r.id, q.need); ok { // the previous holder of the turn has reserved enough
+			return c, true, nil
+		}
+	}
+	for tries := 1; ; tries++ {
+		if err := rs.flush(ctx, r, q.exact); err != nil {
+			return c, false, err
+		}
+		c, ok, err = rs.reserve(ctx, r, q)
+		if lcfs.KindOf(err) != lcfs.Fenced || tries == sessionTries {
+			return c, ok, err
+		}
+		if err := sleep(ctx, sessionPause); err != nil {
+			return c, false, err
+		}
+	}
+}
+
+// flush commits the dirty data of the previous process, if there is any. With exact, it also gives
+// up the spare room and commits the data that was written under claims.
+func (rs *Rooms) flush(ctx context.Context, r *room, exact bool) error {
+	var written map[lcfs.Ino]int64
+	rs.mu.Lock()
+	inherited := rs.inherited
+	if exact {
+		r.spare, written = lcfs.Amount{}, maps.Clone(r.written)
+	}
+	rs.mu.Unlock()
+	if !inherited && len(written) == 0 {
+		return nil
+	}
+	var files []lcfs.Ino // none: all
+	if !inherited {
+		files = slices.Collect(maps.Keys(written))
+	}
+	if err := rs.data.WriteOut(ctx, files...); err != nil {
+		return err
+	}
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.inherited = false
+	r.settle(written)
+	return nil
+}
+
+// settle records that some bytes that were written under claims are committed, or lost.
+func (r *room) settle(committed map[lcfs.Ino]int64) {
+	for ino, n := range committed {
+		if r.written[ino] -= n; r.written[ino] == 0 {
+			delete(r.written, ino)
+		}
+	}
+}
+
+// reserve sends the command. The caller has the turn.
+func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, error) {
+	sent := rs.master.Clock()
+	rs.mu.Lock()
+	if sent >= r.trusted {
+		r.spare = lcfs.Amount{}
+	}
+	session, pending, spare, taken, written := rs.session, r.claimed, r.spare, r.taken, maps.Clone(r.written)
+	step := r.nextStep(q)
+	r.holds = true
+	rs.mu.Unlock()
+	for ino, n := range written {
+		dirty := min(n, rs.data.PendingBytes(ino))
+		pending.Bytes += dirty
+		written[ino] = n - dirty
+	}
+	rs.sendJournal()
+	keep := pending.Add(spare)
+	need := keep.Add(q.need)
+	want := need.Max(pending.Add(q.need).Add(step))
+	result, err := rs.master.Do(ctx, &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: &wire.ReserveRoom{
+		Project: uint64(r.id), Keep: onWire(keep), Need: onWire(need), Want: onWire(want)}}})
+	if err != nil {
+		return Claim{}, false, err
+	}
+	answer := result.GetReservation()
+	held := lcfs.Amount{Bytes: answer.GetHeld().GetBytes(), Files: answer.GetHeld().GetFiles()}
+
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.settle(written)
+	if session != rs.session {
+		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
+	}
+	if answer.GetUnlimited() {
+		rs.remember(r.id, 0)
+	}
+	held = held.Max(lcfs.Amount{}).Min(want)
+	r.spare = held.Sub(pending).Sub(r.taken.Sub(taken)).Max(lcfs.Amount{})
+	r.trusted, r.holds = sent+trustFor, held != lcfs.Amount{}
+	if q.need.Bytes > 0 {
+		r.scarce = held.Bytes < want.Bytes || q.exact
+	}
+	if c, ok := rs.try(r.id, q.need); ok {
+		return c, true, nil
+	}
+	if rs.master.Clock() >= r.trusted { // the answer is too old to say anything
+		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
+	}
+	if settled := q.freed && !answer.GetOthers() && !overlap(pending, q.need); settled || q.last {
+		c, _ := rs.try(r.id, q.need.Min(r.spare))
+		return c, true, nil
+	}
+	return Claim{}, false, nil
+}
+
+// nextStep returns how much spare room a request asks for. mu is held.
+func (r *room) nextStep(q request) lcfs.Amount {
+	if q.exact {
+		return lcfs.Amount{}
+	}
+	step := r.step
+	if q.need.Bytes > 0 {
+		r.step.Bytes = min(2*max(step.Bytes, q.need.Bytes), lastStep.Bytes)
+	}
+	if q.need.Files > 0 {
+		r.step.Files = min(2*max(step.Files, q.need.Files), lastStep.Files)
+	}
+	return step
+}
+
+// overlap reports whether a and b both have bytes, or both have files.
+func overlap(a, b lcfs.Amount) bool { return a.Min(b) != lcfs.Amount{} }
+
+func onWire(a lcfs.Amount) *wire.Amount { return &wire.Amount{Bytes: a.Bytes, Files: a.Files} }

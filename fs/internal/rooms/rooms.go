@@ -1,0 +1,180 @@
+package rooms
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	trustFor  = 8 * time.Second // the masters wait for 10 s
+	idleAfter = 5 * time.Second
+	// how long a claim waits for other mounts' room: longer than the masters wait for a silent mount
+	patience = 15 * time.Second
+	// bounds of the pause between two tries of such a claim
+	firstPause, lastPause = time.Millisecond, 250 * time.Millisecond
+)
+
+// Beyond its need, a mount asks for firstStep, then for twice as much each time, up to lastStep.
+var (
+	firstStep = lcfs.Amount{Bytes: 4 << 20, Files: 256}
+	lastStep  = lcfs.Amount{Bytes: 128 << 20, Files: 8192}
+)
+
+// Master is the part of the session that this package uses. Package session documents the methods.
+type Master interface {
+	Do(context.Context, *wire.Command) (*wire.Result, error)
+	MakeRoom(context.Context, lcfs.ProjectID) (again bool, err error)
+	FindRuling(context.Context, ...lcfs.ProjectID) ([]lcfs.ProjectID, error)
+	Clock() time.Duration
+}
+
+// Data holds the uncommitted bytes of files. Package filedata documents the methods.
+type Data interface {
+	PendingBytes(lcfs.Ino) int64
+	WriteOut(context.Context, ...lcfs.Ino) error
+}
+
+// Rooms holds a mount's room in all projects. It is safe for concurrent use.
+type Rooms struct {
+	master      Master
+	data        Data
+	sendJournal func()
+	recalled    chan struct{} // wakes Run
+
+	mu      sync.Mutex
+	of      map[lcfs.ProjectID]*room
+	rulings map[lcfs.ProjectID]lcfs.ProjectID // see borders.go
+	session uint64                            // rises with each Reset
+	// the previous process may have left dirty data, of which no room knows
+	inherited bool
+}
+
+// room is the mount's account in one project.
+type room struct {
+	id   lcfs.ProjectID
+	turn chan struct{} // holds a token during a request
+
+	spare   lcfs.Amount
+	claimed lcfs.Amount // by the open claims
+	taken   lcfs.Amount // by all claims so far
+	step    lcfs.Amount
+	// bytes that ended claims took for each file; at most so many of its uncommitted bytes are growth
+	written map[lcfs.Ino]int64
+
+	trusted   time.Duration // the spare room lasts until then
+	used      time.Duration // time of the last claim
+	users     int           // goroutines that have or await the turn, or will
+	holds     bool          // the masters may hold a reservation
+	scarce    bool          // the last answer had fewer bytes than the mount wanted
+	recalled  bool
+	returning bool
+}
+
+// New returns the Rooms of a mount. Call Join before any other method, and start Run.
+func New(m Master) *Rooms {
+	return &Rooms{master: m, recalled: make(chan struct{}, 1), of: map[lcfs.ProjectID]*room{},
+		rulings: map[lcfs.ProjectID]lcfs.ProjectID{}}
+}
+
+// Join connects the parts that hold pending growth. sendJournal submits the journal's changes.
+func (rs *Rooms) Join(data Data, sendJournal func()) { rs.data, rs.sendJournal = data, sendJournal }
+
+// Inherit says that the dirty data of the previous process is there.
+func (rs *Rooms) Inherit() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.inherited = true
+}
+
+// Reset forgets all reservations when the session has ended.
+func (rs *Rooms) Reset() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.session++
+	clear(rs.rulings) // the masters may have gone back to a backup
+	for _, r := range rs.of {
+		r.spare = lcfs.Amount{}
+	}
+}
+
+// find returns the room of a project, and creates it if there is none. mu is held.
+func (rs *Rooms) find(id lcfs.ProjectID) *room {
+	r := rs.of[id]
+	if r == nil {
+		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]int64{}}
+		rs.of[id] = r
+	}
+	return r
+}
+
+// Recall makes the mount flush its changes in a project and return the rest of its room. It returns
+// at once.
+func (rs *Rooms) Recall(id lcfs.ProjectID) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.of[id] == nil && len(rs.of) >= lcfs.MaxProjects {
+		return
+	}
+	r := rs.find(id) // the reservation may be that of the previous process
+	r.recalled, r.holds, r.step = true, true, lcfs.Amount{}
+	rs.wake()
+}
+
+func (rs *Rooms) wake() {
+	select {
+	case rs.recalled <- struct{}{}:
+	default:
+	}
+}
+
+// Run returns room that is idle or recalled, until ctx ends.
+func (rs *Rooms) Run(ctx context.Context) error {
+	var returning sync.WaitGroup
+	defer returning.Wait()
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		case <-rs.recalled:
+		}
+		for _, r := range rs.due() {
+			returning.Go(func() { rs.giveBack(ctx, r) })
+		}
+	}
+}
+
+// due returns the rooms to give back now, and forgets the rooms that are over.
+func (rs *Rooms) due() (list []*room) {
+	now := rs.master.Clock()
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for id, r := range rs.of {
+		idle := now-r.used >= idleAfter && r.users == 0 && r.claimed == lcfs.Amount{}
+		switch {
+		case r.returning:
+		case r.recalled || idle && (r.holds || len(r.written) > 0):
+			r.recalled, r.returning = false, true
+			list = append(list, r)
+		case idle:
+			delete(rs.of, id)
+		}
+	}
+	return list
+}
+
+func (rs *Rooms) giveBack(ctx context.Context, r *room) {
+	_, _, err := rs.request(ctx, r, request{exact: true})
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.returning = false
+	if r.recalled && err == nil { // after an error, the next tick tries again
+		rs.wake()
+	}
+}

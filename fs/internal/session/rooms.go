@@ -1,0 +1,47 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// Clock returns the reading of Config.Clock.
+func (cs *calls) Clock() time.Duration { return cs.clock() }
+
+// MakeRoom asks the leader to recall the reservations that compete with a project, and to free
+// removed files. again says that the leader has not finished.
+func (cs *calls) MakeRoom(ctx context.Context, id lcfs.ProjectID) (again bool, err error) {
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_MakeRoom{MakeRoom: &wire.MakeRoom{Project: uint64(id)}}})
+	return d.GetRoomMade().GetAgain(), err
+}
+
+// FindRuling returns, for each of a few projects, the project whose border surrounds its inodes.
+func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.ProjectID, error) {
+	find := &wire.FindRuling{}
+	for _, id := range ids {
+		find.Projects = append(find.Projects, uint64(id))
+	}
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
+	rulings := make([]lcfs.ProjectID, len(ids))
+	switch found := d.GetRuling().GetProjects(); {
+	case lcfs.KindOf(err) == lcfs.Unsupported: // an older master has no projects
+	case err != nil:
+		return nil, err
+	case len(found) != len(ids):
+		return nil, lcfs.Errorf("find projects", lcfs.Corrupt, "%d answers for %d projects", len(found), len(ids))
+	default:
+		for i, id := range found {
+			rulings[i] = lcfs.ProjectID(id)
+		}
+	}
+	return rulings, nil
+}
+
+// StatProject is like StatFS, within the quotas of a project.
+func (cs *calls) StatProject(ctx context.Context, id lcfs.ProjectID) (*wire.StatFSReply, error) {
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: uint64(id)}}})
+	return d.GetStatFs(), err
+}
