@@ -112,10 +112,12 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	want := need.Max(pending.Add(q.need).Add(step))
 	result, err := rs.master.Do(ctx, &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: &wire.ReserveRoom{
 		Project: uint64(r.id), Keep: onWire(keep), Need: onWire(need), Want: onWire(want)}}})
-	if err != nil {
+	answer := result.GetReservation()
+	if lcfs.KindOf(err) == lcfs.Unsupported { // older masters store any number, and have no projects
+		answer = &wire.Reservation{Unlimited: true}
+	} else if err != nil {
 		return Claim{}, false, err
 	}
-	answer := result.GetReservation()
 	held := lcfs.Amount{Bytes: answer.GetHeld().GetBytes(), Files: answer.GetHeld().GetFiles()}
 
 	rs.mu.Lock()
