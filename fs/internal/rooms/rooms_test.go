@@ -1,0 +1,204 @@
+package rooms
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const project, file = lcfs.ProjectID(7), lcfs.Ino(9)
+
+// world is one project with a quota of bytes, and the dirty data of one file in it.
+type world struct {
+	t     *testing.T
+	began time.Time
+	rooms *Rooms
+
+	mu                         sync.Mutex
+	quota, used, held, foreign int64 // foreign: reserved by a mount that never returns it
+	dirty, removed             int64 // removed: of used, in files that MakeRoom frees
+	requests                   int
+	answering                  func() // runs between a command and its answer
+}
+
+func newWorld(t *testing.T, quota int64) *world {
+	w := &world{t: t, began: time.Now(), quota: quota}
+	w.rooms = New(w)
+	w.rooms.Join(w, func() {})
+	go w.rooms.Run(t.Context())
+	return w
+}
+
+func (w *world) Clock() time.Duration { return time.Since(w.began) }
+
+func (w *world) Do(_ context.Context, c *wire.Command) (*wire.Result, error) {
+	w.mu.Lock()
+	k, free := c.GetReserveRoom(), w.quota-w.used-w.foreign
+	others := k.Need.Bytes > free && w.foreign > 0
+	if w.held = min(k.Want.Bytes, free); others {
+		w.held = min(k.Keep.Bytes, free)
+	}
+	w.requests++
+	r := &wire.Result{Reservation: &wire.Reservation{Held: &wire.Amount{Bytes: w.held}, Others: others}}
+	then := w.answering
+	w.answering = nil
+	w.mu.Unlock()
+	if then != nil {
+		then()
+	}
+	return r, nil
+}
+
+func (w *world) MakeRoom(context.Context, lcfs.ProjectID) (bool, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used, w.removed = w.used-w.removed, 0
+	return false, nil
+}
+
+func (w *world) FindRuling(_ context.Context, ids ...lcfs.ProjectID) ([]lcfs.ProjectID, error) {
+	return ids, nil
+}
+
+func (w *world) PendingBytes(lcfs.Ino) int64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.dirty
+}
+
+func (w *world) WriteOut(context.Context, ...lcfs.Ino) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.dirty > w.held {
+		w.t.Errorf("%d bytes were accepted, and %d are reserved", w.dirty, w.held)
+	}
+	w.used, w.held, w.dirty = w.used+w.dirty, w.held-w.dirty, 0
+	return nil
+}
+
+// write returns how many of n bytes were accepted.
+func (w *world) write(n int64) int64 {
+	c, ok, err := w.rooms.Ask(w.t.Context(), project, lcfs.Amount{Bytes: n})
+	if !ok && err == nil {
+		c, err = w.rooms.Take(w.t.Context(), project, lcfs.Amount{Bytes: n})
+	}
+	if err != nil {
+		w.t.Error(err)
+	}
+	defer c.EndWrite(file)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.dirty += c.Bytes
+	return c.Bytes
+}
+
+func (w *world) expect(used, held int64) {
+	w.t.Helper()
+	synctest.Wait()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.used != used || w.held != held {
+		w.t.Errorf("%d bytes are used and %d reserved, want %d and %d", w.used, w.held, used, held)
+	}
+}
+
+func TestWritersStopAtTheQuota(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const quota, size = 1<<30 + 1, 100_003
+		w := newWorld(t, quota)
+		w.used, w.removed = 1000, 1000
+		var writers sync.WaitGroup
+		for range 8 {
+			writers.Go(func() {
+				for w.write(size) == size {
+				}
+			})
+		}
+		writers.Wait()
+		time.Sleep(idleAfter + time.Second)
+		w.expect(quota, 0)
+		if w.requests > quota/size/50 {
+			t.Errorf("%d requests for %d writes", w.requests, quota/size)
+		}
+	})
+}
+
+func TestRecallFlushesAndReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1<<30)
+		w.write(10)
+		open, _ := w.rooms.Try(project, lcfs.Amount{Bytes: 5})
+		w.rooms.Recall(project)
+		w.expect(10, 5)
+		if _, ok := w.rooms.Try(project, lcfs.Amount{Bytes: 1}); ok {
+			t.Error("the mount uses room that it has returned")
+		}
+		open.End()
+	})
+}
+
+func TestSpareRoomEnds(t *testing.T) {
+	for name, end := range map[string]func(w *world){
+		"with the session": func(w *world) { w.rooms.Reset() },
+		"with time": func(w *world) {
+			for range trustFor / time.Second { // never idle
+				w.rooms.Try(project, lcfs.Amount{Bytes: 1})
+				time.Sleep(time.Second)
+			}
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 1<<30)
+			open, _, _ := w.rooms.Ask(t.Context(), project, lcfs.Amount{Bytes: 1})
+			defer open.End()
+			end(w)
+			if _, ok := w.rooms.Try(project, lcfs.Amount{Bytes: 1}); ok {
+				t.Errorf("the room does not end %s", name)
+			}
+		})
+	}
+}
+
+// The masters may have given the room of an answer to others before the answer arrives.
+func TestOutdatedAnswers(t *testing.T) {
+	for name, outdate := range map[string]func(w *world){
+		"late":                func(*world) { time.Sleep(10 * time.Second) },
+		"of an ended session": func(w *world) { w.rooms.Reset() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t, 100)
+			w.answering = func() {
+				outdate(w)
+				w.used, w.held = 97, 0
+			}
+			if got := w.write(10); got != 3 {
+				t.Errorf("after an answer that is %s, %d bytes are accepted, want 3", name, got)
+			}
+		})
+	}
+}
+
+func TestRoomThatIsNotReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 100)
+		w.foreign = 100
+		if got, waited := w.write(10), w.Clock(); got != 0 || waited < patience || waited > patience+time.Second {
+			t.Errorf("%d bytes are accepted after %v", got, waited)
+		}
+	})
+}
+
+func TestInheritedDataKeepsItsRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 100)
+		w.dirty, w.held = 60, 80
+		w.rooms.Inherit()
+		w.rooms.Recall(project)
+		w.expect(60, 0)
+	})
+}
