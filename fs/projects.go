@@ -106,8 +106,9 @@ func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
 }
 
 // Projects lists the projects in the order of their numbers. Their use lacks the changes that
-// mounts have not committed yet. Kind Unsupported: a master runs an older release.
+// other mounts have not committed yet. Kind Unsupported: a master runs an older release.
 func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
+	ops.CommitGrowth(ctx, v.ops)
 	all, err := v.session.Projects(ctx)
 	return all, explainOldMaster(err)
 }

@@ -61,6 +61,9 @@
 // If a program looks up the names of a directory or reads the extents of its files one by one, each
 // request prefetches more of them (ahead.go).
 //
+// In a project, a Tx claims room and checks borders before its first write (projects.go). Waiting
+// for room is a fetch like any other.
+//
 // # Verification
 //
 // The mount verifies every record by its authenticator and every name by its tag. It verifies

@@ -20,6 +20,8 @@
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
 // other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
 //
+// In a project, an operation claims room before it grows anything (quota.go, package rooms).
+//
 // The next process may run an operation again. An operation that must not take effect twice begins
 // with made, and calls completes in its transaction (inherit.go).
 //

@@ -8,7 +8,6 @@ import (
 	"lcfs/fs/internal/rooms"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
-	"lcfs/pkg/wire"
 )
 
 // quotas finds room for writes to the files of projects. Transactions claim their room themselves,
@@ -108,19 +107,6 @@ func storedIn(extents []meta.Extent, r lcfs.Range) (n int64) {
 		n += max(0, e.Range().Intersect(r).Len)
 	}
 	return n
-}
-
-// StatFSOf is like StatFS, within the quotas of an inode's project.
-func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply, error) {
-	if ino == lcfs.RootIno {
-		return v.StatFS(ctx)
-	}
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
-	if err != nil || rec.Project() == 0 {
-		return v.StatFS(ctx)
-	}
-	metadata.SendJournal(v.names)
-	return v.master.StatProject(ctx, rec.Project())
 }
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. The program

@@ -2,8 +2,11 @@ package ops
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
+	"time"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -19,6 +22,7 @@ type freeSpace struct {
 	written    atomic.Bool // since the last check
 	nearlyFull atomic.Bool
 	last       atomic.Pointer[wire.StatFSReply] // nil: the masters have not answered yet
+	lastOf     sync.Map                         // the same for projects, by lcfs.ProjectID
 }
 
 // check is called every second.
@@ -46,4 +50,41 @@ func (s *freeSpace) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 		return last, nil
 	}
 	return room, err
+}
+
+// StatFSOf is like StatFS, within the quotas of an inode's project.
+func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply, error) {
+	if ino == lcfs.RootIno {
+		return v.StatFS(ctx)
+	}
+	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	id := rec.Project()
+	if err != nil || id == 0 {
+		return v.StatFS(ctx)
+	}
+	CommitGrowth(ctx, v)
+	room, err := v.master.StatProject(ctx, id)
+	if err == nil {
+		v.space.lastOf.Store(id, room)
+	} else if last, ok := v.space.lastOf.Load(id); ok {
+		return last.(*wire.StatFSReply), nil
+	}
+	return room, err
+}
+
+// countWithin is how long a report on projects waits for the mount's pending changes.
+const countWithin = time.Second
+
+// CommitGrowth commits the pending changes by which this mount has grown projects, so that the
+// masters' totals include them. It gives up after countWithin.
+func CommitGrowth(ctx context.Context, v *Volume) {
+	if v.quotas.rooms == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, countWithin)
+	defer cancel()
+	if files := v.quotas.rooms.Written(); len(files) > 0 {
+		_ = v.data.WriteOut(ctx, files...)
+	}
+	_ = v.names.Flush(ctx) // programs get the error of a loss from their own calls
 }

@@ -2,6 +2,8 @@ package rooms
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -99,6 +101,16 @@ func (rs *Rooms) Reset() {
 	for _, r := range rs.of {
 		r.spare = lcfs.Amount{}
 	}
+}
+
+// Written returns the files that may have uncommitted growth, in any project.
+func (rs *Rooms) Written() (files []lcfs.Ino) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.of {
+		files = slices.AppendSeq(files, maps.Keys(r.written))
+	}
+	return files
 }
 
 // find returns the room of a project, and creates it if there is none. mu is held.
