@@ -23,7 +23,8 @@ type Slot struct {
 	Here      bool       `json:"here"`            // this mount uses the slot
 	Owner     bool       `json:"owner"`           // the slot created the volume and cannot be removed
 	ReadOnly  bool       `json:"read_only,omitempty"`
-	Mounts    []Place    `json:"mounts"` // the member's current mounts
+	Projects  bool       `json:"projects,omitempty"` // the member may manage projects
+	Mounts    []Place    `json:"mounts"`             // the member's current mounts
 	// the member's last mount, if it has none now and the masters know one
 	Last *Place `json:"last,omitempty"`
 }
@@ -49,6 +50,7 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	for i, s := range k.Slots() {
 		one := Slot{Label: s.Label, Kind: "machine", Keyring: s.ID, Recipient: s.Recipient,
 			Here: s.Recipient == v.cfg.Keys.Recipient(), Owner: i == 0, ReadOnly: s.OnlyReads(), Mounts: []Place{}}
+		one.Projects = k.ManagesProjects(s.Member())
 		if s.Passphrase() {
 			one.Kind = "passphrase"
 		}
@@ -107,6 +109,14 @@ func (v *Volume) AddSlot(ctx context.Context, label, recipient, member string) e
 func (v *Volume) AddReader(ctx context.Context, label, recipient, member string) error {
 	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AddSlotWith(v.cfg.Keys, keys.RightRead, label, recipient, member)
+	})
+}
+
+// SetManager gives a member the right to manage projects, or takes it away. It adds a new member as
+// AddSlot does. The error kinds are those of keys.Keyring.SetManager.
+func (v *Volume) SetManager(ctx context.Context, manages bool, label, recipient, member string) error {
+	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+		return k.SetManager(v.cfg.Keys, manages, label, recipient, member)
 	})
 }
 

@@ -237,24 +237,39 @@ func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 func keyAdd() *cobra.Command {
 	var label string
 	var mount keyMount
-	var reads bool
+	var reads, projects bool
 	cmd := &cobra.Command{
 		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine open the volume",
 		Long: `Lets a machine that has no key for the volume open it. That machine prints the whole command when it
-tries to mount. Run the command on the machine that made the volume, with the volume mounted.`,
-		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…", Args: exactly(2, "RECIPIENT and MEMBERKEY"),
+tries to mount. Run the command on the machine that made the volume, with the volume mounted.
+
+With --projects, the machine may also create, change and delete projects. The same command gives that right to a machine
+that can open the volume already, and --projects=false takes it away; 'lcfs key show' on that machine prints the two
+arguments. The machine that made the volume always has the right.`,
+		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…\n" +
+			"  lcfs key add --projects age1… 5b3f…",
+		Args: exactly(2, "RECIPIENT and MEMBERKEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if reads && projects {
+				return &failure{what: "add the key", why: "a machine that may only read cannot manage projects",
+					remedy: "leave out --read-only or --projects", status: exitUsage}
+			}
 			p, q, err := mount.find(cmd.Context())
 			if err != nil {
 				return err
 			}
 			q.Path = strings.Join([]string{label, args[0], args[1]}, " ")
 			call := "key-add"
-			if reads {
+			switch {
+			case reads:
 				call = "key-add-reader"
 				if err := mountsSayWhose(cmd.Context(), p, q, "add the key"); err != nil {
 					return err
 				}
+			case projects:
+				call = "key-add-manager"
+			case cmd.Flags().Changed("projects"):
+				call = "key-add-no-manager"
 			}
 			err = changeKeyring(cmd.Context(), "add the key",
 				func(ctx context.Context) error { return post(ctx, p, call, q, nil) })
@@ -264,11 +279,15 @@ tries to mount. Run the command on the machine that made the volume, with the vo
 			if lcfs.KindOf(err) == lcfs.Exist {
 				return fail("add the key", err, "it is added already: mount on that machine")
 			}
+			if lcfs.KindOf(err) == lcfs.Unsupported && cmd.Flags().Changed("projects") {
+				return fail("add the key", err, "choose another machine: 'lcfs key list' shows the rights of all")
+			}
 			return fail("add the key", err, "run this on the machine that made the volume")
 		},
 	}
 	cmd.Flags().StringVar(&label, "label", "machine", "name of the machine in 'lcfs key list'; the masters can read it")
 	cmd.Flags().BoolVar(&reads, "read-only", false, "the machine may read everything, and change nothing")
+	cmd.Flags().BoolVar(&projects, "projects", false, "the machine may create, change and delete projects")
 	mount.flags(cmd)
 	return cmd
 }

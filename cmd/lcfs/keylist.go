@@ -41,6 +41,9 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 				if s.Since != nil {
 					since = s.Since.Format(time.DateOnly)
 				}
+				if s.Projects {
+					notes = append(notes, "(manages projects)")
+				}
 				if s.Here {
 					notes = append(notes, "(this machine)")
 				}

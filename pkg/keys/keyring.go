@@ -100,6 +100,9 @@ type Slot struct {
 // MemberKey returns the member's public key as 64 hex digits.
 func (s Slot) MemberKey() string { return hex.EncodeToString(s.member[:]) }
 
+// Member returns the member's public key.
+func (s Slot) Member() [32]byte { return s.member }
+
 // OnlyReads reports whether the slot's member has no right to write.
 func (s Slot) OnlyReads() bool { return s.Rights&RightWrite == 0 }
 
@@ -255,12 +258,54 @@ func (k *Keyring) AddSlot(root *Identity, label, recipient, memberKey string) (*
 
 // AddSlotWith is AddSlot with these rights.
 func (k *Keyring) AddSlotWith(root *Identity, rights uint8, label, recipient, memberKey string) (*Keyring, error) {
+	s, err := newSlot(rights, label, recipient, memberKey)
+	if err != nil {
+		return nil, err
+	}
+	return k.with(root, s)
+}
+
+func newSlot(rights uint8, label, recipient, memberKey string) (Slot, error) {
 	member, err := hex.DecodeString(memberKey)
 	if err != nil || len(member) != ed25519.PublicKeySize {
-		return nil, lcfs.Errorf("add slot", lcfs.Invalid, "member key %q: want 64 hex digits", memberKey)
+		return Slot{}, lcfs.Errorf("add slot", lcfs.Invalid, "member key %q: want 64 hex digits", memberKey)
 	}
 	recipient = strings.ToLower(strings.TrimSpace(recipient))
-	return k.with(root, Slot{Label: label, Rights: rights, Recipient: recipient, member: [32]byte(member)})
+	return Slot{Label: label, Rights: rights, Recipient: recipient, member: [32]byte(member)}, nil
+}
+
+// SetManager returns the next keyring, in which a member has or lacks the right to manage projects.
+// If the recipient has no slot, SetManager adds one as AddSlot does; otherwise it ignores label.
+// Further kinds: Exist if nothing would change; Unsupported for the creator, who keeps the right,
+// and for a member who may only read.
+func (k *Keyring) SetManager(root *Identity, manages bool, label, recipient, memberKey string) (*Keyring, error) {
+	const op = "change rights"
+	s, err := newSlot(RightRead|RightWrite, label, recipient, memberKey)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(k.slots, func(old Slot) bool { return old.Recipient == s.Recipient })
+	switch {
+	case i < 0:
+		if manages {
+			s.Rights |= RightProjects
+		}
+		return k.with(root, s)
+	case k.slots[i].member != s.member:
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s has another member key", s.Recipient)
+	case k.ManagesProjects(s.member) == manages:
+		return nil, lcfs.Errorf(op, lcfs.Exist, "%q has these rights already", k.slots[i].Label)
+	case i == 0:
+		return nil, lcfs.Errorf(op, lcfs.Unsupported, "%q made the volume, and keeps all rights", k.slots[i].Label)
+	case k.slots[i].OnlyReads():
+		return nil, lcfs.Errorf(op, lcfs.Unsupported, "%q may only read", k.slots[i].Label)
+	}
+	return k.next(op, root, func(next *Keyring, _ keySet) error {
+		if next.slots[i].Rights &^= RightProjects; manages {
+			next.slots[i].Rights |= RightProjects
+		}
+		return nil
+	})
 }
 
 // rootOf reports whether id holds the volume's root key.

@@ -9,13 +9,18 @@
 // were removed (keyring.go, lastmounts.go); keyrenewal.go tracks how far the mounts are with
 // resealing under the newest key. This package cannot decrypt anything.
 //
+// Members with the right to do so create, change and delete projects (projects.go). Mounts reserve
+// room in projects with commands. A mount that lacks room asks the leader to recall other
+// reservations and to free removed files (room.go, orphans.go). No request about projects touches a
+// lease, so a new leader serves them before all sessions have said hello. Only removed files wait.
+//
 // # Invariants
 //
 //   - The commands of one mount are proposed in their order of arrival, without waiting for one
-//     another. Their results go out in the same order.
-//   - Checks that need keys or clocks happen before a command is proposed: receipts, and whether a
-//     keyring succeeds the current one. Applying a command checks only rows and numbers, in the
-//     same way in all versions.
+//     another. Their results go out in the same order. commands.propose names three exceptions.
+//   - Checks that need keys or clocks happen before a command is proposed: receipts, rights, and
+//     whether a keyring succeeds the current one. Applying a command checks only rows and numbers,
+//     in the same way in all versions.
 //   - A decision about leases or locks enters the outbox in the same step in which it is made, so
 //     no recall overtakes its grant.
 //   - An ended session first loses its open inodes and locks. Then its mount and the chunkservers
@@ -42,10 +47,11 @@
 // stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in this
 // process (package lane); that goroutine sends the result itself unless an earlier result is due.
 // One goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
-// almost nothing. Only its own stream waits for a slow mount. The stream's queues are bounded
-// (budget.go): a mount that exceeds them waits or loses the stream.
+// almost nothing. Each MakeRoom has a goroutine for a second at most, and all of them share one
+// round that frees orphans. Only its own stream waits for a slow mount. The stream's queues are
+// bounded (budget.go): a mount that exceeds them waits or loses the stream.
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock
-// order is Mounts.noting, Mounts.mu, outbox.mu.
+// order is Mounts.noting or Mounts.freeing, Mounts.mu, outbox.mu.
 package mounts

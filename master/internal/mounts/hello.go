@@ -22,7 +22,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 		return nil, nil, lcfs.Errorf(op, lcfs.Invalid, "the first message is no hello with a session id")
 	}
 	all := t.all
-	t.sid, t.readOnly, t.bindsKeys = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys
+	t.sid, t.readOnly, t.bindsKeys, t.reserves = lcfs.SessionID(h.Sid), h.ReadOnly, h.BindsKeys, h.Projects
 	if h.Flushes {
 		t.flushing.begin()
 	}
@@ -101,6 +101,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.Text(h.Mount)
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
+	blind := !h.Projects && all.writesInProjects(h)
 	all.update(func(table *sessions.Table) {
 		// if this stream has ended meanwhile, the mount may have said a newer hello, which counts
 		gone := t.ctx.Err() != nil && table.State(time.Now(), t.sid) != ""
@@ -116,6 +117,9 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		w.Slept, noted = table.BeginWake(t.sid, h.Forgets)
 		if h.Leases {
 			fits = table.Claim(time.Now(), t.sid, readLeases(h, w.Slept))
+		}
+		if blind {
+			all.tellLeases(table.RecallAll(time.Now(), t.sid))
 		}
 		all.opens.Replace(t.sid, open)
 		all.tellLocks(all.locks.Replace(t.sid, held))

@@ -2,11 +2,13 @@ package mounts
 
 import (
 	"encoding/json"
+	"slices"
 
 	"lcfs/internal/status"
 	"lcfs/master/internal/projects"
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -25,7 +27,8 @@ func (t *mountStream) checkManager(seq uint64) (err error) {
 	case repeated:
 	case !t.managesProjects():
 		err = lcfs.Errorf(op, lcfs.NotPermitted,
-			"this machine's key lacks the right; the volume's creator gives it with 'lcfs key add --projects'")
+			"this machine's key lacks the right; run 'lcfs key add --projects RECIPIENT MEMBERKEY' "+
+				"on the machine that made the volume, with the two values that 'lcfs key show' prints here")
 	case !upgraded:
 		err = lcfs.Errorf(op, lcfs.Unsupported,
 			"%s is of an older release, or does not answer; upgrade and start all masters, then try again",
@@ -79,6 +82,24 @@ func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProj
 		}
 	}
 	return k, nil
+}
+
+// writesInProjects reports whether a hello claims a write lease inside a project. A mount that
+// knows no borders has such a lease only if its worker has taken over from a newer one.
+func (all *Mounts) writesInProjects(h *wire.Hello) (yes bool) {
+	exist := false
+	if all.term.View(func(v *state.View) { exist = v.HasProjects() }); !exist {
+		return false
+	}
+	for page := range slices.Chunk(h.Write, term.PageSize) {
+		all.term.View(func(v *state.View) {
+			yes = yes || slices.ContainsFunc(page, func(dir uint64) bool {
+				n, _ := v.Inode(lcfs.Ino(dir))
+				return n.Project() != 0
+			})
+		})
+	}
+	return yes || h.Lease != 0
 }
 
 // statFS returns the figures for df, in a project or in the volume.

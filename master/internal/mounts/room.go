@@ -136,8 +136,9 @@ func reservedUnder(v *state.View, quotas []state.Project) []state.Reservation {
 	})
 }
 
-// recallRoom asks the mounts to return reservations, and deletes the reservations that their mounts
-// no longer trust. It reports whether the log took all deletions.
+// recallRoom asks the mounts to return reservations, and deletes the reservations that no mount
+// trusts any more: the mount is silent, or a worker of an older release has taken it over. It
+// reports whether the log took all deletions.
 func (all *Mounts) recallRoom(list []state.Reservation) (done bool) {
 	var expired []state.Reservation
 	now := time.Now()
@@ -148,9 +149,10 @@ func (all *Mounts) recallRoom(list []state.Reservation) (done bool) {
 		_, recalled := all.roomRecalls[r]
 		// Renewed may be by the clock of an earlier leader, and so lie in the future.
 		old := now.Sub(time.Unix(0, r.Renewed)).Abs() > sessions.SilentLimit
-		if old && all.table.Silent(now, r.Session) {
+		t := all.byID[r.Session]
+		if old && (all.table.Silent(now, r.Session) || t != nil && !t.reserves) {
 			expired = append(expired, r)
-		} else if t := all.byID[r.Session]; t != nil && !recalled {
+		} else if t != nil && !recalled {
 			all.roomRecalls[r] = now
 			t.out.push(&wire.Down{Body: &wire.Down_RecallRoom{RecallRoom: &wire.RecallRoom{Project: uint64(r.Project)}}})
 		}

@@ -256,6 +256,11 @@ func (s *session) often(now time.Time) bool {
 	return s.times == 0
 }
 
+// RecallAll recalls all leases of a session that has just said hello.
+func (t *Table) RecallAll(now time.Time, sid lcfs.SessionID) []Action {
+	return t.trim(nil, now, sid, 0)
+}
+
 // trim recalls a session's leases; but is the number of leases to spare.
 func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but int) []Action {
 	for ino := range t.sessions[sid].leases {

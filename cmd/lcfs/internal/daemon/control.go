@@ -173,8 +173,10 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},
-	"key-add":        addKey((*fs.Volume).AddSlot),
-	"key-add-reader": addKey((*fs.Volume).AddReader),
+	"key-add":            addKey((*fs.Volume).AddSlot),
+	"key-add-reader":     addKey((*fs.Volume).AddReader),
+	"key-add-manager":    setManager(true),
+	"key-add-no-manager": setManager(false),
 }
 
 func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member string) error) func(context.Context,
@@ -186,6 +188,12 @@ func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member
 		}
 		return nil, add(v, ctx, f[0], f[1], f[2])
 	}
+}
+
+func setManager(manages bool) func(context.Context, *fs.Volume, Request) (any, error) {
+	return addKey(func(v *fs.Volume, ctx context.Context, label, recipient, member string) error {
+		return v.SetManager(ctx, manages, label, recipient, member)
+	})
 }
 
 func (c *control) close() {
