@@ -23,7 +23,7 @@ func TestGolden(t *testing.T) {
 	server := Server{ID: "cs1", Role: lcfs.RoleChunkserver, State: ServerAlive, Addr: "a", Gossip: "b", Zone: "c",
 		RaftID: "d", Boot: 1, Capacity: 2}
 	var out strings.Builder
-	for _, r := range []record{
+	for _, r := range append([]record{
 		&Cluster{CID: lcfs.ClusterID{1}, Incarnation: 2, Secrets: []byte{3}, Settings: Settings{4, 5, 6}},
 		&server,
 		&Session{SID: lcfs.SessionID{1}, Client: "a", Host: "b", MountPoint: "c", Began: 2, Acked: 3},
@@ -66,7 +66,7 @@ func TestGolden(t *testing.T) {
 		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
-	} {
+	}, projectRecords()...) {
 		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
 	}
 	path := filepath.Join("testdata", "rows.golden")
@@ -81,5 +81,26 @@ func TestGolden(t *testing.T) {
 	}
 	if out.String() != string(want) {
 		t.Fatalf("layouts changed: %s", firstDifference(string(want), out.String()))
+	}
+}
+
+func pair(n int64) lcfs.Amount { return lcfs.Amount{Bytes: n, Files: n + 1} }
+
+// projectRecords returns one of each row and command of projects.
+func projectRecords() []record {
+	reservation := Reservation{Project: 2, Session: lcfs.SessionID{3}, Held: pair(4), Renewed: 6}
+	ofSession := func(body Command) *entry { return &entry{Time: 1, Cmd: &SessionCommand{Body: body}} }
+	return []record{
+		&sys{Applied: 1, format: projectSys, Projects: 2},
+		&Project{ID: 1, Outer: 2, Top: 3, Label: "a", Created: 4, Creator: [32]byte{5}, Domain: 6, Deleted: true,
+			Quota: pair(7), Own: Rules{Replicas: 9, NoSnapshots: true}, Used: pair(10), Reserved: pair(12)},
+		&reservation,
+		ofSession(&CreateProject{ID: 2, Creator: [32]byte{3}}),
+		ofSession(&SetProject{ID: 2, Parts: PartBytes | PartReplicas | PartLabel, Quota: pair(3),
+			Rules: Rules{Replicas: 5, NoSnapshots: true}, Label: "a"}),
+		ofSession(&SetProject{ID: 2, Parts: PartFiles | PartSnapshots}),
+		ofSession(&DeleteProject{ID: 2}),
+		ofSession(&ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}),
+		&entry{Time: 1, Cmd: &ExpireReservation{reservation}},
 	}
 }

@@ -81,7 +81,8 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprint("began ", lastID(val))
 	case meta.Inodes:
 		n := parsed(key, val, meta.ParseInode)
-		return fmt.Sprintf("inode %d v%d links=%d", n.Ino, n.V, n.Nlink)
+		return strings.TrimSuffix(fmt.Sprintf("inode %d v%d links=%d project=%d", n.Ino, n.V, n.Nlink, n.Quota),
+			" project=0")
 	case meta.Dentries:
 		d := parsed(key, val, meta.ParseDentry)
 		return fmt.Sprintf("name %d/%s of %d", d.Parent, d.Name, d.Ino)
@@ -128,6 +129,10 @@ func describeRow(key, val []byte) string {
 		return fmt.Sprintf("token %c", key[1])
 	case tKeyring:
 		return fmt.Sprintf("keyring %d", parsed(key, val, parse[Keyring]).Serial)
+	case tProject:
+		return describeProject(parsed(key, val, parse[Project]))
+	case tReservation:
+		return describeReservation(parsed(key, val, parse[Reservation]))
 	}
 	return ""
 }

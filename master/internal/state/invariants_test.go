@@ -10,7 +10,7 @@ import (
 )
 
 // checkState recomputes from the rows what the machine keeps with each command: totals, link
-// counts, live bytes, indexes.
+// counts, live bytes, indexes, the use of projects.
 func checkState(t testing.TB, m *Machine) {
 	t.Helper()
 	var want Counters
@@ -71,6 +71,7 @@ func checkState(t testing.TB, m *Machine) {
 		t.Errorf("rows of no chunk: %v %v %v %v", live, redo, indexed, past.kept)
 	}
 	past.check(t, m)
+	takeCensus(m).check(t)
 	indexes.check(t, chunks, servers)
 	m.View(func(v *View) {
 		if got := v.Counters(); got != want {

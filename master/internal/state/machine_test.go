@@ -488,6 +488,9 @@ func FuzzEntry(f *testing.F) {
 		}
 		f.Add(b)
 	}
+	for _, r := range projectRecords() {
+		f.Add(encode(nil, r))
+	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := parseEntry(b)
 		if err != nil {

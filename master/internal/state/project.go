@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 )
 
 // Project is the row of a project. An inode has the number of its project for life, so use never
@@ -179,6 +180,9 @@ func (l ledger) create(sid lcfs.SessionID, k *CreateProject) *Result {
 	switch {
 	case sys.format < indexedSys:
 		return refuse(lcfs.Busy, "the masters have just been upgraded; try again in a minute")
+	case l.get(meta.Inodes.Key(lcfs.RootIno)) == nil:
+		// a new root may name any parent, so a project in the same commit could lie in itself
+		return refuse(lcfs.Invalid, "the volume has no root yet")
 	case sys.Projects >= lcfs.MaxProjects:
 		return refuse(lcfs.Limit, "there are as many projects as there can be")
 	case k.ID == 0 || l.get(projectKey(k.ID)) != nil:
@@ -239,6 +243,11 @@ func (l ledger) delete(id lcfs.ProjectID) *Result {
 	default:
 		p.Deleted, p.Label, p.Quota, p.Own = true, "", lcfs.Amount{}, Rules{}
 		l.putProject(&p)
+		for _, r := range all(&l.reader, key(tReservation), parse[Reservation]) {
+			if l.ruling(r.Project) == 0 { // ReserveRoom refuses this number from now on
+				l.hold(r, lcfs.Amount{})
+			}
+		}
 	}
 	return &Result{}
 }

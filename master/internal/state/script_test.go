@@ -142,7 +142,7 @@ func describe(r *Result) string {
 	if r.Length > 0 {
 		out += fmt.Sprint(" length=", r.Length)
 	}
-	if r.First > 0 {
+	if r.First > 0 || r.Count > 0 {
 		out += fmt.Sprintf(" first=%d count=%d", r.First, r.Count)
 	}
 	if r.More {
@@ -218,6 +218,8 @@ func (s *scripter) command(f, rest []string) Command {
 		return &MarkStale{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2])}
 	case "trim":
 		return &EraseReplica{chunkNamed(f[1]), lcfs.ServerID(f[2]), s.epoch(f[1], f[2]), serverIDs(opt["proven"])}
+	case "expire":
+		return s.expire(f, num("late"))
 	case "sweep":
 		return &Sweep{}
 	case "shard", "spare", "adopt":
@@ -288,6 +290,8 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 			s.row(c, strings.Fields(line))
 		}
 		k.Body = &Commit{Rows: c.Append(nil)}
+	case "project", "change", "delete", "reserve":
+		k.Body = projectCommand(f, opt)
 	case "rubbish":
 		k.Body = &Commit{Rows: []byte{1, 2, 3}}
 	default:
@@ -301,13 +305,16 @@ func (s *scripter) row(c *meta.Commit, f []string) {
 	opt := options(f)
 	ino := func(i int) lcfs.Ino { return lcfs.Ino(atoi(f[i])) }
 	switch f[0] {
-	case "file", "dir", "link": // INO vN [in=PARENT]
+	case "file", "dir", "link": // INO vN [in=PARENT] [project=NUMBER]
 		n := inodeOf(ino(1), map[string]uint32{"file": meta.TypeFile, "dir": meta.TypeDir,
 			"link": meta.TypeSymlink}[f[0]])
 		n.V = atoi(f[2][1:])
 		if opt["in"] != "" {
 			n.Parent = lcfs.Ino(atoi(opt["in"]))
 			n.ParentFID = fidOf(n.Parent)
+		}
+		if opt["project"] != "" {
+			n.Quota = lcfs.Ino(atoi(opt["project"]))
 		}
 		if opt["auth"] == "none" {
 			n.Auth = nil

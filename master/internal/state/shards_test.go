@@ -211,9 +211,6 @@ func TestCodedFormat(t *testing.T) {
 	if row[0] != codedSys || digest(m) != before {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
-	if _, err := parseSys(append([]byte{codedSys + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
-		t.Errorf("a later version: %v", err)
-	}
 }
 
 // TestWideRow fills a coded row, and lets all its shards grow. The row keeps more replicas than a

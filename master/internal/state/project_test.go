@@ -1,0 +1,566 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"reflect"
+	"slices"
+	"strconv"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// tenants drives a machine with the commands of several sessions in projects. It predicts each
+// verdict from a census, and takes the next census after each command.
+type tenants struct {
+	*workload
+	now      *census
+	sessions []*tenant
+	begun    byte // sessions so far
+	chunk    lcfs.ChunkID
+	created  lcfs.ProjectID // the last number
+	seen     map[string]int // commands by name and verdict
+}
+
+type tenant struct {
+	sid  lcfs.SessionID
+	seq  uint64
+	next lcfs.Ino
+}
+
+// plantedNumber is in inodes from before the first project. No project gets it.
+const plantedNumber = 1 << 40
+
+// keeper is the inode that keeps the only chunk alive.
+const keeper = RangeUnit
+
+func newTenants(t *testing.T, seed uint64, seen map[string]int) *tenants {
+	w := &tenants{workload: newWorkload(t, seed), begun: 'A', seen: seen}
+	w.m.tx.step = 7
+	w.chunk = w.ok(w.mount(&OpenChunk{Servers: fourServers[:1]})).Chunk
+	w.now = takeCensus(w.m)
+	w.sessions = []*tenant{{sid: sidOf("A"), seq: w.seq, next: keeper}, w.begin(), w.begin()}
+	c := &meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: w.chunk, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}}
+	if _, exists := w.now.inodes[lcfs.RootIno]; !exists { // the workload makes some versions wrong
+		c.Inodes = append(c.Inodes, rootAt(1))
+	}
+	w.put(c, w.add(c, w.sessions[0], 0, meta.TypeFile, 0), 0, 1)
+	w.send("first", w.sessions[0], 0, &Commit{Rows: c.Append(nil)})
+	c = &meta.Commit{}
+	w.name(c, lcfs.RootIno, w.add(c, w.sessions[0], lcfs.RootIno, meta.TypeDir, plantedNumber))
+	w.send("first", w.sessions[0], 0, &Commit{Rows: c.Append(nil)})
+	for w.ok(&Sweep{}).More {
+	}
+	return w
+}
+
+func (w *tenants) begin() *tenant {
+	w.begun++
+	s := &tenant{sid: lcfs.SessionID{w.begun}}
+	w.do(&BeginSession{Session{SID: s.sid}})
+	s.next = w.send("range", s, 0, &NewRange{1}).First
+	return s
+}
+
+// do applies a command of the leader.
+func (w *tenants) do(cmd Command) *Result {
+	r := w.ok(cmd)
+	w.recount(cmd)
+	return r
+}
+
+func (w *tenants) recount(cmd any) (before *census) {
+	before, w.now = w.now, takeCensus(w.m)
+	w.now.check(w.t)
+	if w.now.checkStep(w.t, before); w.t.Failed() {
+		w.t.Fatalf("after entry %d: %T", len(w.log), cmd)
+	}
+	return before
+}
+
+// anyKind stands for a verdict that the test does not predict.
+const anyKind = lcfs.Kind(math.MaxUint8)
+
+// send applies a command of a session, twice.
+func (w *tenants) send(what string, s *tenant, want lcfs.Kind, body Command) *Result {
+	s.seq++
+	cmd := &SessionCommand{SID: s.sid, Seq: s.seq, Acked: s.seq - 1, Body: body}
+	r, again := w.apply(cmd), w.apply(cmd)
+	if want != anyKind && r.Kind != want || describe(r) != describe(again) {
+		w.t.Fatalf("entry %d, %s: %s, then %s; want kind %d", len(w.log), what, describe(r), describe(again), want)
+	}
+	w.seen[fmt.Sprint(what, " ", uint8(r.Kind))]++
+	before := w.recount(body)
+	if r.Kind != 0 && !reflect.DeepEqual(before, w.now) {
+		w.t.Fatalf("entry %d, %s: %s, but rows have changed", len(w.log), what, describe(r))
+	}
+	for _, old := range before.reservations {
+		if old.Session != s.sid && w.now.border(old.Project) != 0 && w.now.held(old.Project, old.Session) != old.Held {
+			w.t.Fatalf("entry %d, %s of another session has changed %s", len(w.log), what, describeReservation(old))
+		}
+	}
+	return r
+}
+
+func oneOf[T any](w *tenants, list []T) (t T) {
+	if len(list) > 0 {
+		t = list[w.rnd.IntN(len(list))]
+	}
+	return t
+}
+
+// inode returns a random inode that fits, or 0. It prefers inodes in projects.
+func (w *tenants) inode(fits func(n *meta.Inode) bool) lcfs.Ino {
+	var list []lcfs.Ino
+	for _, ino := range slices.Sorted(maps.Keys(w.now.inodes)) {
+		if n := w.now.inodes[ino]; ino != keeper && fits(&n) {
+			list = append(list, slices.Repeat([]lcfs.Ino{ino}, 1+3*len(w.now.around(n.Project())))...)
+		}
+	}
+	return oneOf(w, list)
+}
+
+func (w *tenants) dir() lcfs.Ino {
+	return w.inode(func(n *meta.Inode) bool { return n.IsDir() && n.Nlink > 0 })
+}
+
+func (w *tenants) file() lcfs.Ino { return w.inode((*meta.Inode).IsFile) }
+
+// project returns a random number, which mostly has a row.
+func (w *tenants) project() lcfs.ProjectID {
+	if len(w.now.projects) == 0 || w.rnd.IntN(10) == 0 {
+		return oneOf(w, []lcfs.ProjectID{0, plantedNumber, w.created})
+	}
+	return oneOf(w, slices.Sorted(maps.Keys(w.now.projects)))
+}
+
+// sent returns the number that an honest, an old or a hostile mount sends for a new inode.
+func (w *tenants) sent(honest lcfs.ProjectID) lcfs.ProjectID {
+	return oneOf(w, []lcfs.ProjectID{honest, honest, 0, w.project()})
+}
+
+func (w *tenants) amount(bytes, files int64) lcfs.Amount {
+	return lcfs.Amount{Bytes: w.rnd.Int64N(bytes) * w.rnd.Int64N(2), Files: w.rnd.Int64N(files) * w.rnd.Int64N(2)}
+}
+
+// record returns the record of an inode in a commit, and adds it if it is missing. A mount may send
+// any number with an old inode.
+func (w *tenants) record(c *meta.Commit, ino lcfs.Ino) *meta.Inode {
+	at := slices.IndexFunc(c.Inodes, func(n meta.Inode) bool { return n.Ino == ino })
+	if at < 0 {
+		n := w.now.inodes[ino]
+		n.V, n.Quota = n.V+1, lcfs.Ino(w.sent(n.Project()))
+		at, c.Inodes = len(c.Inodes), append(c.Inodes, n)
+	}
+	return &c.Inodes[at]
+}
+
+// add adds a new inode to a commit.
+func (w *tenants) add(c *meta.Commit, s *tenant, parent lcfs.Ino, kind uint32, id lcfs.ProjectID) lcfs.Ino {
+	n := inodeOf(s.next, kind)
+	n.V, n.Parent, n.ParentFID, n.Quota = 1, parent, fidOf(parent), lcfs.Ino(id)
+	s.next++
+	c.Inodes = slices.Insert(c.Inodes, w.rnd.IntN(len(c.Inodes)+1), n)
+	return n.Ino
+}
+
+func (w *tenants) name(c *meta.Commit, dir, ino lcfs.Ino) {
+	w.record(c, dir)
+	n := w.record(c, ino)
+	if n.IsDir() {
+		n.Parent, n.ParentFID = dir, fidOf(dir)
+	}
+	c.Dentries = append(c.Dentries, dentryOf(dir, fmt.Sprint(len(w.log), ".", len(c.Dentries)), ino, n.Mode))
+}
+
+func (w *tenants) unname(c *meta.Commit, d meta.Dentry) {
+	w.record(c, d.Parent)
+	w.record(c, d.Ino)
+	c.Removed = append(c.Removed, d)
+}
+
+// put adds an extent, cuts those that it overlaps, and returns the growth.
+func (w *tenants) put(c *meta.Commit, ino lcfs.Ino, off int64, length uint32) (grown int64) {
+	w.record(c, ino)
+	e := meta.Extent{Off: off, Len: length, Chunk: w.chunk, Block: 64, Sealed: length}
+	for _, old := range w.now.extents[ino] {
+		if old.Range().Intersect(e.Range()).Len > 0 {
+			c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino, Off: old.Off})
+			grown -= int64(old.Len)
+		}
+	}
+	c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: e})
+	return grown + int64(length)
+}
+
+// room returns the growth that the quotas around a number allow. If sid is not nil, its reservation
+// counts as free; otherwise all reservations do.
+func (w *tenants) room(id lcfs.ProjectID, sid *lcfs.SessionID) lcfs.Amount {
+	room := lcfs.Amount{Bytes: math.MaxInt64, Files: math.MaxInt64}
+	for _, p := range w.now.around(id) {
+		left := p.Quota.Sub(p.Used)
+		if sid != nil {
+			left = left.Sub(p.Reserved).Add(w.now.held(id, *sid))
+		}
+		if p.Quota.Bytes > 0 {
+			room.Bytes = min(room.Bytes, left.Bytes)
+		}
+		if p.Quota.Files > 0 {
+			room.Files = min(room.Files, left.Files)
+		}
+	}
+	return room.Max(lcfs.Amount{})
+}
+
+// grow sends a commit that changes the use of one number. Reserved room must always fit.
+func (w *tenants) grow(what string, s *tenant, c *meta.Commit, id lcfs.ProjectID, by lcfs.Amount) bool {
+	held, want := w.now.held(id, s.sid), lcfs.Quota
+	left := held
+	if w.room(id, &s.sid).Max(held).Covers(by) {
+		want, left = 0, held.Sub(by.Max(lcfs.Amount{})).Max(lcfs.Amount{})
+	}
+	w.send(what, s, want, &Commit{Rows: c.Append(nil)})
+	if got := w.now.held(id, s.sid); got != left {
+		w.t.Fatalf("entry %d, %s of %v: the reservation went from %v to %v", len(w.log), what, by, held, got)
+	}
+	return want == 0
+}
+
+// create makes a file or a directory; a file may lack a name. Its number must lie inside the
+// directory's border.
+func (w *tenants) create(s *tenant) {
+	c, dir := &meta.Commit{}, w.dir()
+	kind, id := oneOf(w, []uint32{meta.TypeFile, meta.TypeFile, meta.TypeDir}), w.now.number(dir)
+	sent := w.sent(id)
+	p, known := w.now.projects[sent]
+	if known && p.Top == 0 && kind == meta.TypeDir {
+		return // see claim
+	}
+	if (sent == 0 || p.Top != 0) && w.now.border(sent) == w.now.border(id) {
+		id = sent
+	}
+	ino, by := w.add(c, s, dir, kind, sent), lcfs.Amount{Files: 1}
+	if kind == meta.TypeDir || w.rnd.IntN(5) > 0 {
+		w.name(c, dir, ino)
+	}
+	if kind == meta.TypeFile && w.rnd.IntN(2) == 0 {
+		by.Bytes = w.put(c, ino, 0, 1+w.rnd.Uint32N(200))
+	}
+	if w.grow("create", s, c, id, by) && w.now.border(w.now.number(ino)) != w.now.border(id) {
+		w.t.Fatalf("inode %d got number %d in a directory of %d", ino, w.now.number(ino), id)
+	}
+}
+
+// write overwrites, extends or cuts a file. All extents share their bytes, as those of clones do.
+func (w *tenants) write(s *tenant) {
+	c, ino := &meta.Commit{}, w.file()
+	if ino == 0 {
+		return
+	}
+	off, length := w.rnd.Int64N(600), 1+w.rnd.Uint32N(200)
+	if old := oneOf(w, w.now.extents[ino]); old.Len > 0 && w.rnd.IntN(4) == 0 {
+		off, length = old.Off, old.Len
+	}
+	by := lcfs.Amount{Bytes: w.put(c, ino, off, length)}
+	if w.rnd.IntN(6) == 0 {
+		c.Extents, by.Bytes = nil, by.Bytes-int64(length)
+	}
+	w.grow("write", s, c, w.now.number(ino), by)
+}
+
+// move renames or links, perhaps across a border.
+func (w *tenants) move(s *tenant) {
+	c, d, to := &meta.Commit{}, oneOf(w, w.now.names), w.dir()
+	if w.rnd.IntN(2) == 0 {
+		d = meta.Dentry{Ino: w.file()}
+	}
+	for up := to; up != 0; up = w.now.inodes[up].Parent {
+		if up == d.Ino || d.Ino == 0 {
+			return
+		}
+	}
+	if d.Parent != 0 {
+		w.unname(c, d)
+	}
+	w.name(c, to, d.Ino)
+	var want lcfs.Kind
+	if w.now.crosses(to, d.Ino) {
+		want = lcfs.CrossDomain
+	}
+	w.send("move", s, want, &Commit{Rows: c.Append(nil)})
+}
+
+// remove removes a name and all names below it.
+func (w *tenants) remove(s *tenant) {
+	c := &meta.Commit{}
+	var below func(d meta.Dentry)
+	below = func(d meta.Dentry) {
+		w.unname(c, d)
+		for _, e := range w.now.names {
+			if e.Parent == d.Ino {
+				below(e)
+			}
+		}
+	}
+	if len(w.now.names) > 15 {
+		below(oneOf(w, w.now.names))
+		w.send("remove", s, 0, &Commit{Rows: c.Append(nil)})
+	}
+}
+
+// batch sends many changes with any numbers and parents in one commit. Only the invariants judge
+// the result.
+func (w *tenants) batch(s *tenant) {
+	c, dirs := &meta.Commit{}, []lcfs.Ino{w.dir(), w.dir()}
+	for range 1 + w.rnd.IntN(5) {
+		kind, dir := oneOf(w, []uint32{meta.TypeFile, meta.TypeDir}), oneOf(w, dirs)
+		ino := w.add(c, s, oneOf(w, []lcfs.Ino{dir, dir, s.next, s.next + 1, w.file(), 1 << 41}), kind, w.project())
+		for names := w.rnd.IntN(3); names > 0; names-- {
+			if w.name(c, dir, ino); kind == meta.TypeDir {
+				dirs = append(dirs, ino)
+				break
+			}
+			dir = oneOf(w, dirs)
+		}
+	}
+	for _, ino := range slices.Compact([]lcfs.Ino{w.file(), w.file()}) {
+		if ino != 0 {
+			w.put(c, ino, w.rnd.Int64N(600), 1+w.rnd.Uint32N(100))
+		}
+	}
+	w.send("batch", s, anyKind, &Commit{Rows: c.Append(nil)})
+}
+
+// claim creates a project, and mostly its directory. Only the creating session may claim it.
+func (w *tenants) claim(s *tenant) {
+	w.created++
+	id := w.created
+	w.send("number", s, 0, &CreateProject{ID: id})
+	if w.rnd.IntN(3) > 0 {
+		w.set(s, id)
+	}
+	if w.rnd.IntN(8) == 0 {
+		return
+	}
+	c, dir, by := &meta.Commit{}, w.dir(), oneOf(w, []*tenant{s, s, s, oneOf(w, w.sessions)})
+	top, outer := w.add(c, by, dir, meta.TypeDir, id), w.now.border(w.now.number(dir))
+	w.name(c, dir, top)
+	want := anyKind
+	if by == s && len(w.now.around(outer)) == lcfs.MaxProjectDepth {
+		want = lcfs.Limit
+	} else if by == s && w.room(outer, &lcfs.SessionID{}).Files > 0 {
+		want = 0
+	}
+	r := w.send("claim", by, want, &Commit{Rows: c.Append(nil)})
+	if p := w.now.projects[id]; (p.Top == top && p.Outer == outer) != (r.Kind == 0 && by == s) {
+		w.t.Fatalf("entry %d: %s after a claim of directory %d in %d", len(w.log), describeProject(p), top, outer)
+	}
+}
+
+// missing returns the verdict for a change of a project.
+func (w *tenants) missing(id lcfs.ProjectID) lcfs.Kind {
+	if p, ok := w.now.projects[id]; !ok || p.Deleted {
+		return lcfs.NotFound
+	}
+	return 0
+}
+
+// set gives a project a quota near its use, or none.
+func (w *tenants) set(s *tenant, id lcfs.ProjectID) {
+	quota := w.now.projects[id].Used.Add(w.amount(1500, 12)).Sub(w.amount(100, 2)).Max(lcfs.Amount{})
+	w.send("set", s, w.missing(id), &SetProject{ID: id, Parts: PartBytes | PartFiles, Quota: quota})
+}
+
+// reserve checks the promises of ReserveRoom.
+func (w *tenants) reserve(s *tenant) {
+	k := &ReserveRoom{Project: w.project()}
+	old := w.now.held(k.Project, s.sid)
+	k.Keep = w.amount(300, 3).Min(old.Add(w.amount(2, 2)))
+	k.Need = k.Keep.Add(w.amount(400, 4))
+	k.Want = k.Need.Add(w.amount(1000, 20))
+	switch {
+	case w.now.border(k.Project) == 0:
+		w.send("reserve", s, lcfs.NotFound, k)
+		return
+	case w.now.projects[k.Project].Top == 0:
+		w.send("reserve", s, lcfs.Invalid, k)
+		return
+	}
+	free, unused := w.room(k.Project, &s.sid), w.room(k.Project, nil)
+	r := w.send("reserve", s, 0, k)
+	got := r.Held()
+	if r.More {
+		w.seen["others"]++
+	}
+	if got != w.now.held(k.Project, s.sid) || !k.Want.Covers(got) || !got.Covers(k.Keep.Min(old)) ||
+		free.Covers(k.Need) && (r.More || !got.Covers(k.Need)) ||
+		!r.More && !got.Covers(k.Need.Min(unused)) || r.More && free == unused {
+		w.t.Fatalf("entry %d: %+v gives %v, more: %v; it had %v, with %v free and %v unused", len(w.log), *k, got,
+			r.More, old, free, unused)
+	}
+}
+
+// lead gives a command of the leader.
+func (w *tenants) lead() {
+	switch n := w.rnd.IntN(40); {
+	case n < 20:
+		var inos []lcfs.Ino
+		for range 4 {
+			inos = append(inos, w.inode(func(n *meta.Inode) bool { return n.Nlink == 0 }))
+		}
+		w.do(oneOf(w, []Command{&FreeOrphan{inos[0]}, &FreeOrphans{inos}, &FreeOrphans{inos}}))
+	case n < 26:
+		r, stale := oneOf(w, w.now.reservations), w.rnd.Int64N(2)
+		r.Renewed -= stale
+		w.do(&ExpireReservation{r})
+		if got := w.now.held(r.Project, r.Session); stale == 1 && got != r.Held || stale == 0 && got != (lcfs.Amount{}) {
+			w.t.Fatalf("entry %d: %s is %v now; stale: %d", len(w.log), describeReservation(r), got, stale)
+		}
+	case n < 29:
+		w.do(&TakeSnapshot{Name: fmt.Sprint("s", len(w.log))})
+	case n < 32 && w.m.sys.Latest != 0:
+		w.do(&DropSnapshot{w.m.sys.Latest})
+	case n < 36:
+		w.freeSnapshots(5)
+		w.recount(&FreeSnapshot{})
+	case n < 39:
+		i := w.rnd.IntN(len(w.sessions))
+		w.do(&EndSession{w.sessions[i].sid})
+		w.sessions[i] = w.begin()
+	default: // the masters start from a backup
+		w.do(&BeginIncarnation{Incarnation: inc + uint16(w.begun)})
+		w.sessions = []*tenant{w.begin(), w.begin(), w.begin()}
+	}
+}
+
+func (w *tenants) step() {
+	switch s, n := oneOf(w, w.sessions), w.rnd.IntN(100); {
+	case n < 16:
+		w.create(s)
+	case n < 32:
+		w.write(s)
+	case n < 41:
+		w.move(s)
+	case n < 45:
+		w.remove(s)
+	case n < 51:
+		w.batch(s)
+	case n < 56:
+		w.claim(s)
+	case n < 61:
+		w.set(s, w.project())
+	case n < 63:
+		id := w.project()
+		w.send("delete", s, w.missing(id), &DeleteProject{id})
+	case n < 80:
+		w.reserve(s)
+	default:
+		w.lead()
+	}
+}
+
+// TestProjects runs random commands of honest, old and hostile mounts in nested projects. After
+// each command, the totals must equal a full count. Other masters must reach the same rows, and no
+// project may outlast its inodes.
+func TestProjects(t *testing.T) {
+	setting := func(name string, otherwise uint64) uint64 {
+		if n, err := strconv.ParseUint(os.Getenv(name), 10, 64); err == nil {
+			return n
+		}
+		return otherwise
+	}
+	seen, first := map[string]int{}, setting("LCFS_TEST_SEED", 1)
+	for seed := first; seed < first+setting("LCFS_TEST_SEEDS", 4); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestProjects ./master/internal/state", seed)
+			w := newTenants(t, seed, seen)
+			defer w.m.Close()
+			var crash string
+			for i := range 1000 {
+				if w.step(); i == 500 {
+					if err := w.m.flush(); err != nil {
+						t.Fatal(err)
+					}
+					crash = copyState(t, w.m)
+				}
+			}
+			checkState(t, w.m)
+			w.elsewhere(crash, nil)
+			w.empty()
+		})
+	}
+	for _, verdict := range []string{"others", fmt.Sprint("write ", uint8(lcfs.Quota)), "claim 0", "batch 0",
+		fmt.Sprint("move ", uint8(lcfs.CrossDomain)), fmt.Sprint("create ", uint8(lcfs.Quota))} {
+		if seen[verdict] == 0 && !t.Failed() {
+			t.Errorf("no command had the verdict %q: %v", verdict, seen)
+		}
+	}
+	t.Log(seen)
+}
+
+// empty removes all inodes and ends all sessions.
+func (w *tenants) empty() {
+	c := &meta.Commit{}
+	for _, d := range w.now.names {
+		w.unname(c, d)
+	}
+	w.send("remove", w.sessions[0], 0, &Commit{Rows: c.Append(nil)})
+	for w.do(&FreeOrphans{slices.Sorted(maps.Keys(w.now.inodes))}).More {
+	}
+	for _, s := range w.sessions {
+		w.do(&EndSession{s.sid})
+	}
+	if len(w.now.projects)+len(w.now.reservations) > 0 {
+		w.t.Errorf("an empty volume has %v and %v", w.now.projects, w.now.reservations)
+	}
+}
+
+// TestProjectFreedInSteps frees a project whose last file has more rows than one command may touch.
+func TestProjectFreedInSteps(t *testing.T) {
+	w := newTenants(t, 1, map[string]int{})
+	defer w.m.Close()
+	c, s := &meta.Commit{}, w.sessions[0]
+	w.send("number", s, 0, &CreateProject{ID: 1})
+	top := w.add(c, s, lcfs.RootIno, meta.TypeDir, 1)
+	w.name(c, lcfs.RootIno, top)
+	file := w.add(c, s, top, meta.TypeFile, 1)
+	for range 3 {
+		for range FreeStep / 2 {
+			w.put(c, file, int64(len(w.now.extents[file])+len(c.Extents))*10, 5)
+		}
+		w.send("write", s, 0, &Commit{Rows: c.Append(nil)})
+		c = &meta.Commit{}
+	}
+	w.do(&FreeOrphan{file})
+	if p := w.now.projects[1]; p.Used.Files != 2 || p.Used.Bytes == 0 || p.Used.Bytes == 3*FreeStep/2*5 {
+		t.Errorf("after the first step: %s", describeProject(p))
+	}
+	w.empty()
+}
+
+// TestProjectFormat: the first project raises the version of the row S, and not before.
+func TestProjectFormat(t *testing.T) {
+	w := newTenants(t, 1, map[string]int{})
+	w.do(&RaiseClusterVersion{Release4})
+	w.send("number", w.sessions[0], lcfs.Exist, &CreateProject{})
+	if got := w.m.sys.encode()[0]; got != indexedSys {
+		t.Errorf("without a project, row S has version %d", got)
+	}
+	w.send("number", w.sessions[0], 0, &CreateProject{ID: 1})
+	if err := w.m.Close(); err != nil {
+		t.Fatal(err)
+	}
+	m := openTest(t, w.m.cfg.Dir)
+	defer m.Close()
+	row := m.sys.encode()
+	if row[0] != projectSys || !reflect.DeepEqual(takeCensus(m), w.now) {
+		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
+	}
+	if _, err := parseSys(append([]byte{projectSys + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
+		t.Errorf("a later version: %v", err)
+	}
+}

@@ -1,0 +1,169 @@
+package state
+
+import (
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// census holds the rows from which the totals of projects follow. Its methods share no code with
+// the state's.
+type census struct {
+	projects     map[lcfs.ProjectID]Project
+	reservations []Reservation
+	sessions     map[lcfs.SessionID]bool
+	inodes       map[lcfs.Ino]meta.Inode
+	extents      map[lcfs.Ino][]meta.Extent
+	names        []meta.Dentry
+	rows         uint64 // sys.Projects
+}
+
+func takeCensus(m *Machine) *census {
+	c := &census{projects: map[lcfs.ProjectID]Project{}, sessions: map[lcfs.SessionID]bool{},
+		inodes: map[lcfs.Ino]meta.Inode{}, extents: map[lcfs.Ino][]meta.Extent{}}
+	m.View(func(v *View) {
+		c.rows, c.reservations = m.sys.Projects, v.Reservations()
+		c.names = all(v.r, key(meta.Dentries), meta.ParseDentry)
+		for _, p := range all(v.r, key(tProject), parse[Project]) {
+			c.projects[p.ID] = p
+		}
+		for _, s := range v.Sessions() {
+			c.sessions[s.SID] = true
+		}
+		for _, n := range all(v.r, key(meta.Inodes), meta.ParseInode) {
+			c.inodes[n.Ino] = n
+		}
+		v.r.scan(key(meta.Extents), nil, func(key, val []byte) bool {
+			c.extents[inodeIn(key)] = append(c.extents[inodeIn(key)], parsed(key, val, meta.ParseExtent))
+			return true
+		})
+	})
+	return c
+}
+
+// around returns the project of a number and the projects around it. It ends also in a cycle.
+func (c *census) around(id lcfs.ProjectID) (list []Project) {
+	for p, ok := c.projects[id]; ok && len(list) <= lcfs.MaxProjectDepth; p, ok = c.projects[p.Outer] {
+		list = append(list, p)
+	}
+	return list
+}
+
+// border returns the innermost project around a number that is not deleted, or 0.
+func (c *census) border(id lcfs.ProjectID) lcfs.ProjectID {
+	for _, p := range c.around(id) {
+		if !p.Deleted {
+			return p.ID
+		}
+	}
+	return 0
+}
+
+func (c *census) number(ino lcfs.Ino) lcfs.ProjectID { return lcfs.ProjectID(c.inodes[ino].Quota) }
+
+// crosses reports whether a name of an inode in a directory would cross a border.
+func (c *census) crosses(dir, ino lcfs.Ino) bool {
+	id := c.number(ino)
+	if p := c.projects[id]; p.Top == ino {
+		id = p.Outer
+	}
+	return c.border(id) != c.border(c.number(dir))
+}
+
+func (c *census) held(id lcfs.ProjectID, sid lcfs.SessionID) lcfs.Amount {
+	for _, r := range c.reservations {
+		if r.Project == id && r.Session == sid {
+			return r.Held
+		}
+	}
+	return lcfs.Amount{}
+}
+
+// check compares the totals of all projects with a full count, and checks the borders.
+func (c *census) check(t testing.TB) {
+	t.Helper()
+	if c.rows != uint64(len(c.projects)) {
+		t.Errorf("%d rows of projects, but the total is %d", len(c.projects), c.rows)
+	}
+	used := map[lcfs.ProjectID]lcfs.Amount{}
+	for ino := range c.inodes {
+		own := lcfs.Amount{Files: 1}
+		for _, e := range c.extents[ino] {
+			own.Bytes += int64(e.Len)
+		}
+		for _, p := range c.around(c.number(ino)) {
+			used[p.ID] = used[p.ID].Add(own)
+		}
+	}
+	reserved, claimants := c.countReservations(t)
+	for id, p := range c.projects {
+		if p.Used != used[id] || p.Reserved != reserved[id] {
+			t.Errorf("%s; the count gives use %v and reservations %v", describeProject(p), used[id], reserved[id])
+		}
+		if waits := p.Top == 0; waits != (p.Used.Files == 0) || waits && claimants[id] != 1 {
+			t.Errorf("%s, and %d sessions may claim it", describeProject(p), claimants[id])
+		}
+		if chain := c.around(id); len(chain) > lcfs.MaxProjectDepth || chain[len(chain)-1].Outer != 0 {
+			t.Errorf("%s lies too deep, in itself or in a project without a row", describeProject(p))
+		}
+		if top, ok := c.inodes[p.Top]; ok && (!top.IsDir() || top.Project() != id) {
+			t.Errorf("%s, but that inode has mode %o and number %d", describeProject(p), top.Mode, top.Quota)
+		}
+	}
+	for _, d := range c.names {
+		if c.crosses(d.Parent, d.Ino) {
+			t.Errorf("the name %d/%s of inode %d crosses a border", d.Parent, d.Name, d.Ino)
+		}
+	}
+}
+
+// countReservations returns the sums of the reservations, and the numbers of the empty ones.
+func (c *census) countReservations(t testing.TB) (sums map[lcfs.ProjectID]lcfs.Amount, empty map[lcfs.ProjectID]int) {
+	t.Helper()
+	sums, empty = map[lcfs.ProjectID]lcfs.Amount{}, map[lcfs.ProjectID]int{}
+	for _, r := range c.reservations {
+		isEmpty := r.Held == lcfs.Amount{}
+		if isEmpty {
+			empty[r.Project]++
+		}
+		switch {
+		case !c.sessions[r.Session]:
+			t.Errorf("%s, but the session has ended", describeReservation(r))
+		case c.border(r.Project) == 0:
+			t.Errorf("%s, which the session cannot return", describeReservation(r))
+		case !r.Held.Covers(lcfs.Amount{}) || isEmpty != (c.projects[r.Project].Top == 0):
+			t.Errorf("%s, in %s", describeReservation(r), describeProject(c.projects[r.Project]))
+		}
+		for _, p := range c.around(r.Project) {
+			sums[p.ID] = sums[p.ID].Add(r.Held)
+		}
+	}
+	return sums, empty
+}
+
+// checkStep checks the rules that relate the rows after one command to the rows before it.
+func (c *census) checkStep(t testing.TB, before *census) {
+	t.Helper()
+	for id, p := range c.projects {
+		old, existed := before.projects[id]
+		was, is := old.Used.Add(old.Reserved), p.Used.Add(p.Reserved)
+		if p.Quota.Bytes > 0 && is.Bytes > max(was.Bytes, p.Quota.Bytes) ||
+			p.Quota.Files > 0 && is.Files > max(was.Files, p.Quota.Files) {
+			t.Errorf("%s has grown past its quota, from %v", describeProject(p), was)
+		}
+		if existed && old.Top != 0 && (p.Top != old.Top || p.Outer != old.Outer || old.Deleted && !p.Deleted) {
+			t.Errorf("%s was %s", describeProject(p), describeProject(old))
+		}
+	}
+	for ino, n := range c.inodes {
+		old, existed := before.inodes[ino]
+		if existed && old.Quota != n.Quota {
+			t.Errorf("inode %d has moved from project %d to %d", ino, old.Quota, n.Quota)
+		}
+		_, had := before.projects[n.Project()]
+		if _, has := c.projects[n.Project()]; had && !has {
+			t.Errorf("project %d has gone before its inode %d", n.Quota, ino)
+		}
+	}
+}
