@@ -9,6 +9,7 @@ import (
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/salvage"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/status"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -130,6 +131,12 @@ func explainOldMaster(err error) error {
 	}
 	return err
 }
+
+// InSnapshots reports whether an inode number from stat(2) belongs to the snapshots.
+func InSnapshots(ino lcfs.Ino) bool { return snapshotfs.Is(ino) }
+
+// Chunkservers returns the number of chunkservers that the masters have named to this mount.
+func (v *Volume) Chunkservers() int { return v.servers.Count() }
 
 // DirPaths returns the paths of directories, relative to the top of the volume. The result omits
 // directories that are removed, or that lie below a damaged one.

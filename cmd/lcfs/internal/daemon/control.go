@@ -64,6 +64,8 @@ type Request struct {
 	Recipients []string       `json:"recipients,omitempty"`
 	From       string         `json:"from,omitempty"` // From and To name snapshots
 	To         string         `json:"to,omitempty"`
+
+	Project ProjectRequest `json:"project,omitzero"`
 }
 
 // dataKey returns the key of a data directory.
@@ -166,6 +168,11 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"files-in": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return v.FilesIn(ctx, q.Path, q.Chunks)
 	},
+
+	"project-list":   listProjects,
+	"project-create": createProject,
+	"project-set":    setProject,
+	"project-delete": deleteProject,
 
 	// the members who may open the volume
 	"key-list":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Slots(ctx) },

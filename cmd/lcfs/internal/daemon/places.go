@@ -15,13 +15,14 @@ type place struct {
 	id, point, device string
 	kind, source      string
 	options           string // of the filesystem; user_id is the user who mounted it
+	root              string // the filesystem's directory that point shows; "/" unless it is a bind mount
 }
 
 // places lists the mounts of one filesystem type, or all mounts if kind is "". A mount comes after
 // the mount that it covers.
 func places(kind string) []place { return placesOf("/proc/self", kind) }
 
-// placesOf is places for the process with this directory in /proc. It reads fields 1, 5, 3 and,
+// placesOf is places for the process with this directory in /proc. It reads fields 1, 3 to 5 and,
 // after "-", 1 to 3 of mountinfo, proc(5).
 func placesOf(process, kind string) []place {
 	b, err := os.ReadFile(process + "/mountinfo")
@@ -35,7 +36,7 @@ func placesOf(process, kind string) []place {
 		if f := strings.Fields(where); len(f) > 4 && (kind == "" || strings.HasPrefix(source, kind+" ")) {
 			of := strings.Fields(source)
 			list = append(list, place{f[0], unescape.Replace(f[4]), f[2], of[0], unescape.Replace(of[1]),
-				of[len(of)-1]})
+				of[len(of)-1], unescape.Replace(f[3])})
 		}
 	}
 	return list

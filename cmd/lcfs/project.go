@@ -1,0 +1,185 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+func projectCommand() *cobra.Command {
+	cmd := group("project", "Give directories a quota and rules of their own")
+	cmd.Long = `A project is a directory with a quota and rules of its own. A write beyond the quota fails with "Disk
+quota exceeded", and 'df DIR' shows the use and the room. Projects can lie inside one another; the outer quota then
+includes the inner projects. Hard links cannot cross the border of a project; 'mv' across it makes a new file, without
+copying bytes.
+
+Run these commands as the user who has mounted the volume. To change projects, the mount's key needs the right to
+manage them. The key that made the volume has it, and 'lcfs key add' can give it.`
+	// The options are no settings: the masters' "replicas" in the configuration file must not count.
+	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
+	cmd.AddCommand(projectCreate(), projectSet(), projectList(), projectDelete())
+	return cmd
+}
+
+// projectOptions holds the options and the outputs of a command that changes a project.
+type projectOptions struct {
+	change      fs.ProjectChange
+	yes, asJSON bool
+	out, warn   io.Writer
+}
+
+// command completes cmd, whose one argument goes to run.
+func (o *projectOptions) command(cmd *cobra.Command, run func(context.Context, string) error) *cobra.Command {
+	cmd.Args, cmd.ValidArgsFunction = exactly(1, "one DIR"), completeDir
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		o.out, o.warn = cmd.OutOrStdout(), cmd.ErrOrStderr()
+		return run(cmd.Context(), args[0])
+	}
+	cmd.Flags().BoolVar(&o.asJSON, "json", false, "print the project as JSON")
+	return cmd
+}
+
+var completeDir = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveFilterDirs)
+
+func projectCreate() *cobra.Command {
+	o := &projectOptions{}
+	cmd := o.command(&cobra.Command{
+		Use: "create DIR", Short: "Make a new or an existing directory a project",
+		Long: `Makes DIR a project. A new DIR gets its owner and permissions as from 'mkdir'.
+
+An existing directory is cloned into a new project, which then takes its name; no bytes are copied. Programs that use
+DIR must stop first, on all machines, so the command asks unless DIR is empty. The old directory stays as DIR.before
+until you remove it. If the command is killed, no file is lost: run it again.`,
+		Example: `  lcfs project create /mnt/team/films --quota 2T --files 1M
+  lcfs project create /mnt/team/scratch --quota 500G --snapshots off --label scratch
+  lcfs project create /mnt/team/contracts --replicas 3 --yes`,
+	}, o.create)
+	ruleFlags(cmd, &o.change)
+	cmd.Flags().BoolVarP(&o.yes, "yes", "y", false, "do not ask")
+	return cmd
+}
+
+func projectSet() *cobra.Command {
+	o := &projectOptions{}
+	cmd := o.command(&cobra.Command{
+		Use: "set DIR", Short: "Change the quota or the rules of a project",
+		Long: `Changes the parts of a project that the options name, while programs go on working. DIR is the project's
+top directory. A quota may be lower than the use: the files stay, but the project cannot grow.`,
+		Example: `  lcfs project set /mnt/team/films --quota 3T --replicas 3 --snapshots off
+  lcfs project set /mnt/team/films --quota none --replicas default`,
+	}, o.set)
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
+		if o.change == (fs.ProjectChange{}) {
+			return misused(cmd, "expected --quota, --files, --replicas, --snapshots or --label")
+		}
+		return nil
+	}
+	ruleFlags(cmd, &o.change)
+	return cmd
+}
+
+func projectDelete() *cobra.Command {
+	o := &projectOptions{}
+	return o.command(&cobra.Command{
+		Use: "delete DIR", Short: "Remove the quota and the rules of a project; its files stay",
+		Long: `Makes a project an ordinary directory. Its files stay, and follow the rules of the project around it, or
+of the volume. Projects inside it stay projects. To remove a project with its files, use 'rm -r'.`,
+		Example: "  lcfs project delete /mnt/team/films",
+	}, o.delete)
+}
+
+func (o *projectOptions) create(ctx context.Context, path string) error {
+	what := "make " + plain(path) + " a project"
+	parent, name := filepath.Split(strings.TrimRight(path, "/"))
+	if _, err := os.Lstat(parent + name); err == nil || name == "" {
+		return o.convert(ctx, what, path)
+	} else if !errors.Is(err, unix.ENOENT) {
+		return fail(what, err, "")
+	}
+	if _, err := os.Stat(parent + "."); err != nil {
+		return fail(what, withoutPath(err), "make its parent directory first")
+	}
+	in, err := openProjectDir(ctx, what, parent+".")
+	if err != nil {
+		return err
+	}
+	umask := unix.Umask(0)
+	unix.Umask(umask)
+	p, err := in.create(ctx, name, uint32(umask), o.change)
+	if err != nil {
+		return err
+	}
+	return o.show(in, p, filepath.Join(in.path, name))
+}
+
+func (o *projectOptions) set(ctx context.Context, path string) error {
+	dir, p, err := openProject(ctx, "change the project "+plain(path), path)
+	if err == nil {
+		p, err = dir.set(ctx, p.ID, o.change)
+	}
+	if err != nil {
+		return err
+	}
+	return o.show(dir, p, dir.path)
+}
+
+func (o *projectOptions) delete(ctx context.Context, path string) error {
+	dir, p, err := openProject(ctx, "delete the project "+plain(path), path)
+	if err == nil {
+		err = dir.delete(ctx, p.ID)
+	}
+	if err != nil {
+		return err
+	}
+	if o.asJSON {
+		return json.NewEncoder(o.out).Encode(listedProject{p, dir.path})
+	}
+	_, err = fmt.Fprintf(o.out, "%s is no project any more; its files stay\n", plain(dir.path))
+	return err
+}
+
+// show prints a project that has been created or changed, and warns of options that lack the effect
+// which the user may expect.
+func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error {
+	c := o.change
+	warn := func(format string, args ...any) { fmt.Fprintf(o.warn, "lcfs: warning: "+format+"\n", args...) }
+	const full = "the files stay, but the project cannot grow until you remove some or raise "
+	if c.Bytes != nil && p.Bytes.Limit > 0 && p.Bytes.Used > p.Bytes.Limit {
+		warn("the project holds %s, more than its quota; "+full+"--quota", size(uint64(p.Bytes.Used)))
+	}
+	if c.Files != nil && p.Files.Limit > 0 && p.Files.Used > p.Files.Limit {
+		warn("the project holds %d files and directories, more than its limit; "+full+"--files", p.Files.Used)
+	}
+	if c.Replicas != nil && *c.Replicas > dir.list.Chunkservers {
+		warn("%d replicas need as many chunkservers, and the cluster has %d; add chunkservers, or lower --replicas",
+			*c.Replicas, dir.list.Chunkservers)
+	}
+	if c.Snapshots != nil && *c.Snapshots && !p.Snapshots {
+		warn("snapshots stay off, because they are off in a project around this one; turn them on there")
+	}
+	if o.asJSON {
+		return json.NewEncoder(o.out).Encode(listedProject{p, path})
+	}
+	return printProjects(o.out, []listedProject{{p, path}})
+}
+
+// projectRemedies explains the masters' refusals.
+var projectRemedies = map[lcfs.Kind]string{
+	lcfs.NotPermitted: "run the command on the machine that made the volume, or see 'lcfs key add --help'",
+	lcfs.NotFound:     "'lcfs project list' shows the projects",
+	lcfs.Quota:        "the project around it is full: remove files there, or raise its limits with 'lcfs project set'",
+	lcfs.Limit: fmt.Sprintf("projects can lie %d deep, and a volume can have %d: choose another place, or delete one",
+		lcfs.MaxProjectDepth, lcfs.MaxProjects),
+	lcfs.Fenced: "run the command again",
+}

@@ -1,0 +1,155 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+// projectDir is a directory in a mount, through whose process a command reads and changes projects.
+// The errors of its methods are ready for the user.
+type projectDir struct {
+	what    string // the command's action, for errors
+	path    string // absolute, without symbolic links
+	process *daemon.Client
+	request daemon.Request
+	list    daemon.ProjectList // as of the last call of read
+}
+
+// openProjectDir finds the directory at path, and reads the projects of its volume.
+func openProjectDir(ctx context.Context, what, path string) (d *projectDir, err error) {
+	d = &projectDir{what: what}
+	full := path
+	if !filepath.IsAbs(path) {
+		if workingDir() == "" {
+			return nil, fail(what, errors.New("the working directory is removed"), "change to one that exists")
+		}
+		full = workingDir() + "/" + path // not filepath.Join, which misreads ".." behind a link
+	}
+	if d.path, err = filepath.EvalSymlinks(full + "/"); err != nil {
+		return nil, fail(what, withoutPath(err), "")
+	}
+	if d.process, d.request, err = daemon.ServingDir(ctx, d.path); err != nil {
+		return nil, notServed(plain(d.path), d.request, err)
+	}
+	if fs.InSnapshots(d.ino()) {
+		return nil, fail(what, errors.New("the path leads into the snapshots, which never change"),
+			"give a directory outside them")
+	}
+	return d, d.read(ctx, false)
+}
+
+// openProject is like openProjectDir, for the top directory of a project.
+func openProject(ctx context.Context, what, path string) (*projectDir, fs.Project, error) {
+	d, err := openProjectDir(ctx, what, path)
+	if err != nil {
+		return nil, fs.Project{}, err
+	}
+	p, ok := d.project()
+	if !ok {
+		err = d.explainNoProject(ctx)
+	}
+	return d, p, err
+}
+
+func (d *projectDir) ino() lcfs.Ino { return d.request.Project.Dir }
+
+// project returns the project whose top is this directory.
+func (d *projectDir) project() (fs.Project, bool) {
+	i := slices.IndexFunc(d.list.Projects, func(p fs.Project) bool { return p.Inode == d.ino() })
+	if i < 0 {
+		return fs.Project{}, false
+	}
+	return d.list.Projects[i], true
+}
+
+func (d *projectDir) explainNoProject(ctx context.Context) error {
+	if d.ino() == lcfs.RootIno {
+		return d.refuseTop()
+	}
+	if err := d.read(ctx, true); err != nil {
+		return err
+	}
+	if around, _ := d.related(); len(around) > 0 {
+		return fail(d.what, fmt.Errorf("the directory is not the top of a project: it lies in the project %s",
+			plain(around[len(around)-1].Path)), "give that path, or make this one a project with 'lcfs project create'")
+	}
+	return fail(d.what, errors.New("the directory is no project"),
+		"'lcfs project list' shows the projects, and 'lcfs project create' makes one")
+}
+
+func (d *projectDir) refuseTop() error {
+	return fail(d.what, errors.New("the directory is the top of the volume, which has the rules of 'lcfs set'"),
+		"give a directory below it")
+}
+
+func (d *projectDir) post(ctx context.Context, call string, r daemon.ProjectRequest, result any) error {
+	q := d.request
+	r.Dir = d.ino()
+	q.Project = r
+	err := post(ctx, d.process, call, q, result)
+	return fail(d.what, err, projectRemedies[lcfs.KindOf(err)])
+}
+
+// read renews d.list. To find the paths, the mount lists all directories above the projects.
+func (d *projectDir) read(ctx context.Context, paths bool) error {
+	d.list = daemon.ProjectList{}
+	return d.post(ctx, "project-list", daemon.ProjectRequest{Paths: paths}, &d.list)
+}
+
+// find returns a project as it is now.
+func (d *projectDir) find(ctx context.Context, id lcfs.ProjectID) (fs.Project, error) {
+	if err := d.read(ctx, false); err != nil {
+		return fs.Project{}, err
+	}
+	i := slices.IndexFunc(d.list.Projects, func(p fs.Project) bool { return p.ID == id })
+	if i < 0 {
+		return fs.Project{}, fail(d.what, errors.New("the project was deleted meanwhile"), projectRemedies[lcfs.NotFound])
+	}
+	return d.list.Projects[i], nil
+}
+
+// mayWrite asks the kernel whether this user may add a name to the directory.
+func (d *projectDir) mayWrite() error {
+	err := unix.Access(d.path, unix.W_OK|unix.X_OK)
+	if errors.Is(err, unix.EROFS) {
+		return fail(d.what, errors.New("the mount is read-only"), "use a mount that may write")
+	} else if err != nil {
+		return fail(d.what, &os.PathError{Op: "write to", Path: d.path, Err: err}, "")
+	}
+	return nil
+}
+
+// create makes a project in this directory, as mkdir(1) would make a directory.
+func (d *projectDir) create(ctx context.Context, name string, umask uint32, c fs.ProjectChange) (fs.Project, error) {
+	if err := d.mayWrite(); err != nil {
+		return fs.Project{}, err
+	}
+	var id lcfs.ProjectID
+	who := fs.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), Umask: umask}
+	r := daemon.ProjectRequest{Name: []byte(name), Mode: 0o777, Who: who, Change: c}
+	if err := d.post(ctx, "project-create", r, &id); err != nil {
+		return fs.Project{}, err
+	}
+	return d.find(ctx, id)
+}
+
+func (d *projectDir) set(ctx context.Context, id lcfs.ProjectID, c fs.ProjectChange) (fs.Project, error) {
+	if err := d.post(ctx, "project-set", daemon.ProjectRequest{ID: id, Change: c}, nil); err != nil {
+		return fs.Project{}, err
+	}
+	return d.find(ctx, id)
+}
+
+func (d *projectDir) delete(ctx context.Context, id lcfs.ProjectID) error {
+	return d.post(ctx, "project-delete", daemon.ProjectRequest{ID: id}, nil)
+}
