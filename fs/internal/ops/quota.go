@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 
-	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/rooms"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
