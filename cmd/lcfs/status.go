@@ -154,6 +154,7 @@ func (s *statusReport) print(w io.Writer) error {
 		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total,
 			size(uint64(s.Snapshots.Bytes)))
 	}
+	s.printProjects(w)
 	if r := s.KeyRenewal; r != nil {
 		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories", r.Looked,
 			r.Inodes)

@@ -120,6 +120,36 @@ groups:
             Add disks or chunkservers, or delete files and snapshots that you have made. Before disks are full, the oldest snapshots go that
             were taken by themselves.
 
+      # the share of each quota that a project uses
+      - record: lcfs:project_fill:ratio
+        expr: max by (project, label) (lcfs_cluster_project_used_bytes / lcfs_cluster_project_limit_bytes)
+        labels: { quota: bytes }
+      - record: lcfs:project_fill:ratio
+        expr: max by (project, label) (lcfs_cluster_project_used_files / lcfs_cluster_project_limit_files)
+        labels: { quota: files }
+
+      - alert: LcfsProjectFilling
+        expr: lcfs:project_fill:ratio >= 0.8 < 0.95
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Project {{ $labels.project }}{{ with $labels.label }} ({{ . }}){{ end }} uses {{ $value | humanizePercentage }} of its quota
+            of {{ $labels.quota }}
+          description: Delete files there, or raise the quota with 'lcfs project set'. 'lcfs project list' shows the directory.
+
+      - alert: LcfsProjectNearlyFull
+        expr: lcfs:project_fill:ratio >= 0.95
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: >-
+            Project {{ $labels.project }}{{ with $labels.label }} ({{ . }}){{ end }} uses {{ $value | humanizePercentage }} of its quota
+            of {{ $labels.quota }}
+          description: >-
+            At 100% programs there get "Disk quota exceeded". Delete files there, or raise the quota with 'lcfs project set'. 'lcfs project
+            list' shows the directory.
+
       - alert: LcfsMasterDiskFull
         expr: max by (server) (lcfs_cluster_master_disk_free_bytes) < 1e9
         for: 10m

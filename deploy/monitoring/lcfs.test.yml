@@ -104,6 +104,43 @@ tests:
               summary: Erasure coding is on, but lcfs codes no chunks
               description: The data is safe, but new data keeps all its copies. 'lcfs status' has the reason and the remedy.
 
+  - name: one project fills with bytes, one has all its files, and one has no quota
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_project_used_bytes{instance="a",project="0000000000a1",label="films"}', values: "79x89 80x89 95x89 10x9" }
+      - { series: 'lcfs_cluster_project_limit_bytes{instance="a",project="0000000000a1",label="films"}', values: "100x279" }
+      - { series: 'lcfs_cluster_project_used_files{instance="a",project="0000000000b2"}', values: "10x19 0x259" }
+      - { series: 'lcfs_cluster_project_limit_files{instance="a",project="0000000000b2"}', values: "10x279" }
+      - { series: 'lcfs_cluster_project_used_bytes{instance="a",project="0000000000c3"}', values: "1000x279" }
+    alert_rule_test:
+      - alertname: LcfsProjectNearlyFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, project: 0000000000b2, quota: files }
+            exp_annotations:
+              summary: Project 0000000000b2 uses 100% of its quota of files
+              description: &nearlyFull >-
+                At 100% programs there get "Disk quota exceeded". Delete files there, or raise the quota with 'lcfs project set'. 'lcfs
+                project list' shows the directory.
+      - { alertname: LcfsProjectFilling, eval_time: 85m }
+      - alertname: LcfsProjectFilling
+        eval_time: 170m
+        exp_alerts:
+          - exp_labels: { severity: warning, project: 0000000000a1, label: films, quota: bytes }
+            exp_annotations:
+              summary: Project 0000000000a1 (films) uses 80% of its quota of bytes
+              description: Delete files there, or raise the quota with 'lcfs project set'. 'lcfs project list' shows the directory.
+      - { alertname: LcfsProjectNearlyFull, eval_time: 170m }
+      - { alertname: LcfsProjectFilling, eval_time: 260m }
+      - alertname: LcfsProjectNearlyFull
+        eval_time: 260m
+        exp_alerts:
+          - exp_labels: { severity: warning, project: 0000000000a1, label: films, quota: bytes }
+            exp_annotations:
+              summary: Project 0000000000a1 (films) uses 95% of its quota of bytes
+              description: *nearlyFull
+      - { alertname: LcfsProjectNearlyFull, eval_time: 275m }
+
   - name: no master at all
     interval: 1m
     input_series:

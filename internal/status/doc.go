@@ -14,6 +14,7 @@
 //	their hosts  master/internal/local/hosts.go
 //	Space        master/internal/replicas/space.go
 //	Mount        master/internal/mounts/status.go
+//	Project      master/internal/projects/projects.go
 //	Reason       master/internal/report/health.go
 //	all others   master/internal/report/reporter.go
 //

@@ -12,6 +12,6 @@
 //     localhost; otherwise any web site could point its own name at this machine and read the JSON.
 //   - With TLS, a browser that has opened a link from `lcfs dashboard` (see Key).
 //
-// The script treats names that users chose (mount points, hosts, snapshots) as text, never as HTML.
-// The page's content security policy makes the browser enforce that.
+// The script treats names that users chose (mount points, hosts, snapshots, labels of projects) as
+// text, never as HTML. The page's content security policy makes the browser enforce that.
 package dashboard

@@ -113,8 +113,8 @@ function unknown({ without_leader: alone, masters }) {
   return `The state of chunkservers, copies and mounts is not known: ${alone.master} ${why}.`;
 }
 
-function bar(used, capacity) {
-  const part = el(used > 0.9 * capacity ? "i.full" : "i");
+function bar(used, capacity, full = used > 0.9 * capacity) {
+  const part = el(full ? "i.full" : "i");
   part.style.width = `${100 * used / capacity}%`;
   return el("div.bar", part);
 }
@@ -155,6 +155,19 @@ function mount(m) {
   return el("li", el("div.top", el("span", m.host), el("span.warn", state)), el("div.soft", m.mount),
     m.waits > 0 && el("div.warn", `changes have waited for the masters for ${m.waits} s`), m.takeover && takeover(m.takeover));
 }
+
+// quota is the cell for a project's bytes or files; unit writes their number.
+function quota({ used, limit }, unit) {
+  if (!limit) return el("td", unit(used));
+  const percent = Math.floor(100 * used / limit), full = used >= limit, short = percent >= 80;
+  return el("td", el("div.top", el("span", `${unit(used)} of ${unit(limit)}`),
+    el(full ? "span.bad" : short ? "span.warn" : "span.soft", full ? "full" : `${percent} %`)), bar(used, limit, short));
+}
+
+const project = p => el("tr",
+  el("td", el("div", p.label ?? p.id), el("div.soft", [p.label && p.id, p.outer && `in ${p.outer}`].filter(x => x).join(" · "))),
+  quota(p.bytes, bytes), quota(p.files, number),
+  el("td.soft", p.replicas === 1 ? "one copy" : `${p.replicas} copies`, !p.snapshots && ", no snapshots"));
 
 function facts(s, mounts) {
   const live = s.chunkservers.filter(c => c.state !== "dead");
@@ -198,6 +211,10 @@ function draw(now) {
   const more = now.mounts - mounts.length;
   show("mounts", [mounts, more], () => [...list(mounts, mount),
     more > 0 && el("li.soft", `and ${number(more)} more: see 'lcfs status'`)]);
+  const projects = s.projects ?? []; // an older leader has none
+  $("quotas").hidden = projects.length === 0;
+  show("projects", projects, all => all.map(project));
+  show("more-projects", now.projects - projects.length, n => [n > 0 && `and ${number(n)} more: see 'lcfs project list'`]);
   show("events", now.events, all => list(all, e => el("li", time(e.at), el("span", e.text))));
   show("snapshots", now.snapshots, all => list(all, p => el("li", el("span", p.name), el("span.soft", bytes(p.bytes)))));
   $("cluster").hidden = false;

@@ -18,11 +18,11 @@ type rateLimit struct {
 	every  time.Duration // time in which the bucket gains one event
 }
 
-// Neither a server that flaps for a month nor the mounts of a thousand machines may push all other
-// events out of the state.
+// Neither a server that flaps for a month nor the mounts of a thousand machines, nor a thousand
+// projects, may push all other events out of the state.
 var (
-	ofOne = rateLimit{10, 20 * time.Minute}  // for one server, or one machine with mounts
-	ofAll = rateLimit{100, 10 * time.Minute} // for all machines with mounts together
+	ofOne = rateLimit{10, 20 * time.Minute}  // for one server, one machine with mounts, or one project
+	ofAll = rateLimit{100, 10 * time.Minute} // for all machines with mounts together, or all projects
 )
 
 // fact is the present value of one subject.
@@ -33,8 +33,8 @@ type fact struct {
 	value string
 	event state.Event   // for a change to this level; no event if the text is empty
 	after time.Duration // the level must last so long first
-	// The fact says only that a server or a mount has come or left. That may have happened long
-	// before the first round, so the first round records the value without the event.
+	// The fact says only that a server, a mount or a project has come or left. That may have happened
+	// long before the first round, so the first round records the value without the event.
 	membership bool
 }
 
@@ -43,14 +43,14 @@ func level(value string) string {
 	return first
 }
 
-// ofMachines has the topics that all machines with mounts share. The topic of one machine has the
-// machine's name appended.
-var ofMachines = map[string]bool{"mount ": true, "takeover ": true, "undone ": true}
+// shared has the topics that all machines with mounts, or all projects, share. The topic of one
+// machine has the machine's name appended, and that of one project its id.
+var shared = map[string]bool{"mount ": true, "takeover ": true, "undone ": true, "project ": true, "quota ": true}
 
 // topic returns the name under which the rate limit counts an event.
 func topic(e *state.Event) string {
 	class, _, _ := strings.Cut(e.Kind, "-")
-	if class += " "; ofMachines[class] {
+	if class += " "; shared[class] {
 		machine, _, _ := strings.Cut(e.Object, ":")
 		return class + machine
 	}
@@ -91,13 +91,13 @@ func newBook(told map[string]string, events []state.Event) *book {
 }
 
 // may counts an event of a topic and returns "" if the rate limits allow the event now. Otherwise
-// it returns the topic that is over its limit: the event's own, or the topic of all machines.
+// it returns the topic that is over its limit: the event's own, or the shared one.
 func (b *book) may(topic string, now time.Time) (full string) {
 	next := map[string]time.Time{}
 	class, _, _ := strings.Cut(topic, " ")
 	for _, t := range []string{topic, class + " "} {
 		p := ofOne
-		if ofMachines[t] {
+		if shared[t] {
 			p = ofAll
 		} else if t != topic {
 			continue // servers share no limit
@@ -145,6 +145,7 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		b.know(f.subject, f.value)
 	}
 	b.changed = changed
+	b.overtake(out)
 	if first { // last, so that the next leader starts over if this one records only a part
 		out = append(out, item{event: event(begun, "", "", "events are kept from now on"),
 			told: map[string]string{begun: "yes"}, count: 1})
@@ -152,6 +153,26 @@ func (b *book) read(facts []fact, now time.Time) (out []item) {
 		b.know(begun, "yes")
 	}
 	return append(out, b.due(now)...)
+}
+
+// overtake takes the subjects of items that are recorded at once out of the waiting items, whose
+// older values would otherwise come last and stay.
+func (b *book) overtake(items []item) {
+	subjects := map[string]string{}
+	for _, i := range items {
+		maps.Copy(subjects, i.told)
+	}
+	if len(subjects) == 0 {
+		return
+	}
+	for _, list := range b.news {
+		for _, waiting := range list {
+			maps.DeleteFunc(waiting.told, func(subject, _ string) bool {
+				_, newer := subjects[subject]
+				return newer
+			})
+		}
+	}
 }
 
 // begun is the subject that marks the end of the first round. See fact.membership.
@@ -166,7 +187,7 @@ func (b *book) know(subject, value string) {
 }
 
 // due returns the waiting items that the rate limits allow now. It merges the rest into one item
-// for each topic, or into one item for all machines if their shared limit is reached.
+// for each topic, or into one item for all machines or projects if their shared limit is reached.
 func (b *book) due(now time.Time) (out []item) {
 	for _, t := range slices.Sorted(maps.Keys(b.news)) {
 		list := b.news[t]

@@ -11,8 +11,8 @@
 // not recorded.
 //
 // The cluster serves before its first round, which has no recorded values to compare with. That
-// round records events for the snapshots and faults that it finds, but none for the servers and
-// mounts that have come or left, and none for settings and keys.
+// round records events for the snapshots and faults that it finds, but none for the servers,
+// mounts and projects that have come or left, and none for settings and keys.
 //
 // To record something new, add a fact to facts.go: a subject, a value that changes when the
 // operator should know, and an event whose sentence makes sense alone. The fact reads
@@ -25,7 +25,7 @@
 // and one server, or one machine with mounts, have a limit (book.go): ten at once, then one every
 // twenty minutes. The recorder merges the excess into the last event: "… is back (the last of 12
 // such events within 20 minutes)". The mounts of all machines share a second limit: a hundred at
-// once, then one every ten minutes.
+// once, then one every ten minutes. Projects have the same two limits.
 //
 // # Low priority
 //

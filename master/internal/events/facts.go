@@ -79,6 +79,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 	}
 	f.undone()
 	f.snapshots()
+	f.projects()
 	f.settings()
 	f.copies()
 	f.balance()

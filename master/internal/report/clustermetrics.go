@@ -34,8 +34,9 @@ type clusterMetrics struct {
 	mountCount, mountTime, mountRead, wrote    emitter
 	mountErrors                                emitter
 
-	coding codingMetrics
-	tally  *tally.Metrics
+	coding   codingMetrics
+	projects projectMetrics
+	tally    *tally.Metrics
 }
 
 func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
@@ -51,6 +52,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.free = c.gauge("lcfs_cluster_free_bytes", "Bytes that programs can still write, with all their copies.")
 	c.describeReach()
 	c.describeCoding()
+	c.describeProjects()
 	c.closed = c.gauge("lcfs_cluster_master_unreachable",
 		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
@@ -125,6 +127,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	c.collectReach(ch, s)
 	c.collectChunks(ch, s)
 	c.coding.collect(ch, &s.Coding)
+	c.projects.collect(ch, s.Projects)
 	c.collectMounts(ch, s.Mounts)
 	c.tally.Collect(r.Mounts.Tally(), ch)
 }

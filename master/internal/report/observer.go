@@ -12,7 +12,12 @@ import (
 	"lcfs/pkg/tally"
 )
 
-const mountsEvery = time.Minute // the observer lists all mounts, even if none has come or gone
+const (
+	mountsEvery = time.Minute // the observer lists all mounts, even if none has come or gone
+	// The observer keeps its list of projects for so long per project: thousands cost the leader no
+	// more than hundreds, and their events come some seconds later.
+	perProject = 2 * time.Millisecond
+)
 
 // Observer shows the cluster to package events. It is for one goroutine.
 type Observer struct {
@@ -23,6 +28,9 @@ type Observer struct {
 	overdue []status.Mount // the mounts whose certificates are overdue; the health needs no others
 	changes uint64         // Mounts.Changes at the last listing
 	listed  time.Time
+
+	projects []status.Project
+	relist   time.Time // when projects is outdated
 }
 
 // NewObserver returns an Observer of r's cluster.
@@ -41,7 +49,11 @@ func (o *Observer) Work() events.Work {
 func (o *Observer) View() *events.ClusterView {
 	r := o.r
 	o.listMounts()
-	s := r.statusWith(o.overdue)
+	if now := time.Now(); !now.Before(o.relist) {
+		o.projects = r.listProjects()
+		o.relist = now.Add(time.Duration(len(o.projects)) * perProject)
+	}
+	s := r.statusWith(o.overdue, o.projects)
 	s.Mounts = o.mounts
 	authority := r.Term.Secrets().CA.Fingerprint()
 	out := &events.ClusterView{Cluster: s, LeaderID: r.Term.ID, MountsListed: o.listed,

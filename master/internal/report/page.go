@@ -18,6 +18,7 @@ import (
 // The dashboard shows at most so many of each.
 const (
 	shownMounts    = 100
+	shownProjects  = 50
 	shownEvents    = 50
 	shownSnapshots = 20
 )
@@ -26,8 +27,9 @@ const (
 // and snapshots come from this master's state.
 type Page struct {
 	Master    lcfs.ServerID  `json:"master"`
-	Status    status.Cluster `json:"status"` // with the mounts that need attention most
+	Status    status.Cluster `json:"status"` // with the mounts and projects that need attention most
 	Mounts    int            `json:"mounts"`
+	Projects  int            `json:"projects"`
 	Events    []pageEvent    `json:"events"`    // the newest first
 	Snapshots []pageSnapshot `json:"snapshots"` // the newest first
 }
@@ -61,6 +63,9 @@ func (w *Web) describeNow(ctx context.Context) (any, error) {
 	}
 	slices.SortStableFunc(mounts, func(a, b status.Mount) int { return cmp.Compare(wait(b), wait(a)) })
 	now.Mounts, now.Status.Mounts = len(mounts), mounts[:min(len(mounts), shownMounts)]
+	projects := now.Status.Projects
+	status.SortFullest(projects)
+	now.Projects, now.Status.Projects = len(projects), projects[:min(len(projects), shownProjects)]
 	var last []state.Event
 	w.Self.State.View(func(v *state.View) {
 		n := state.LastEvent(v)

@@ -83,13 +83,13 @@ func (r *Reporter) askMasters() {
 
 // Status returns the present condition of the cluster. It waits up to half a second for masters
 // that do not answer.
-func (r *Reporter) Status() *status.Cluster { return r.statusWith(r.listMounts()) }
+func (r *Reporter) Status() *status.Cluster { return r.statusWith(r.listMounts(), r.listProjects()) }
 
-// statusWith is Status with a given list of mounts. Listing thousands of mounts is the expensive
-// part.
-func (r *Reporter) statusWith(mounts []status.Mount) *status.Cluster {
+// statusWith is Status with given lists of mounts and projects. Listing thousands of them is the
+// expensive part.
+func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) *status.Cluster {
 	s := status.New()
-	s.Mounts = mounts
+	s.Mounts, s.Projects = mounts, projects
 	var n state.Counters
 	var rows []state.Server
 	r.Term.View(func(v *state.View) { n, rows, s.Snapshots = state.Expected(v), v.Servers(), sumSnapshots(v) })

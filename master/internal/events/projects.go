@@ -1,0 +1,133 @@
+package events
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"lcfs/internal/status"
+	"lcfs/pkg/lcfs"
+)
+
+// The subjects of a project are these words and its id.
+const (
+	projectSubject = "project "       // level: the limits of bytes and of files; next line: the label
+	bytesSubject   = "project-bytes " // level: the mark that the use has reached; no value below all
+	filesSubject   = "project-files "
+)
+
+// marks are the percentages of a quota that are events, the highest first.
+var marks = []struct {
+	percent int
+	kind    string
+}{{status.Full, "quota-full"}, {status.NearlyFull, "quota-95"}, {status.Filling, "quota-80"}}
+
+// markSlack is the number of percent by which the use must fall below a mark to leave it.
+const markSlack = 2
+
+// projects adds the projects, their quotas and how full they are. There may be thousands, so it
+// adds only the facts that differ from the recorded values.
+func (f *facts) projects() {
+	there := make(map[string]bool, len(f.Projects))
+	for i := range f.Projects {
+		p := &f.Projects[i]
+		id := p.ID.String()
+		there[id] = true
+		f.project(p, id)
+		f.quota(p, bytesSubject+id, p.Bytes, describeBytes)
+		f.quota(p, filesSubject+id, p.Files, describeFiles)
+	}
+	var gone []string
+	for subject := range f.known {
+		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject} {
+			if id, is := strings.CutPrefix(subject, kind); is && !there[id] {
+				gone = append(gone, subject)
+			}
+		}
+	}
+	slices.Sort(gone)
+	for _, subject := range gone {
+		fact := fact{subject: subject}
+		if id, is := strings.CutPrefix(subject, projectSubject); is {
+			var p status.Project
+			_ = p.ID.UnmarshalText([]byte(id)) // the subject was made from an id
+			_, p.Label, _ = strings.Cut(f.known[subject], "\n")
+			fact.event = event("project-deleted", "", id, "project %s was deleted", p.Name())
+		}
+		f.list = append(f.list, fact)
+	}
+}
+
+// project adds that a project exists, and its limits.
+func (f *facts) project(p *status.Project, id string) {
+	fact := fact{subject: projectSubject + id,
+		value: strconv.FormatInt(p.Bytes.Limit, 10) + " " + strconv.FormatInt(p.Files.Limit, 10) + "\n" + p.Label}
+	now := lcfs.Amount{Bytes: p.Bytes.Limit, Files: p.Files.Limit}
+	switch known := f.known[fact.subject]; known {
+	case fact.value:
+		return
+	case "":
+		fact.membership = true
+		fact.event = event("project-created", "", id, "project %s was created, with %s", p.Name(), describeQuota(now))
+	default:
+		var before lcfs.Amount
+		_, _ = fmt.Sscan(level(known), &before.Bytes, &before.Files) // on an error both stay 0
+		fact.event = event("project-quota", "", id, "project %s has %s now, and had %s", p.Name(), describeQuota(now),
+			describeQuota(before))
+	}
+	f.list = append(f.list, fact)
+}
+
+// quota adds the highest mark that a project's bytes or files have reached.
+func (f *facts) quota(p *status.Project, subject string, q status.Quota, describe func(int64) string) {
+	before := 0
+	if known := f.known[subject]; known != "" {
+		before, _ = strconv.Atoi(known)
+	}
+	percent, reached, kind := q.Percent(), 0, ""
+	for _, m := range marks {
+		if at := float64(m.percent); percent >= at || before >= m.percent && percent >= at-markSlack {
+			reached, kind = m.percent, m.kind
+			break
+		}
+	}
+	if reached == before {
+		return
+	}
+	fact, id := fact{subject: subject}, p.ID.String()
+	if reached > 0 {
+		fact.value = strconv.Itoa(reached)
+	}
+	use := describe(q.Used) + ", without a limit"
+	if q.Limit > 0 {
+		use = describe(q.Used) + " of " + describe(q.Limit)
+	}
+	switch {
+	case reached < before:
+		fact.after = stays
+		fact.event = event("quota-eased", "", id, "project %s has more room again: it uses %s", p.Name(), use)
+	case reached == status.Full:
+		fact.event = event(kind, "", id, "project %s is full: it uses %s", p.Name(), use)
+	default:
+		fact.event = event(kind, "", id, "project %s is %d %% full: it uses %s", p.Name(), int(percent), use)
+	}
+	f.list = append(f.list, fact)
+}
+
+func describeBytes(n int64) string { return status.Size(uint64(n)) }
+func describeFiles(n int64) string { return some(uint64(n), "file") }
+
+func describeQuota(limit lcfs.Amount) string {
+	var parts []string
+	if limit.Bytes > 0 {
+		parts = append(parts, describeBytes(limit.Bytes))
+	}
+	if limit.Files > 0 {
+		parts = append(parts, describeFiles(limit.Files))
+	}
+	if parts == nil {
+		return "no quota"
+	}
+	return "a quota of " + strings.Join(parts, " and ")
+}

@@ -1,0 +1,56 @@
+package report
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"lcfs/internal/status"
+	"lcfs/master/internal/projects"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+)
+
+// listProjects returns all projects. Each page has a view of its own, so that commands wait for one
+// page at most.
+func (r *Reporter) listProjects() []status.Project {
+	all := []status.Project{}
+	for next := lcfs.ProjectID(0); ; {
+		var page []status.Project
+		r.Term.View(func(v *state.View) { page, next = projects.List(v, next) })
+		if all = append(all, page...); next == 0 {
+			return all
+		}
+	}
+}
+
+// projectMetrics show the use and the quotas of projects.
+type projectMetrics struct{ bytes, files quotaMetrics }
+
+type quotaMetrics struct{ used, limit emitter }
+
+func (c *clusterMetrics) describeProjects() {
+	gauge := func(name, help string) emitter { return c.gauge(name, help, "project", "label") }
+	c.projects = projectMetrics{
+		bytes: quotaMetrics{
+			gauge("lcfs_cluster_project_used_bytes", "Bytes in the files of a project and of its inner projects."),
+			gauge("lcfs_cluster_project_limit_bytes", "A project's quota of bytes; missing if it has none.")},
+		files: quotaMetrics{
+			gauge("lcfs_cluster_project_used_files", "Files, directories and others in a project and its inner projects."),
+			gauge("lcfs_cluster_project_limit_files", "A project's quota of files; missing if it has none.")},
+	}
+}
+
+func (m *projectMetrics) collect(ch chan<- prometheus.Metric, all []status.Project) {
+	for i := range all {
+		p := &all[i]
+		id := p.ID.String()
+		m.bytes.collect(ch, p.Bytes, id, p.Label)
+		m.files.collect(ch, p.Files, id, p.Label)
+	}
+}
+
+func (m *quotaMetrics) collect(ch chan<- prometheus.Metric, q status.Quota, labels ...string) {
+	m.used(ch, float64(q.Used), labels...)
+	if q.Limit > 0 {
+		m.limit(ch, float64(q.Limit), labels...)
+	}
+}
