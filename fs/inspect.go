@@ -260,6 +260,7 @@ func (in *inspector) walk(ctx context.Context, path string, c *Contents,
 		switch kind := lcfs.KindOf(err); {
 		case err != nil && (kind == lcfs.Interrupted || kind == lcfs.Unavailable || p.ino == ino):
 			return err
+		case kind == lcfs.AccessDenied && a.IsDir(): // a project that the snapshot lacks
 		case err != nil && kind != lcfs.Stale && kind != lcfs.NotFound:
 			c.Faults = append(c.Faults, p.path+": "+err.Error())
 		}

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,6 +33,7 @@ type restoreFiles struct {
 	out, warn   io.Writer
 	now         time.Time
 	interactive bool
+	lacking     map[string]bool // errors for the projects that the snapshot lacks
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -88,6 +90,16 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 		}
 		all = append(all, f)
 	}
+	r.lacking = map[string]bool{}
+	if err := r.restore(ctx, all); err != nil || len(r.lacking) == 0 {
+		return err
+	}
+	return fail("bring back files", fmt.Errorf("the snapshot lacks %s, see above", some(len(r.lacking), "project")),
+		"'ls' of "+r.dir+" in a project shows the snapshots that have it")
+}
+
+// restore shows the plan, asks, and carries the plan out.
+func (r *restoreFiles) restore(ctx context.Context, all []found) error {
 	plan := treecopy.Plan{}
 	counts, err := r.pass(ctx, all, plan, true)
 	if err != nil || changes(counts) == 0 {
@@ -186,6 +198,7 @@ func (r *restoreFiles) ask(ctx context.Context) error {
 func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan, dry bool) (counts [4]int, err error) {
 	c, finish := copier(ctx, r.warn)
 	c.Whole = true
+	r.skipLacking(c)
 	const kept = ".until-"
 	now := r.now.Format("2006-01-02_15.04.05")
 	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Kept: kept, Now: now}
@@ -228,6 +241,22 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 		return counts, fail("bring back files", fmt.Errorf("%d files were left as they are, or lack attributes", failed), "see above")
 	}
 	return counts, nil
+}
+
+// skipLacking names each project that the snapshot lacks once, and lets the restore go on.
+func (r *restoreFiles) skipLacking(c *treecopy.Copier) {
+	var mu sync.Mutex
+	failed := c.Failed
+	c.Failed = func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if !errors.Is(err, treecopy.ErrLacking) {
+			failed(err)
+		} else if text := oneLine(err); !r.lacking[text] {
+			r.lacking[text] = true
+			fmt.Fprintln(r.warn, "lcfs: "+text)
+		}
+	}
 }
 
 func bring(ctx context.Context, r *treecopy.Restorer, f found) error {

@@ -24,7 +24,7 @@ func snapshotDiff() *cobra.Command {
 TO can also be "now", and FROM and TO can be "latest". The command compares the files below PATH, a directory in a
 mount, which need not exist any more; the default is the working directory. With two arguments, the second is PATH if
 it contains a "/" or names a directory. The time depends on the number of changes, not on the size of the volume. A
-file with several names may be shown under only one of them.`,
+file with several names may be shown under only one of them. A project whose snapshots were off is shown as "unknown".`,
 		Example: `  lcfs snapshot diff 2026-12-20_14.00
   lcfs snapshot diff before-the-upgrade now /mnt/data/etc
   lcfs snapshot diff 2026-12-19_00.00 2026-12-20_00.00 --json`,
@@ -68,8 +68,9 @@ file with several names may be shown under only one of them.`,
 }
 
 var differences = map[lcfs.Kind]string{
-	lcfs.NotFound: "'lcfs snapshot list' has the snapshots",
-	lcfs.NotDir:   "give a directory",
+	lcfs.NotFound:     "'lcfs snapshot list' has the snapshots",
+	lcfs.NotDir:       "give a directory",
+	lcfs.AccessDenied: "'ls' of .snapshots in the directory shows the snapshots that have it",
 }
 
 func printDifferences(w io.Writer, list []fs.Difference) error {
@@ -82,6 +83,9 @@ func printDifferences(w io.Writer, list []fs.Difference) error {
 		fmt.Fprintf(out, "%-8s %s%s", d.What, plain(d.Path), end)
 		if d.From != "" {
 			fmt.Fprintf(out, " (from %s%s)", plain(d.From), end)
+		}
+		if d.What == "unknown" {
+			fmt.Fprint(out, " (a snapshot lacks this project)")
 		}
 		if d.Changed {
 			fmt.Fprint(out, ", changed")

@@ -28,6 +28,7 @@ const (
 	Removed = "removed"
 	Moved   = "moved"
 	Changed = "changed" // its content or its attributes
+	Unknown = "unknown" // a snapshot lacks the content of this directory, the top of a project
 )
 
 // Change is one file or directory that differs.
@@ -79,12 +80,22 @@ func Compare(ctx context.Context, before, after Moment, changed map[lcfs.Ino]str
 }
 
 // attrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which may
-// still be open or await deletion.
+// still be open or await deletion, and the inodes that a snapshot lacks.
 func (c *comparison) attrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
 	all, err := c.moments[moment].Attrs(ctx, inos)
+	if lacks(err) { // the masters refuse the whole request
+		all, err = map[lcfs.Ino]ops.Attr{}, nil
+		for i := 0; i < len(inos) && len(inos) > 1 && err == nil; i++ {
+			var one map[lcfs.Ino]ops.Attr
+			one, err = c.attrs(ctx, moment, inos[i])
+			maps.Copy(all, one)
+		}
+	}
 	maps.DeleteFunc(all, func(_ lcfs.Ino, a ops.Attr) bool { return a.Nlink == 0 })
 	return all, err
 }
+
+func lacks(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
 
 // plan finds the directories to search.
 func (c *comparison) plan(ctx context.Context) error {
@@ -134,7 +145,7 @@ func (c *comparison) plan(ctx context.Context) error {
 // finds reports whether all these files have names in a directory, after the changes.
 func (c *comparison) finds(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (bool, error) {
 	list, _, err := c.moments[1].List(ctx, dir)
-	if lcfs.KindOf(err) == lcfs.Stale {
+	if lcfs.KindOf(err) == lcfs.Stale || lacks(err) {
 		return false, nil
 	}
 	there := map[lcfs.Ino]struct{}{}
@@ -182,6 +193,10 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 			continue
 		}
 		list, _, err := m.List(ctx, dirs[i])
+		if lacks(err) && path != "" {
+			c.out = append(c.out, Change{What: Unknown, Path: path[:len(path)-1], Dir: true})
+			return nil
+		}
 		if err != nil {
 			return err
 		}
@@ -341,7 +356,9 @@ func (c *comparison) expand(ctx context.Context, moment int) (found bool, err er
 			continue
 		}
 		list, _, err := c.moments[moment].List(ctx, n.ino)
-		if err != nil {
+		if lacks(err) {
+			c.out = append(c.out, Change{What: Unknown, Path: n.path, Dir: true})
+		} else if err != nil {
 			return found, err
 		}
 		c.only[moment][i].whole, found = true, true

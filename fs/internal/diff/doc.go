@@ -12,4 +12,7 @@
 // An inode that appears in another place was moved. Compare compares the content of a moved
 // directory as if the directory had not moved. A directory that exists at only one moment is
 // reported with all of its content.
+//
+// If a snapshot lacks a project, Compare reports the top directory as Unknown, and nothing below
+// it. The masters list each such directory as changed.
 package diff

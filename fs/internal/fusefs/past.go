@@ -173,6 +173,9 @@ func (fs *filesystem) lseekPast(r *request) error {
 }
 
 func (fs *filesystem) opendirPast(r *request) error {
+	if err := fs.past.OpenDir(r.call, r.ino()); err != nil {
+		return err
+	}
 	if err := fs.noteOpenDir(r); err != nil {
 		return err
 	}

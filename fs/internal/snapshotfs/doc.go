@@ -12,6 +12,9 @@
 // The bytes of files lie in ordinary chunks, and are read through the mount's one filedata.Data and
 // its cache.
 //
+// A snapshot may lack a project. The masters then serve the record and the attributes of its top
+// directory, and refuse all other rows with Kind AccessDenied.
+//
 // # Nodes
 //
 // Programs see inode numbers that consist of the inode's own 48 bits and 16 upper bits for the

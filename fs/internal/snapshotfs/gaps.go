@@ -142,7 +142,7 @@ func (s *Snapshots) hasVersion(ctx context.Context, number uint64, a *ops.Attr) 
 	if err == nil {
 		old, err = at.GetAttr(ctx, a.Ino)
 	}
-	if lcfs.KindOf(err) == lcfs.Stale {
+	if kind := lcfs.KindOf(err); kind == lcfs.Stale || kind == lcfs.AccessDenied {
 		return false, nil
 	}
 	return old.Ctime == a.Ctime, err

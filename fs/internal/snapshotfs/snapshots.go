@@ -53,7 +53,8 @@ type Snapshots struct {
 type Snapshot struct {
 	*ops.Reader
 	Info
-	files ops.ExtentStore
+	files  ops.ExtentStore
+	master Master
 }
 
 // New returns a Snapshots. Call Join before reading files.
@@ -155,7 +156,7 @@ func (s *Snapshots) make(i *Info) *Snapshot {
 		Log: s.cfg.Log}, rows{s.cfg.Master, i.Number})
 	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
 	slot := i.slot()
-	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n},
+	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n}, master: s.cfg.Master,
 		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
 }
 
@@ -172,9 +173,46 @@ func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) 
 	return at.files.Extents(ctx, ino, r)
 }
 
-// having returns the snapshots that contain a directory of the present. The directory has existed
-// ever since its creation, so a binary search finds the first of them.
-func (s *Snapshots) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
+// askNames returns an error of Kind AccessDenied if a snapshot lacks the names in a directory. It
+// always asks the masters, because package metadata needs no answer for an empty directory.
+func askNames(ctx context.Context, m Master, number uint64, dir lcfs.Ino) error {
+	_, err := m.Get(ctx, &wire.Get{Snapshot: number, List: &wire.List{Ino: uint64(dir), Limit: 1}})
+	return err
+}
+
+// checkDir returns an error of Kind AccessDenied if dir is the top of a project that the snapshot
+// lacks, or lies in one.
+func (s *Snapshot) checkDir(ctx context.Context, dir lcfs.Ino) error {
+	a, err := s.GetAttr(ctx, dir)
+	if err != nil || a.Project() == 0 {
+		return err
+	}
+	if above, err := s.GetAttr(ctx, a.Parent); err != nil || above.Project() == a.Project() {
+		return err
+	}
+	return askNames(ctx, s.master, s.Number, dir)
+}
+
+// having returns the snapshots that contain a directory of the present, with its names.
+func (s *Snapshots) having(ctx context.Context, dir *ops.Attr) (have []Info, err error) {
+	since, err := s.sinceCreation(ctx, dir.Ino)
+	if err != nil || dir.Project() == 0 {
+		return since, err
+	}
+	for _, i := range since {
+		switch err := askNames(ctx, s.cfg.Master, i.Number, dir.Ino); {
+		case err == nil:
+			have = append(have, i)
+		case lcfs.KindOf(err) != lcfs.AccessDenied && lcfs.KindOf(err) != lcfs.Stale:
+			return nil, err
+		}
+	}
+	return have, nil
+}
+
+// sinceCreation drops the snapshots in which a directory of the present does not exist yet. The
+// directory has existed ever since its creation, so a binary search finds the first of the others.
+func (s *Snapshots) sinceCreation(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
 	all, err := s.All(ctx)
 	if err != nil {
 		return nil, err
@@ -183,7 +221,7 @@ func (s *Snapshots) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
 	for without < end {
 		mid := (without + end) / 2
 		switch _, err := s.make(&all[mid]).GetAttr(ctx, dir); {
-		case err == nil:
+		case err == nil || lcfs.KindOf(err) == lcfs.AccessDenied:
 			end = mid
 		case lcfs.KindOf(err) == lcfs.Stale:
 			without = mid + 1

@@ -195,6 +195,19 @@ func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
 	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.Readlink(ctx, ino) })
 }
 
+// OpenDir refuses a directory whose names the snapshot lacks, with Kind AccessDenied. An error of
+// Next would come too late: shells take it for the end of the directory, and an incremental tar
+// would count the files as stored.
+func (t *Tree) OpenDir(ctx context.Context, node lcfs.Ino) error {
+	if IsList(node) || isBackupDir(node) {
+		return nil
+	}
+	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
+		return none, s.checkDir(ctx, ino)
+	})
+	return err
+}
+
 // Next reads the next page of a directory.
 func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
 	if IsList(node) {
@@ -220,7 +233,11 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 // snapshots lists the snapshots that contain a directory.
 func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
 	_, ino := split(node)
-	there, err := t.all.having(ctx, ino)
+	dir, err := t.now.GetAttr(ctx, ino)
+	if err != nil {
+		return err
+	}
+	there, err := t.all.having(ctx, &dir)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"slices"
+
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -13,7 +15,7 @@ import (
 // applying of commands.
 func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 	a := newAnswer(true)
-	there := true
+	there, denied := true, false
 	read := func(f func()) {
 		if !there {
 			return
@@ -23,6 +25,10 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 				f()
 			}
 		})
+	}
+	if read(func() { denied = asksForLacking(a.v, g) }); denied {
+		t.refuse(id, lcfs.Errorf("get", lcfs.AccessDenied, "the snapshot lacks this project: its snapshots were off"))
+		return
 	}
 	windows, list := g.Windows, g.List
 	g.Windows, g.List = nil, nil
@@ -51,6 +57,17 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 	}
 	a.rows.Chunks = t.chunkRows(a.chunks, false)
 	t.reply(&wire.Down{Id: id, Body: &wire.Down_Rows{Rows: &a.rows}})
+}
+
+// asksForLacking reports whether a Get asks for rows of a project that its snapshot lacks. An
+// answer without those rows would say that the files did not exist.
+func asksForLacking(v *state.View, g *wire.Get) bool {
+	inode := func(ino uint64) bool { return v.Lacks(lcfs.Ino(ino)) }
+	window := func(w *wire.WindowRef) bool { return inode(w.Ino) }
+	name := func(n *wire.Name) bool { return v.LacksNames(lcfs.Ino(n.Parent)) }
+	return slices.ContainsFunc(g.Inodes, inode) || slices.ContainsFunc(g.Xattrs, inode) ||
+		slices.ContainsFunc(g.Windows, window) || slices.ContainsFunc(g.WindowLists, window) ||
+		slices.ContainsFunc(g.Names, name) || g.List != nil && v.LacksNames(lcfs.Ino(g.List.Ino))
 }
 
 // answerChanges lists the inodes that changed between two snapshots, a page of rows at a time.

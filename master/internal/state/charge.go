@@ -93,6 +93,7 @@ func (k *charger) assign(n *meta.Change) *Result {
 		id = 0
 	}
 	n.Quota = lcfs.Ino(id)
+	k.volume.Delete(meta.Inodes.Key(n.Ino)) // or a snapshot could take the first record for an old one
 	k.volume.Put(meta.Inodes.Key(n.Ino), n.Inode)
 	return nil
 }

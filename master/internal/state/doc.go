@@ -30,11 +30,19 @@
 // the state saves the old row for that snapshot (tOldRow) and adds the snapshot to the key's notes
 // (tNotes). For a new key, the old row says that there was no row. Snapshot S reads a key's first
 // old row that was saved for S or a later snapshot, or else the current row. So taking a snapshot
-// writes one row, whatever the size of the volume, and unchanged rows exist once.
+// writes no row of the volume, whatever its size, and unchanged rows exist once.
 //
 // An inode without a name cannot be found. Its rows (extents, say) are therefore saved for the last
 // snapshot at which the inode had a name, and not at all if there is no such snapshot. A file that
 // is created and removed between two snapshots leaves no rows.
+//
+// A snapshot lacks the projects whose rule is NoSnapshots when it is taken, for ever. Taking it
+// writes a row for each of them (omission.go), and nothing else decides later: not the project's
+// row, and not the place of an inode. At that moment the border makes the inodes with these numbers
+// exactly those below the top directories. Old rows are saved for, and pass on to, the newest
+// snapshot that does not lack them. A lacking snapshot would so read rows of a later time, and the
+// reader hides them. The record and the attributes of a top directory count as rows of the outer
+// project, so the directory above stays whole.
 //
 // A dropped snapshot is unreadable at once. Its old rows pass in steps to the previous snapshot,
 // unless that snapshot has its own row for the key or cannot reach the row.

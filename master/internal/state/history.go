@@ -11,14 +11,14 @@ import (
 // history changes the rows of the volume (package meta), and saves their old values for snapshots.
 type history struct {
 	chunkSet
-	// caches newestSnapshotWithName for the current command
-	users map[lcfs.Ino]uint64
+	// caches newestReader for the current command
+	users map[part]uint64
 }
 
 func newHistory(m *Machine) history {
 	return history{chunkSet: chunkSet{writer: writer{reader: reader{m: m}}, loaded: map[lcfs.ChunkID]*Chunk{},
 		lives: map[lcfs.ServerID]*ServerTransition{}},
-		users: map[lcfs.Ino]uint64{}}
+		users: map[part]uint64{}}
 }
 
 // replace overwrites a row of the volume. The value gone deletes the row.
@@ -29,7 +29,7 @@ func (h *history) replace(key, val []byte) {
 	}
 	notes := h.notes(key)
 	if latest := h.m.sys.Latest; latest > newest(notes) {
-		notes = h.keep(latest, key, notes)
+		notes = h.keep(latest, key, val, notes)
 	}
 	h.put(key, val)
 	if len(val) == 0 && len(notes) > 0 {
@@ -38,16 +38,15 @@ func (h *history) replace(key, val []byte) {
 }
 
 // keep saves a key's current row for the newest snapshot that can reach it, unless that snapshot
-// has an old row already. It returns the key's notes.
-func (h *history) keep(latest uint64, key []byte, notes []uint64) []uint64 {
-	user := latest
-	if table(key[0]) != meta.Inodes {
-		ino := inodeIn(key)
-		known := false
-		if user, known = h.users[ino]; !known {
-			user = h.newestSnapshotWithName(latest, ino)
-			h.users[ino] = user
-		}
+// has an old row already. val is the new row. keep returns the key's notes.
+func (h *history) keep(latest uint64, key, val []byte, notes []uint64) []uint64 {
+	p := partOf(key)
+	user, known := h.users[p]
+	if table(key[0]) == meta.Inodes {
+		user = h.skipLacking(latest, h.projectOf(p.ino, val), p)
+	} else if !known {
+		user = h.newestReader(latest, key)
+		h.users[p] = user
 	}
 	if newest(notes) >= user {
 		return notes
@@ -68,6 +67,20 @@ func newest(notes []uint64) uint64 {
 		return 0
 	}
 	return notes[len(notes)-1]
+}
+
+// newestReader returns the newest snapshot up to s that can reach a key, or 0.
+func (h *history) newestReader(s uint64, key []byte) uint64 {
+	p := partOf(key)
+	id := h.projectOf(p.ino, nil)
+	s = h.skipLacking(s, id, p)
+	for s != 0 && table(key[0]) != meta.Inodes {
+		named := h.newestSnapshotWithName(s, p.ino)
+		if s = h.skipLacking(named, id, p); s == named {
+			break
+		}
+	}
+	return s
 }
 
 // newestSnapshotWithName returns the newest snapshot up to s at which an inode had a name, or 0.
@@ -152,10 +165,7 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 	for _, r := range rows {
 		notes := h.notes(r.key)
 		at := slices.Index(notes, s)
-		heir := before
-		if heir != 0 && table(r.key[0]) != meta.Inodes {
-			heir = h.newestSnapshotWithName(heir, inodeIn(r.key))
-		}
+		heir := h.newestReader(before, r.key)
 		h.del(oldRowKey(s, r.key))
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {
 			notes[at] = heir
@@ -272,6 +282,9 @@ func (r *reader) scanAt(s uint64, prefix, from []byte, f func(key, val []byte) b
 // scanPage is scanAt up to the next oldRowPage changed keys. f may see no row at all, because newer
 // rows are not in the snapshot. Continue behind last, which is nil at the end.
 func (r *reader) scanPage(s uint64, prefix, from []byte, f func(key, val []byte) bool) (last []byte) {
+	if r.hides(prefix) {
+		return nil
+	}
 	changed, last := r.changed(prefix, from)
 	goOn := true
 	before := func(key []byte) { // calls f for the changed keys below key; nil: for all

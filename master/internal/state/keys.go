@@ -44,6 +44,7 @@ const (
 	tSnapshot table = 'P' // number → Snapshot
 	tOldRow   table = 'A' // snapshot, key of the volume → its old row, or present
 	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
+	tOmission table = 'X' // snapshot, project → omission
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
 	tProject     table = 'J' // project → Project

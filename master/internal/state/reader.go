@@ -16,7 +16,8 @@ type reader struct {
 	past uint64         // a snapshot that rows of the volume are read from; 0: the present
 	base boltstore.View // opened when first needed
 	// m.flushes when base was opened. A later flush drops generations whose rows base lacks.
-	own int
+	own     int
+	partial bool // past lacks a project
 }
 
 func (r *reader) store() boltstore.View {
@@ -42,6 +43,9 @@ func (r *reader) release() {
 // get returns a row's value, or nil. The caller may keep the value, but must not change it.
 func (r *reader) get(key []byte) []byte {
 	if r.past != 0 && ofVolume(key) {
+		if r.hides(key) {
+			return nil
+		}
 		return r.at(r.past, key)
 	}
 	return r.now(key)

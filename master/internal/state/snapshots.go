@@ -94,6 +94,7 @@ func (t *tx) takeSnapshot(k *TakeSnapshot) *Result {
 	}
 	sys.format, sys.Latest = max(sys.format, snapshotSys), sys.Snapshots
 	t.putSnapshot(&Snapshot{Number: sys.Latest, Name: k.Name, Taken: t.now, Scheduled: k.Scheduled})
+	t.omitProjects(sys.Latest, there)
 	return &Result{}
 }
 
@@ -143,6 +144,7 @@ func (t *tx) freeSnapshot(k *FreeSnapshot) *Result {
 	if t.free(s.Number, before.Number, t.step) {
 		return &Result{More: true}
 	}
+	t.delAll(t.keys(idKey(tOmission, s.Number), lcfs.MaxProjects))
 	t.del(idKey(tSnapshot, s.Number))
 	if t.freeing = heir.Number; heir.Number != 0 {
 		heir.Bytes += s.Bytes

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -23,6 +24,7 @@ func (v *View) At(snapshot uint64) (past *View, ok bool) {
 	v.r.store() // open the store's view now, so that v releases it
 	r := *v.r
 	r.past = snapshot
+	r.partial = r.m.sys.format >= projectSys && len(r.keys(idKey(tOmission, snapshot), 1)) > 0
 	return &View{&r}, true
 }
 
@@ -289,15 +291,22 @@ func (v *View) Snapshots() []Snapshot { return v.r.snapshots() }
 // Changed lists the inodes whose records or other rows differ between two snapshots; to = 0 means
 // the current state. The list may have duplicates, and inodes that have changed back. One call
 // examines at most MaxList changes behind after; continue at next, which is nil at the end. ok is
-// false if one of the snapshots does not exist.
+// false if one of the snapshots does not exist. If one of them lacks a project, the first call
+// lists the project's top directory, and no call lists the inodes below it.
 func (v *View) Changed(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte, ok bool) {
-	if _, ok = v.At(from); ok && to != 0 {
-		_, ok = v.At(to)
+	a, ok := v.At(from)
+	b := v
+	if ok && to != 0 {
+		b, ok = v.At(to)
 	}
-	if ok {
-		inos, next = v.r.changedSince(from, to, after)
+	if !ok {
+		return nil, nil, false
 	}
-	return inos, next, ok
+	inos, next = v.r.changedSince(from, to, after)
+	if len(after) == 0 {
+		inos = slices.Concat(inos, a.lackingTops(), b.lackingTops())
+	}
+	return slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return a.Lacks(ino) || b.Lacks(ino) }), next, true
 }
 
 // Schedule returns the schedule of snapshots.

@@ -97,7 +97,10 @@ func (c *Copier) tree(ctx context.Context, from place, to *Dir, as string, top b
 		return err
 	}
 	defer made.Close()
-	return c.fill(ctx, from, made, top)
+	if err = c.fill(ctx, from, made, top); errors.Is(err, ErrLacking) {
+		_ = unix.Unlinkat(int(to.f.Fd()), as, unix.AT_REMOVEDIR) // it would pass for a copy
+	}
+	return err
 }
 
 // fill copies the content of a directory into the new directory dst. dst gets its attributes last,

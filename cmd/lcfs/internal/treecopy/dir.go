@@ -59,10 +59,22 @@ func (d *Dir) open(name string, flags int, mode uint32) (*os.File, error) {
 		if err == nil {
 			return os.NewFile(uintptr(fd), d.path(name)), nil
 		}
+		if flags&unix.O_DIRECTORY != 0 && lacks(d.at(name), err) {
+			err = ErrLacking
+		}
 		if !errors.Is(err, unix.EINTR) {
 			return nil, d.fail("open", name, err)
 		}
 	}
+}
+
+// ErrLacking is the error for the top directory of a project that a snapshot lacks.
+var ErrLacking = errors.New("the snapshot lacks this project, because its snapshots were off")
+
+// lacks reports whether err, the error of opening a directory in a mount, means ErrLacking. The
+// kernel checks permissions itself, so any other EACCES comes from the mount.
+func lacks(path string, err error) bool {
+	return errors.Is(err, unix.EACCES) && unix.Access(path, unix.R_OK) == nil
 }
 
 // errSwapped means that another process gave the name to another file in the meantime.

@@ -164,6 +164,13 @@ func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
 		return err
 	}
 	const types = unix.S_IFMT
+	if from.Mode&types == unix.S_IFDIR && (is == nil || is.Mode&types != unix.S_IFDIR) {
+		if past, err := from.dir.Dir(from.name); err == nil {
+			past.Close()
+		} else if errors.Is(err, ErrLacking) {
+			return err
+		}
+	}
 	switch {
 	case is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR:
 		err := r.both(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
