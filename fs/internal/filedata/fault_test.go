@@ -287,7 +287,7 @@ func TestAppendAndForget(t *testing.T) {
 	var want []byte
 	want = append(want, m.content...)
 	for _, p := range []string{"one", "two"} {
-		if err := d.Append(context.Background(), 2, fid, []byte(p), 5); err != nil {
+		if err := d.Append(context.Background(), 2, fid, []byte(p), 5, func() {}); err != nil {
 			t.Fatal(err)
 		}
 		want = append(want, p...)

@@ -227,8 +227,15 @@ func (d *Data) Forget(ino lcfs.Ino) {
 
 // Append writes p at the end that the file has at the moment of the commit, and waits until p is
 // durable and committed. It serves files that several mounts append to. Append does not retain p.
-// After an error of Kind Interrupted, the write may or may not take effect.
-func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte, mtime int64) error {
+// After an error of Kind Interrupted, the write may still take effect; Append calls over once it
+// cannot any more.
+func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte, mtime int64, over func()) error {
+	started := false
+	defer func() {
+		if !started {
+			over()
+		}
+	}()
 	if len(p) == 0 {
 		return nil
 	}
@@ -245,12 +252,14 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 	copy(b, p)
 	d.mem.add(int64(cap(b)))
 	done := make(chan error, 1)
+	started = true
 	d.writer.Write(&chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
 		Runs: []chunkio.Run{{Parts: [][]byte{b}}},
 		Done: func(err error) {
 			d.mem.add(-int64(cap(b)))
 			d.pool.Put(b)
+			over()
 			done <- err
 		},
 	})

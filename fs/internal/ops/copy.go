@@ -160,14 +160,16 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		r.Len = to.Len
 	}
 	list, stored := c.moved(extents, r)
-	growth := max(0, stored-storedIn(old, to))
-	switch room, err := metadata.ClaimRoom(tx, n, lcfs.Amount{Bytes: growth}); {
-	case err != nil:
+	growth := max(0, stored-(to.Len-sizeOf(holesIn(to, old)).Bytes))
+	room, err := metadata.ClaimRoom(tx, n, lcfs.Amount{Bytes: growth})
+	if err != nil {
 		return 0, err
-	case room.Bytes == 0 && growth > 0:
-		return 0, metadata.Full(n.Rec.Project())
-	case room.Bytes < growth:
-		r.Len, to.Len = room.Bytes, room.Bytes
+	}
+	if room.Bytes < growth {
+		if r.Len = fitting(to, holesIn(to, old), room.Bytes); r.Len == 0 {
+			return 0, metadata.Full(n.Rec.Project())
+		}
+		to.Len = r.Len
 		list, stored = c.moved(extents, r)
 	}
 	if len(old) > 0 && len(list) > 0 {

@@ -9,6 +9,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/rooms"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -193,16 +194,18 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 		note.Unknown()
 		ctx = context.WithValue(ctx, handover.NoteKey{}, (*handover.Note)(nil))
 	}
-	return int(fits), o.append(ctx, f, p[:fits])
+	return int(fits), o.append(ctx, f, p[:fits], &claim)
 }
 
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
-func (o *openFiles) append(ctx context.Context, f File, p []byte) error {
+func (o *openFiles) append(ctx context.Context, f File, p []byte, claim *rooms.Claim) error {
 	done := o.appends.begin()
 	if !o.names.Owns(f.Ino) {
 		done()
-		return o.data.Append(ctx, f.Ino, f.FID, p, o.names.Now())
+		held := *claim // an interrupted append outlives this call
+		*claim = rooms.Claim{}
+		return o.data.Append(ctx, f.Ino, f.FID, p, o.names.Now(), held.End)
 	}
 	defer done()
 	a, err := o.inodes.GetAttr(ctx, f.Ino)

@@ -64,14 +64,7 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim,
 	if err == nil {
 		c, err = q.rooms.Take(ctx, id, sizeOf(holes))
 	}
-	left := c.Bytes
-	for _, h := range holes {
-		if h.Len > left {
-			return c, h.Off + left - r.Off, err
-		}
-		left -= h.Len
-	}
-	return c, r.Len, err
+	return c, fitting(r, holes, c.Bytes), err
 }
 
 // holes returns the parts of r by which a write would grow the file's committed extents.
@@ -80,17 +73,36 @@ func (q quotas) holes(ctx context.Context, f File, r lcfs.Range) (holes []lcfs.R
 	if !f.Append {
 		_, stored, err = ReadExtents(ctx, q.files.names.ViewBytes, f.Ino, r)
 	}
+	return holesIn(r, stored), err
+}
+
+// holesIn returns the parts of r outside some ascending extents.
+func holesIn(r lcfs.Range, stored []meta.Extent) (holes []lcfs.Range) {
 	off := r.Off
 	for _, e := range stored {
+		if e.Off >= r.End() {
+			break
+		}
 		if e.Off > off {
 			holes = append(holes, lcfs.Range{Off: off, Len: e.Off - off})
 		}
-		off = e.Range().End()
+		off = max(off, e.Range().End())
 	}
 	if off < r.End() {
 		holes = append(holes, lcfs.Range{Off: off, Len: r.End() - off})
 	}
-	return holes, err
+	return holes
+}
+
+// fitting returns the length of the longest start of r whose holes fit into room.
+func fitting(r lcfs.Range, holes []lcfs.Range, room int64) int64 {
+	for _, h := range holes {
+		if h.Len > room {
+			return h.Off + room - r.Off
+		}
+		room -= h.Len
+	}
+	return r.Len
 }
 
 func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
@@ -98,14 +110,6 @@ func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
 		size.Bytes += h.Len
 	}
 	return size
-}
-
-// storedIn returns how many bytes of r lie in the extents.
-func storedIn(extents []meta.Extent, r lcfs.Range) (n int64) {
-	for _, e := range extents {
-		n += max(0, e.Range().Intersect(r).Len)
-	}
-	return n
 }
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. The program

@@ -26,7 +26,7 @@ func (c *Claim) EndWrite(ino lcfs.Ino) {
 		c.rooms.mu.Lock()
 		defer c.rooms.mu.Unlock()
 		if r.claimed = r.claimed.Sub(c.Amount); ino != 0 {
-			r.written[ino] += c.Bytes
+			r.wrote(ino, c.Bytes)
 		}
 	}
 	*c = Claim{}
@@ -73,19 +73,23 @@ func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (
 
 // Take claims room after Ask has failed. It flushes the mount's changes in the project, and has the
 // leader recall other mounts' room and free removed files. If the project is full even then, the
-// claim has the room that is left, which may be none.
+// claim has the room that is left for this mount, which may be none.
 func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (Claim, error) {
 	if c, ok := rs.Try(id, need); ok {
 		return c, nil
 	}
 	r, leave := rs.use(id)
 	defer leave()
-	q, began := request{need: need, exact: true}, rs.master.Clock()
+	q, waited := request{need: need, exact: true}, time.Duration(0)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
+		if err := rs.flush(ctx, r); err != nil {
+			return Claim{}, err
+		}
 		c, ok, err := rs.request(ctx, r, q)
 		if ok || err != nil {
 			return c, err
 		}
+		began := rs.master.Clock()
 		again, err := rs.master.MakeRoom(ctx, id)
 		if err == nil {
 			err = sleep(ctx, pause)
@@ -93,7 +97,9 @@ func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) 
 		if err != nil {
 			return Claim{}, err
 		}
-		q.freed, q.last = !again, rs.master.Clock()-began >= patience
+		// the other mounts have no time while this one flushes, or while no master leads
+		waited += min(rs.master.Clock()-began, longestRound)
+		q.freed, q.last = !again, waited >= patience
 	}
 }
 

@@ -12,7 +12,7 @@
 //
 // A request states totals. It counts the claims first, then the uncommitted bytes, and then sends
 // the journal ahead of itself. Growth moves in that same order, so a request may count some growth
-// twice, but misses none. A request that must be exact flushes the files first.
+// twice, but misses none. At the quota, the mount flushes the files first (written.go).
 //
 // The masters may take a reservation away 10 s after the last request, so the spare room expires
 // after 8 s. A mount returns its room after 5 s without a claim, or when the leader recalls it.
@@ -21,6 +21,6 @@
 //
 // Run returns room, with at most one goroutine for each project. Rooms.mu guards all fields, is
 // taken after the lock of package metadata, and is never held over a call. room.turn admits one
-// request at a time. Its holder waits for flushes and for the masters, but never for another
-// mount's room, and no flush waits for room. So mounts cannot block one another for good.
+// request at a time. Its holder waits only for the masters, and no flush waits for room. So mounts
+// cannot block one another for good.
 package rooms

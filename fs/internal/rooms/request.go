@@ -2,8 +2,6 @@ package rooms
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"time"
 
 	"lcfs/pkg/lcfs"
@@ -18,13 +16,10 @@ const (
 
 // request describes one ReserveRoom.
 type request struct {
-	need lcfs.Amount // for the operation that waits; zero: the request only returns room
-	// exact: flush the files first, and ask for no spare room
-	exact bool
-	// freed: the leader has freed the removed files. The operation gets less than its need if no
-	// reservation and no pending change can give room back.
-	freed bool
-	last  bool // the operation gets less than its need in any case
+	need  lcfs.Amount // for the operation that waits; zero: the request only returns room
+	exact bool        // give up the spare room, and ask for none
+	freed bool        // the leader has freed the removed files, so less than need may be all there is
+	last  bool        // the operation takes less than its need in any case
 }
 
 // request replaces the reservation, and claims room for q. ok says that the claim is final.
@@ -41,9 +36,6 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 		}
 	}
 	for tries := 1; ; tries++ {
-		if err := rs.flush(ctx, r, q.exact); err != nil {
-			return c, false, err
-		}
 		c, ok, err = rs.reserve(ctx, r, q)
 		if lcfs.KindOf(err) != lcfs.Fenced || tries == sessionTries {
 			return c, ok, err
@@ -54,58 +46,17 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 	}
 }
 
-// flush commits the dirty data of the previous process, if there is any. With exact, it also gives
-// up the spare room and commits the data that was written under claims.
-func (rs *Rooms) flush(ctx context.Context, r *room, exact bool) error {
-	var written map[lcfs.Ino]int64
-	rs.mu.Lock()
-	inherited := rs.inherited
-	if exact {
-		r.spare, written = lcfs.Amount{}, maps.Clone(r.written)
-	}
-	rs.mu.Unlock()
-	if !inherited && len(written) == 0 {
-		return nil
-	}
-	var files []lcfs.Ino // none: all
-	if !inherited {
-		files = slices.Collect(maps.Keys(written))
-	}
-	if err := rs.data.WriteOut(ctx, files...); err != nil {
-		return err
-	}
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	rs.inherited = false
-	r.settle(written)
-	return nil
-}
-
-// settle records that some bytes that were written under claims are committed, or lost.
-func (r *room) settle(committed map[lcfs.Ino]int64) {
-	for ino, n := range committed {
-		if r.written[ino] -= n; r.written[ino] == 0 {
-			delete(r.written, ino)
-		}
-	}
-}
-
 // reserve sends the command. The caller has the turn.
 func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, error) {
 	sent := rs.master.Clock()
 	rs.mu.Lock()
-	if sent >= r.trusted {
+	if q.exact || sent >= r.trusted {
 		r.spare = lcfs.Amount{}
 	}
-	session, pending, spare, taken, written := rs.session, r.claimed, r.spare, r.taken, maps.Clone(r.written)
-	step := r.nextStep(q)
+	session, pending, spare, taken, step := rs.session, r.claimed, r.spare, r.taken, r.nextStep(q)
 	r.holds = true
 	rs.mu.Unlock()
-	for ino, n := range written {
-		dirty := min(n, rs.data.PendingBytes(ino))
-		pending.Bytes += dirty
-		written[ino] = n - dirty
-	}
+	pending.Bytes += rs.uncommitted(r)
 	rs.sendJournal()
 	keep := pending.Add(spare)
 	need := keep.Add(q.need)
@@ -122,7 +73,6 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r.settle(written)
 	if session != rs.session {
 		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
 	}
@@ -141,8 +91,12 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	if rs.master.Clock() >= r.trusted { // the answer is too old to say anything
 		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
 	}
-	if settled := q.freed && !answer.GetOthers() && !overlap(pending, q.need); settled || q.last {
-		c, _ := rs.try(r.id, q.need.Min(r.spare))
+	// The masters give a part only if the whole can never fit. Without any part, the project is
+	// full unless room may still come back.
+	part := q.need.Min(r.spare)
+	full := !answer.GetOthers() && !overlap(pending, q.need)
+	if q.last || q.freed && (full || answer.GetOthers() && part != lcfs.Amount{}) {
+		c, _ := rs.try(r.id, part)
 		return c, true, nil
 	}
 	return Claim{}, false, nil

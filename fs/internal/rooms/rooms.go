@@ -2,8 +2,6 @@ package rooms
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -18,6 +16,7 @@ const (
 	patience = 15 * time.Second
 	// bounds of the pause between two tries of such a claim
 	firstPause, lastPause = time.Millisecond, 250 * time.Millisecond
+	longestRound          = time.Second + lastPause // the leader answers MakeRoom within a second
 )
 
 // Beyond its need, a mount asks for firstStep, then for twice as much each time, up to lastStep.
@@ -37,6 +36,7 @@ type Master interface {
 // Data holds the uncommitted bytes of files. Package filedata documents the methods.
 type Data interface {
 	PendingBytes(lcfs.Ino) int64
+	Memory() (writes, cache, unused int64)
 	WriteOut(context.Context, ...lcfs.Ino) error
 }
 
@@ -64,8 +64,7 @@ type room struct {
 	claimed lcfs.Amount // by the open claims
 	taken   lcfs.Amount // by all claims so far
 	step    lcfs.Amount
-	// bytes that ended claims took for each file; at most so many of its uncommitted bytes are growth
-	written map[lcfs.Ino]int64
+	written map[lcfs.Ino]*growth
 
 	trusted   time.Duration // the spare room lasts until then
 	used      time.Duration // time of the last claim
@@ -103,21 +102,11 @@ func (rs *Rooms) Reset() {
 	}
 }
 
-// Written returns the files that may have uncommitted growth, in any project.
-func (rs *Rooms) Written() (files []lcfs.Ino) {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	for _, r := range rs.of {
-		files = slices.AppendSeq(files, maps.Keys(r.written))
-	}
-	return files
-}
-
 // find returns the room of a project, and creates it if there is none. mu is held.
 func (rs *Rooms) find(id lcfs.ProjectID) *room {
 	r := rs.of[id]
 	if r == nil {
-		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]int64{}}
+		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]*growth{}}
 		rs.of[id] = r
 	}
 	return r
@@ -181,8 +170,17 @@ func (rs *Rooms) due() (list []*room) {
 	return list
 }
 
+// giveBack returns the spare room at once, and the rest after a flush.
 func (rs *Rooms) giveBack(ctx context.Context, r *room) {
 	_, _, err := rs.request(ctx, r, request{exact: true})
+	rs.mu.Lock()
+	holds := r.holds
+	rs.mu.Unlock()
+	if err == nil && holds {
+		if err = rs.flush(ctx, r); err == nil {
+			_, _, err = rs.request(ctx, r, request{exact: true})
+		}
+	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r.returning = false

@@ -18,6 +18,8 @@ type world struct {
 	t     *testing.T
 	began time.Time
 	rooms *Rooms
+	// no flush ends
+	stalled bool
 
 	mu                         sync.Mutex
 	quota, used, held, foreign int64 // foreign: reserved by a mount that never returns it
@@ -40,7 +42,7 @@ func (w *world) Do(_ context.Context, c *wire.Command) (*wire.Result, error) {
 	w.mu.Lock()
 	k, free := c.GetReserveRoom(), w.quota-w.used-w.foreign
 	others := k.Need.Bytes > free && w.foreign > 0
-	if w.held = min(k.Want.Bytes, free); others {
+	if w.held = min(k.Want.Bytes, free); others && k.Need.Bytes <= free+w.foreign {
 		w.held = min(k.Keep.Bytes, free)
 	}
 	w.requests++
@@ -71,7 +73,13 @@ func (w *world) PendingBytes(lcfs.Ino) int64 {
 	return w.dirty
 }
 
-func (w *world) WriteOut(context.Context, ...lcfs.Ino) error {
+func (w *world) Memory() (writes, cache, unused int64) { return w.PendingBytes(file), 0, 0 }
+
+func (w *world) WriteOut(ctx context.Context, _ ...lcfs.Ino) error {
+	if w.stalled {
+		<-ctx.Done()
+		return ctx.Err()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.dirty > w.held {
@@ -200,5 +208,27 @@ func TestInheritedDataKeepsItsRoom(t *testing.T) {
 		w.rooms.Inherit()
 		w.rooms.Recall(project)
 		w.expect(60, 0)
+	})
+}
+
+func TestStalledFlushBlocksNoClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1<<30)
+		w.stalled = true
+		w.write(10)
+		w.rooms.Recall(project)
+		w.expect(0, 10)
+		w.write(10)
+	})
+}
+
+// A copy that can never fit does not wait for mounts that go on writing.
+func TestPartOfALargeClaim(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 100)
+		w.foreign = 1
+		if got := w.write(1000); got != 99 || w.Clock() > 0 {
+			t.Errorf("%d bytes are accepted after %v, want 99 at once", got, w.Clock())
+		}
 	})
 }

@@ -17,13 +17,16 @@ type charger struct {
 	// for each new inode whose project is not checked yet: the directory that decides it
 	unchecked map[lcfs.Ino]lcfs.Ino
 	rulings   map[lcfs.ProjectID]lcfs.ProjectID // caches ruling
+	// for each new top directory: the outer project, in which the mount has reserved room for it
+	tops map[lcfs.Ino]lcfs.ProjectID
 }
 
 // chargeCommit gives the new inodes their projects, checks the borders and charges the growth. It
 // returns nil unless it refuses.
 func chargeCommit(v volume, c *meta.Commit, changes []meta.Change) *Result {
 	k := &charger{ledger: ledger{v.history}, volume: v, at: make(map[lcfs.Ino]*meta.Change, len(changes)),
-		unchecked: map[lcfs.Ino]lcfs.Ino{}, rulings: map[lcfs.ProjectID]lcfs.ProjectID{}}
+		unchecked: map[lcfs.Ino]lcfs.Ino{}, rulings: map[lcfs.ProjectID]lcfs.ProjectID{},
+		tops: map[lcfs.Ino]lcfs.ProjectID{}}
 	for i := range changes {
 		n := &changes[i]
 		if k.at[n.Ino] = n; n.Old.V == 0 {
@@ -103,7 +106,8 @@ func (k *charger) claim(p Project, top lcfs.Ino, outer lcfs.ProjectID) *Result {
 	if len(k.chain(outer)) >= lcfs.MaxProjectDepth {
 		return refuse(lcfs.Limit, "too many projects lie inside one another")
 	}
-	p.Top, p.Outer = top, outer
+	p.Top, p.Outer, p.Used.Files = top, outer, 1
+	k.tops[top] = outer
 	k.putProject(&p)
 	k.del(reservationKey(p.ID, k.volume.sid))
 	return nil
@@ -130,7 +134,11 @@ func (k *charger) chargeGrowth(changes []meta.Change) *Result {
 		if n.Old.V == 0 {
 			grown.Files = 1
 		}
-		if id := n.Project(); id != 0 && grown != (lcfs.Amount{}) {
+		id, top := k.tops[n.Ino]
+		if !top {
+			id = n.Project()
+		}
+		if id != 0 && grown != (lcfs.Amount{}) {
 			growth[id] = growth[id].Add(grown)
 		}
 	}

@@ -11,9 +11,10 @@ type Reservation struct {
 }
 
 // ReserveRoom replaces a session's reservation; Result.Held is the new one. The amounts are totals.
-// The session gets Need if that fits, and then a share of the free room, up to Want. Otherwise it
-// gets all room that is left, unless other reservations are in the way: then it gets at most Keep,
-// and Result.More is set. So two sessions never hold the last room between them while both wait.
+// The session gets Need if that fits, and then a share of the free room, up to Want. If Need would
+// fit but for other reservations, the session gets at most Keep, so that two sessions do not hold
+// the room between them while both wait. If Need can never fit, the session gets the free room.
+// Result.More says that other reservations are in the way.
 // NotFound: the number stands for the volume.
 type ReserveRoom struct {
 	Project          lcfs.ProjectID
@@ -114,10 +115,10 @@ func grant(keep, need, want, free, unused int64) (held int64, others bool) {
 	switch {
 	case need <= free:
 		return need + min(want-need, (free-need)/spareShare), false
-	case free < unused:
+	case need <= unused:
 		return min(keep, free), true
 	}
-	return free, false
+	return free, free < unused
 }
 
 // hold changes the amount of a reservation.
