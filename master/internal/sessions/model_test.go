@@ -52,6 +52,7 @@ type visit struct {
 type node struct {
 	sid       lcfs.SessionID
 	there     bool   // it has a session
+	older     bool   // it knows no projects
 	number    uint64 // of the lease on the whole volume
 	up, down  []message
 	leases    map[lcfs.Ino]bool // true: to write
@@ -83,6 +84,8 @@ func (w *world) tell(actions []Action) {
 			switch {
 			case a.Kind == End:
 				w.t.Fatalf("%+v", a)
+			case a.Kind == Grant && a.Write && m.older && w.table.Projects:
+				w.t.Fatalf("an older mount gets %+v", a)
 			case a.Kind == Grant:
 				m.down = append(m.down, message{kind: "grant", leases: a.Dirs, write: a.Write, number: a.Number})
 			default:
@@ -205,6 +208,7 @@ func (w *world) comeAndGo(m *node) {
 	switch {
 	case !m.there:
 		w.table.Hello(w.now, m.sid, 0)
+		w.table.RecordBorders(m.sid, !m.older)
 		w.table.Claim(w.now, m.sid, nil)
 		m.there = true
 	case m.asked == nil && !m.retry && len(m.up)+len(m.down)+len(m.journal)+len(m.returning) == 0 &&
@@ -285,7 +289,7 @@ func (w *world) work(m *node) {
 }
 
 // TestMountsSeeOneTruth lets mounts work at random under the decisions of the table. They come and
-// go, so that at times one is alone.
+// go, so that at times one is alone. In half of the runs, the first project appears meanwhile.
 func TestMountsSeeOneTruth(t *testing.T) {
 	t.Log("seed", *seed)
 	local, alone := 0, 0
@@ -296,10 +300,11 @@ func TestMountsSeeOneTruth(t *testing.T) {
 		w.table = New(w.now, 1, nil)
 		for i := range 3 {
 			m := &node{sid: lcfs.SessionID{byte(i + 1)}, leases: map[lcfs.Ino]bool{}, known: map[lcfs.Ino]int{},
-				begun: map[lcfs.Ino]int{}}
+				begun: map[lcfs.Ino]int{}, older: i == 0}
 			w.mounts = append(w.mounts, m)
 		}
-		for range 2000 {
+		for step := range uint64(2000) {
+			w.table.Projects = step > 4*run
 			m := w.mounts[w.rnd.IntN(len(w.mounts))]
 			if !m.there || w.rnd.IntN(100) == 0 {
 				if w.rnd.IntN(50) == 0 || m.there {
