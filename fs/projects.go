@@ -41,11 +41,10 @@ type ProjectChange struct {
 func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	c ProjectChange) (lcfs.ProjectID, error) {
 	const op = "create project"
-	switch {
-	case parent == lcfs.RootIno && name == salvage.Home(1):
-		return 0, lcfs.Errorf(op, lcfs.Invalid,
-			"mounts rescue data into lost+found, which no quota may hinder; choose another name")
-	case v.past.Hidden(ctx, name):
+	if err := CheckProjectName(parent, name); err != nil {
+		return 0, err
+	}
+	if v.past.Hidden(ctx, name) {
 		return 0, lcfs.Errorf(op, lcfs.Exist, "this name shows the snapshots; choose another name")
 	}
 	session := v.names.Session()
@@ -74,6 +73,15 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		kernel.Named(parent, name)
 	}
 	return id, nil
+}
+
+// CheckProjectName refuses the one directory that cannot be a project: the volume's lost+found.
+func CheckProjectName(parent lcfs.Ino, name string) error {
+	if parent == lcfs.RootIno && name == salvage.Home(1) {
+		return lcfs.Errorf("create project", lcfs.Invalid,
+			"mounts rescue data into lost+found, which no quota may hinder; choose another directory")
+	}
+	return nil
 }
 
 // SetProject changes the quota, rules or label of a project. A quota may be lower than the use.

@@ -145,6 +145,15 @@ func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish fun
 			fmt.Fprintln(warn, "lcfs: "+oneLine(err))
 		}
 	})
+	end := showProgress(ctx, warn, func() string { return copied(c) })
+	return c, func() int {
+		end()
+		return failed
+	}
+}
+
+// showProgress shows a line on a terminal, and renews it every second until end is called.
+func showProgress(ctx context.Context, warn io.Writer, line func() string) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan struct{})
 	go func() {
@@ -154,17 +163,16 @@ func copier(ctx context.Context, warn io.Writer) (c *treecopy.Copier, finish fun
 		for terminal := term.IsTerminal(int(os.Stderr.Fd())); terminal; {
 			select {
 			case <-tick.C:
-				fmt.Fprintf(warn, "\r%s\x1b[K", copied(c))
+				fmt.Fprintf(warn, "\r%s\x1b[K", line())
 			case <-ctx.Done():
 				fmt.Fprint(warn, "\r\x1b[K")
 				return
 			}
 		}
 	}()
-	return c, func() int {
+	return func() {
 		cancel()
 		<-ended
-		return failed
 	}
 }
 

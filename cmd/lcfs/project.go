@@ -25,7 +25,7 @@ includes the inner projects. Hard links cannot cross the border of a project; 'm
 copying bytes.
 
 Run these commands as the user who has mounted the volume. To change projects, the mount's key needs the right to
-manage them. The key that made the volume has it, and 'lcfs key add' can give it.`
+manage them. The key that made the volume has it, and 'lcfs key add --projects' gives it.`
 	// The options are no settings: the masters' "replicas" in the configuration file must not count.
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
 	cmd.AddCommand(projectCreate(), projectSet(), projectList(), projectDelete())
@@ -114,9 +114,7 @@ func (o *projectOptions) create(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	umask := unix.Umask(0)
-	unix.Umask(umask)
-	p, err := in.create(ctx, name, uint32(umask), o.change)
+	p, err := in.create(ctx, name, 0o777, o.change)
 	if err != nil {
 		return err
 	}
@@ -176,7 +174,7 @@ func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error 
 
 // projectRemedies explains the masters' refusals.
 var projectRemedies = map[lcfs.Kind]string{
-	lcfs.NotPermitted: "run the command on the machine that made the volume, or see 'lcfs key add --help'",
+	lcfs.NotPermitted: "use the machine that made the volume, or give this one the right there: 'lcfs key add --projects'",
 	lcfs.NotFound:     "'lcfs project list' shows the projects",
 	lcfs.Quota:        "the project around it is full: remove files there, or raise its limits with 'lcfs project set'",
 	lcfs.Limit: fmt.Sprintf("projects can lie %d deep, and a volume can have %d: choose another place, or delete one",

@@ -1,11 +1,324 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+	"golang.org/x/term"
+
+	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/cmd/lcfs/internal/treecopy"
+	"lcfs/fs"
+	"lcfs/pkg/fault"
+	"lcfs/pkg/lcfs"
 )
 
-// convert makes an existing directory a project.
-func (o *projectOptions) convert(_ context.Context, what, _ string) error {
-	return fail(what, errors.New("it is there already"), "choose another name")
+// conversion makes an existing directory a project. An inode keeps its project for life, so the
+// directory is cloned into a hidden project, and the two exchange their names. The old directory is
+// never changed, and is removed only if it is empty.
+type conversion struct {
+	*projectOptions
+	what        string
+	dir, parent *projectDir
+	name        string        // of dir in parent
+	in          *treecopy.Dir // parent
+	swap        *treecopy.Swap
+	faults      *fault.Set // the process can die at convert.created, .filled and .exchanged
+}
+
+func (o *projectOptions) convert(ctx context.Context, what, path string) (err error) {
+	c := &conversion{projectOptions: o, what: what}
+	if c.faults, err = faults(); err != nil {
+		return err
+	}
+	if err := c.open(ctx, path); err != nil {
+		return err
+	}
+	defer c.in.Close()
+	if _, is := c.dir.project(); is && !c.in.Swapping(c.name) {
+		return c.refuseProject()
+	} else if !is {
+		if err := cmp.Or(c.parent.mayWrite(), c.checkContent(ctx)); err != nil {
+			return err
+		}
+		if err := c.ask(ctx); err != nil {
+			return err
+		}
+	}
+	c.swap, err = c.in.Swap(ctx, c.name, func() {
+		fmt.Fprintln(c.warn, "lcfs: waits for another 'lcfs project create' of "+plain(c.dir.path))
+	})
+	if err != nil {
+		return c.explain(err)
+	}
+	defer c.swap.End()
+	p, err := c.run(ctx)
+	if err != nil {
+		return err
+	}
+	return c.show(c.parent, p, c.dir.path)
+}
+
+// open finds the directory and its parent.
+func (c *conversion) open(ctx context.Context, path string) (err error) {
+	if c.dir, err = openProjectDir(ctx, c.what, path); err != nil {
+		return err
+	}
+	if c.dir.ino() == lcfs.RootIno {
+		return c.dir.refuseTop()
+	}
+	if _, is := c.dir.project(); is && daemon.Mounted(c.dir.path) {
+		return c.refuseProject()
+	} else if point := daemon.MountUsing(c.dir.path); point != "" && !is {
+		return fail(c.what, fmt.Errorf("the mount at %s would stay with the old directory", plain(point)),
+			"unmount it first")
+	}
+	if c.parent, err = openProjectDir(ctx, c.what, filepath.Dir(c.dir.path)); err != nil {
+		return err
+	}
+	c.name = filepath.Base(c.dir.path)
+	if err := fs.CheckProjectName(c.parent.ino(), c.name); err != nil {
+		return fail(c.what, err, "")
+	}
+	c.in, err = treecopy.Open(c.parent.path)
+	return fail(c.what, err, "")
+}
+
+func (c *conversion) refuseProject() error {
+	return fail(c.what, errors.New("it is a project already"), "change it with 'lcfs project set'")
+}
+
+// checkContent refuses a directory with a project in it, whose clone would be no project.
+func (c *conversion) checkContent(ctx context.Context) error {
+	if err := c.dir.read(ctx, true); err != nil {
+		return err
+	}
+	if _, inside := c.dir.related(); len(inside) > 0 {
+		return fail(c.what, fmt.Errorf("the directory contains the project %s", plain(inside[0].Path)),
+			"take that project's rules away with 'lcfs project delete' first, and create it again afterwards")
+	}
+	return nil
+}
+
+func (c *conversion) ask(ctx context.Context) error {
+	if c.yes || isEmptyDir(c.dir.path) {
+		return nil
+	}
+	if !term.IsTerminal(int(os.Stdin.Fd())) {
+		return &failure{what: c.what, status: exitUsage,
+			why:    "the directory has files, and there is no terminal to ask for confirmation",
+			remedy: "stop all programs that use it, on all machines, then run the command with --yes"}
+	}
+	fmt.Fprintf(c.warn, `%s has files. They are cloned into a new project, which then takes this name.
+No bytes are copied. The old directory stays beside it until you remove it.
+Programs that use the directory must stop first, on all machines: they would go on writing to the old one.
+`, plain(c.dir.path))
+	if !agrees(ctx, c.warn, "Have they stopped?") {
+		return &failure{what: c.what, why: "nothing was changed", status: exitFailure}
+	}
+	return nil
+}
+
+func isEmptyDir(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+// run does the conversion under the lock, or finishes one that was killed after the exchange.
+func (c *conversion) run(ctx context.Context) (p fs.Project, err error) {
+	if err := c.clear(); err != nil {
+		return p, err
+	}
+	if c.dir, err = openProjectDir(ctx, c.what, c.dir.path); err != nil { // another command may have had the lock
+		return p, err
+	}
+	if p, is := c.dir.project(); is && c.swap.Resumed {
+		return c.parent.set(ctx, p.ID, c.change)
+	} else if is {
+		return p, c.refuseProject()
+	}
+	_, standsInside := daemon.Below(c.dir.path, workingDir())
+	p, old, err := c.prepare(ctx)
+	if err == nil {
+		err = c.swap.Exchange()
+	}
+	if err != nil {
+		if e := c.clear(); e != nil {
+			fmt.Fprintln(c.warn, "lcfs: "+oneLine(e))
+		}
+		return p, c.explain(err)
+	}
+	_ = c.faults.At("convert.exchanged")
+	c.warnOfDifferences(ctx, old)
+	if err := c.clear(); err != nil {
+		return p, err
+	}
+	if standsInside {
+		fmt.Fprintf(c.warn, "Your shell is still in the old directory; enter the project: cd %s\n", forShell(c.dir.path))
+	}
+	return p, c.sync(ctx)
+}
+
+// prepare makes the hidden project, and checks that it equals the directory, which old describes.
+func (c *conversion) prepare(ctx context.Context) (p fs.Project, old *treecopy.Survey, err error) {
+	rules := c.change
+	rules.Bytes, rules.Files = nil, nil // the content may exceed them
+	if p, err = c.parent.create(ctx, c.swap.Hidden, 0o700, rules); err != nil {
+		return p, nil, err
+	}
+	_ = c.faults.At("convert.created")
+	if old, err = c.survey(ctx, "reads the directory", c.name, nil); err != nil {
+		return p, nil, err
+	}
+	if err := cmp.Or(c.checkWriters(old), c.checkContent(ctx)); err != nil {
+		return p, nil, err
+	}
+	failed := c.fill(ctx, p, old)
+	if failed != nil && !errors.Is(failed, unix.ENOENT) { // a missing file has a better explanation below
+		return p, nil, failed
+	}
+	_ = c.faults.At("convert.filled")
+	clone, err := c.survey(ctx, "checks the clone", c.swap.Hidden, nil)
+	if err != nil {
+		return p, nil, err
+	}
+	now, err := c.survey(ctx, "looks for changes", c.name, old)
+	switch {
+	case err != nil:
+		return p, nil, err
+	case now.Changed != "":
+		return p, nil, fail(c.what, fmt.Errorf("a program has changed %s meanwhile", c.pathOf(now.Changed)),
+			"the directory is no project yet: stop that program, and run the command again")
+	case failed != nil || !clone.Alike(old):
+		return p, nil, cmp.Or(failed, errCloneDiffers)
+	}
+	if p, err = c.parent.set(ctx, p.ID, c.change); err != nil {
+		return p, nil, err
+	}
+	return p, old, cmp.Or(c.checkWriters(old), ctx.Err())
+}
+
+var errCloneDiffers = errors.New("the clone differs from the directory")
+
+func (c *conversion) pathOf(below string) string { return plain(filepath.Join(c.dir.path, below)) }
+
+// sync makes the mount's changes durable, including those through mappings.
+func (c *conversion) sync(ctx context.Context) error {
+	return fail(c.what, post(ctx, c.parent.process, "sync", c.parent.request, nil), "")
+}
+
+// survey flushes the mount, so that no pending write changes a time later, and walks a tree.
+func (c *conversion) survey(ctx context.Context, doing, name string,
+	earlier *treecopy.Survey) (*treecopy.Survey, error) {
+	if err := c.sync(ctx); err != nil {
+		return nil, err
+	}
+	var count atomic.Int64
+	defer showProgress(ctx, c.warn, func() string {
+		return fmt.Sprintf("%s: %d files and directories", doing, count.Load())
+	})()
+	return c.in.Survey(ctx, name, earlier, &count)
+}
+
+func (c *conversion) checkWriters(old *treecopy.Survey) error {
+	if w, found := old.FindWriter(); found {
+		return fail(c.what, fmt.Errorf("%s (process %d) has %s open for writing", plain(w.Program), w.PID, plain(w.Path)),
+			"stop that program, and run the command again")
+	}
+	return nil
+}
+
+// fill clones the directory's content into the project, and stops at the first failure.
+func (c *conversion) fill(ctx context.Context, p fs.Project, old *treecopy.Survey) error {
+	unix.Umask(0)
+	copying, stop := context.WithCancel(ctx)
+	defer stop()
+	var first error
+	copier := treecopy.NewCopier(func(err error) {
+		first = cmp.Or(first, err)
+		stop()
+	})
+	copier.Exact = true
+	defer showProgress(ctx, c.warn, func() string {
+		return fmt.Sprintf("clones: %d of %d files and directories, %s", copier.Files.Load(), old.Names,
+			size(uint64(copier.Bytes.Load())))
+	})()
+	err := c.swap.Fill(copying, copier, uint64(p.Inode))
+	return cmp.Or(ctx.Err(), first, err)
+}
+
+// warnOfDifferences says how the project differs from the old directory, after the exchange.
+func (c *conversion) warnOfDifferences(ctx context.Context, old *treecopy.Survey) {
+	if linked := old.LinkedOutside(); len(linked) > 0 {
+		fmt.Fprintf(c.warn, "lcfs: warning: hard links cannot cross the border of a project, so names outside "+
+			"no longer show changes of %s, such as %s\n", some(len(linked), "file"), c.pathOf(linked[0]))
+	}
+	const compare = "compare the old directory with the project before you remove it"
+	if now, err := c.survey(ctx, "looks for late changes", c.swap.Hidden, old); err != nil {
+		fmt.Fprintf(c.warn, "lcfs: warning: the last look for changes has failed: %s; %s\n", reason(err), compare)
+	} else if now.Changed != "" {
+		fmt.Fprintf(c.warn, "lcfs: warning: a program has changed %s at the last moment, and the project lacks "+
+			"that change; %s\n", c.pathOf(now.Changed), compare)
+	}
+}
+
+// clear removes the clone, or gives the old directory its lasting name.
+func (c *conversion) clear() error {
+	kept, err := c.swap.Clear()
+	if kept != "" {
+		fmt.Fprintf(c.warn, "The old directory stays, and shares its bytes with the project. "+
+			"Remove it once all is well: rm -rf %s\n", forShell(filepath.Join(c.parent.path, kept)))
+	}
+	return fail(c.what, err, "no file is lost: run the command again")
+}
+
+// explain words an error that has left the directory as it was.
+func (c *conversion) explain(err error) error {
+	if interrupted(err) {
+		return fail(c.what, errors.New("interrupted, and the directory is as it was"), "run the command again")
+	}
+	if at := (*os.PathError)(nil); errors.As(err, &at) && c.swap != nil { // name the user's file, not its clone
+		if below, ok := daemon.Below(filepath.Join(c.parent.path, c.swap.Hidden), at.Path); ok {
+			at.Op, at.Path = "clone", filepath.Join(c.dir.path, below)
+		}
+		at.Path = plain(at.Path)
+	}
+	remedy := "the directory is as it was: run the command again"
+	switch {
+	case errors.Is(err, unix.EDQUOT):
+		remedy = "the project around it needs room for the directory twice, until you remove the old one: " +
+			"raise its limits with 'lcfs project set'"
+	case errors.Is(err, os.ErrPermission), errors.Is(err, errCloneDiffers) && !isRoot():
+		remedy = "the command must read all files and keep their owners: run it as root, in a mount of root"
+	}
+	return fail(c.what, err, remedy)
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
+
+// forShell quotes a path, so that a person can paste it into a shell. The result cannot control the
+// terminal.
+func forShell(path string) string {
+	switch escaped := plain(path); {
+	case plainWord.MatchString(path):
+		return path
+	case escaped == path:
+		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	default:
+		return "$'" + strings.ReplaceAll(escaped, "'", `\'`) + "'"
+	}
 }

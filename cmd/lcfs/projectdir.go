@@ -129,14 +129,16 @@ func (d *projectDir) mayWrite() error {
 	return nil
 }
 
-// create makes a project in this directory, as mkdir(1) would make a directory.
-func (d *projectDir) create(ctx context.Context, name string, umask uint32, c fs.ProjectChange) (fs.Project, error) {
+// create makes a project in this directory, as mkdir(2) would make a directory.
+func (d *projectDir) create(ctx context.Context, name string, mode uint32, c fs.ProjectChange) (fs.Project, error) {
 	if err := d.mayWrite(); err != nil {
 		return fs.Project{}, err
 	}
+	umask := unix.Umask(0)
+	unix.Umask(umask)
 	var id lcfs.ProjectID
-	who := fs.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), Umask: umask}
-	r := daemon.ProjectRequest{Name: []byte(name), Mode: 0o777, Who: who, Change: c}
+	who := fs.Caller{UID: uint32(os.Geteuid()), GID: uint32(os.Getegid()), Umask: uint32(umask)}
+	r := daemon.ProjectRequest{Name: []byte(name), Mode: mode, Who: who, Change: c}
 	if err := d.post(ctx, "project-create", r, &id); err != nil {
 		return fs.Project{}, err
 	}

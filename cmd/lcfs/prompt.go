@@ -1,8 +1,12 @@
 package main
 
 import (
+	"bufio"
 	"context"
+	"fmt"
+	"io"
 	"os"
+	"strings"
 
 	"golang.org/x/term"
 )
@@ -19,6 +23,17 @@ func readHidden(ctx context.Context) (string, error) {
 		b, err := term.ReadPassword(fd)
 		return string(b), err
 	})
+}
+
+// agrees asks a question, and reports whether the person at the terminal answers yes.
+func agrees(ctx context.Context, w io.Writer, question string) bool {
+	fmt.Fprint(w, question+" [y/N] ")
+	answer, err := untilInterrupted(ctx, func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') })
+	if err != nil {
+		fmt.Fprintln(w)
+	}
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
 }
 
 // untilInterrupted returns the result of read, which waits for a person, or ctx's error after

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
@@ -182,12 +181,7 @@ func (r *restoreFiles) ask(ctx context.Context) error {
 	if !r.interactive {
 		return &failure{what: "bring back files", why: "there is no terminal to ask for confirmation", remedy: "run it with --yes", status: exitUsage}
 	}
-	fmt.Fprint(r.out, "Bring them back? [y/N] ")
-	answer, err := untilInterrupted(ctx, func() (string, error) { return bufio.NewReader(os.Stdin).ReadString('\n') })
-	if err != nil {
-		fmt.Fprintln(r.out)
-	}
-	if answer = strings.ToLower(strings.TrimSpace(answer)); answer != "y" && answer != "yes" {
+	if !agrees(ctx, r.out, "Bring them back?") {
 		return &failure{what: "bring back files", why: "nothing was changed", status: exitFailure}
 	}
 	return nil

@@ -3,6 +3,7 @@ package treecopy
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -36,7 +37,7 @@ func permit(from place, f *os.File) error {
 	path, mode := self(f), from.Mode&0o7777
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
-		if errors.Is(err, unix.EPERM) {
+		if errors.Is(err, unix.EPERM) && !from.exact {
 			// Only root may give files away. The copy keeps this user as its owner, so drop setuid
 			// and setgid.
 			mode &^= 0o6000
@@ -64,13 +65,17 @@ func xattrs(from place, path string) error {
 	if err != nil {
 		return err
 	}
-	for name := range strings.SplitSeq(strings.TrimSuffix(string(list), "\x00"), "\x00") {
+	names := strings.Split(strings.TrimSuffix(string(list), "\x00"), "\x00")
+	if i := slices.Index(names, acls[0]); i >= 0 { // last, as it may forbid writing the others
+		names = append(slices.Delete(names, i, i+1), acls[0])
+	}
+	for _, name := range names {
 		value, err := grown(func(b []byte) (int, error) { return unix.Lgetxattr(src, name, b) })
 		if err == nil {
 			err = unix.Setxattr(path, name, value, 0)
 		}
 		own := strings.HasPrefix(name, "user.") || strings.HasPrefix(name, "system.")
-		if err != nil && !errors.Is(err, unix.ENODATA) && (own || !errors.Is(err, unix.EPERM)) {
+		if err != nil && !errors.Is(err, unix.ENODATA) && (own || from.exact || !errors.Is(err, unix.EPERM)) {
 			return err
 		}
 	}

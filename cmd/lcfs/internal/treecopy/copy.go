@@ -25,6 +25,8 @@ type Copier struct {
 	// Whole gives a file its name only once the file is complete, so that even a killed process
 	// leaves no partial file. This is slower.
 	Whole bool
+	// Exact makes it a failure if this user may not give a copy its owner, an attribute or a link.
+	Exact bool
 
 	places chan struct{}
 	mu     sync.Mutex
@@ -53,10 +55,7 @@ func NewCopier(failed func(error)) *Copier {
 // Copy copies from/name to to/as, which must not exist. It returns only an error of that top entry;
 // errors below it go to Failed. Once ctx ends, Copy starts no new file.
 func (c *Copier) Copy(ctx context.Context, from *Dir, name string, to *Dir, as string) error {
-	st, err := from.stat(name)
-	if err == nil && st == nil {
-		err = from.fail("stat", name, unix.ENOENT)
-	}
+	st, err := from.existing(name)
 	if err != nil {
 		return err
 	}
@@ -69,11 +68,13 @@ type place struct {
 	name string
 	*unix.Stat_t
 	dressed bool // the copy is created with its final owner and mode
+	exact   bool // Copier.Exact
 }
 
 // copy implements Copy. If top is set, the copy may inherit access control lists from to, which
 // must be removed.
 func (c *Copier) copy(ctx context.Context, from place, to *Dir, as string, top bool) (err error) {
+	from.exact = c.Exact
 	switch from.Mode & unix.S_IFMT {
 	case unix.S_IFDIR:
 		err = c.tree(ctx, from, to, as, top)
@@ -113,6 +114,7 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 	defer src.Close()
 	if top {
 		plain(self(dst.f))
+		_ = dst.f.Chmod(0o700) // an inherited set-group-ID bit would give the copies another group
 	}
 	names, err := src.names()
 	if err != nil {
@@ -168,8 +170,10 @@ func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 	}
 	c.mu.Unlock()
 	<-f.made
-	if f.ino != 0 && c.link(f, to, as) == nil {
-		return nil
+	if f.ino != 0 {
+		if err := c.link(f, to, as); err == nil || c.Exact {
+			return to.fail("link", as, err)
+		}
 	}
 	return c.single(from, to, as, top) // the link failed, perhaps at the limit of links
 }
@@ -234,7 +238,7 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 	}
 	defer src.Close()
 	mode := uint32(0o600)
-	if from.dressed = !top && ours(from); from.dressed {
+	if from.dressed = !top && !c.Exact && ours(from); from.dressed {
 		mode = from.Mode & 0o777
 	}
 	dst, unnamed, err := c.begin(to, as, mode)

@@ -163,6 +163,15 @@ func (d *Dir) stat(name string) (*unix.Stat_t, error) {
 	return &st, d.fail("stat", name, err)
 }
 
+// existing is like stat, for a name that must exist.
+func (d *Dir) existing(name string) (*unix.Stat_t, error) {
+	st, err := d.stat(name)
+	if err == nil && st == nil {
+		err = d.fail("stat", name, unix.ENOENT)
+	}
+	return st, err
+}
+
 // Remove removes name from d, recursively. A missing name is no error. If another filesystem is
 // mounted inside, Remove leaves its files and fails.
 func (d *Dir) Remove(name string) error {

@@ -1,5 +1,6 @@
-// Package treecopy copies directories within a mount, and restores files from a snapshot. It uses
-// only system calls, so it needs no rights beyond reading and writing the files.
+// Package treecopy copies directories within a mount, replaces a directory by its copy (Swap), and
+// restores files from a snapshot. It uses only system calls, so it needs no rights beyond reading
+// and writing the files.
 //
 // A copy shares its bytes with the source (copy_file_range). It preserves names, hard links, holes,
 // times, modes, access control lists and other extended attributes. It preserves owners if the user

@@ -31,9 +31,7 @@ const (
 // same name, Draft waits for that process, and calls waiting once. The error is unix.EEXIST if as
 // exists.
 func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, error) {
-	const longest = 200 // of the 255 bytes that a name can have
-	part := strings.ToValidUTF8(as[:min(len(as), longest)], "")
-	n := &Draft{dir: d, as: as, mark: "." + part + ".unfinished"}
+	n := &Draft{dir: d, as: as, mark: "." + shortened(as) + ".unfinished"}
 	if rest, err := d.stat(n.mark); err != nil || rest == nil {
 		if err := n.vacant(); err != nil {
 			return nil, err
