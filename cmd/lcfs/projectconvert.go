@@ -32,12 +32,12 @@ type conversion struct {
 	name        string        // of dir in parent
 	in          *treecopy.Dir // parent
 	swap        *treecopy.Swap
-	faults      *fault.Set // the process can die at convert.created, .filled and .exchanged
+	fault       *fault.Set // the process can die at convert.created, .filled and .exchanged
 }
 
 func (o *projectOptions) convert(ctx context.Context, what, path string) (err error) {
 	c := &conversion{projectOptions: o, what: what}
-	if c.faults, err = faults(); err != nil {
+	if c.fault, err = faults(); err != nil {
 		return err
 	}
 	if err := c.open(ctx, path); err != nil {
@@ -143,8 +143,11 @@ func (c *conversion) run(ctx context.Context) (p fs.Project, err error) {
 	if err := c.clear(); err != nil {
 		return p, err
 	}
-	if c.dir, err = openProjectDir(ctx, c.what, c.dir.path); err != nil { // another command may have had the lock
+	path := c.dir.path // another command may have converted it, while this one waited
+	if c.dir, err = openProjectDir(ctx, c.what, path); err != nil {
 		return p, err
+	} else if c.dir.path != path {
+		return p, fail(c.what, errors.New("a symbolic link has taken its place meanwhile"), "check the path")
 	}
 	if p, is := c.dir.project(); is && c.swap.Resumed {
 		return c.parent.set(ctx, p.ID, c.change)
@@ -162,7 +165,7 @@ func (c *conversion) run(ctx context.Context) (p fs.Project, err error) {
 		}
 		return p, c.explain(err)
 	}
-	_ = c.faults.At("convert.exchanged")
+	_ = c.fault.At("convert.exchanged")
 	c.warnOfDifferences(ctx, old)
 	if err := c.clear(); err != nil {
 		return p, err
@@ -180,7 +183,7 @@ func (c *conversion) prepare(ctx context.Context) (p fs.Project, old *treecopy.S
 	if p, err = c.parent.create(ctx, c.swap.Hidden, 0o700, rules); err != nil {
 		return p, nil, err
 	}
-	_ = c.faults.At("convert.created")
+	_ = c.fault.At("convert.created")
 	if old, err = c.survey(ctx, "reads the directory", c.name, nil); err != nil {
 		return p, nil, err
 	}
@@ -191,7 +194,7 @@ func (c *conversion) prepare(ctx context.Context) (p fs.Project, old *treecopy.S
 	if failed != nil && !errors.Is(failed, unix.ENOENT) { // a missing file has a better explanation below
 		return p, nil, failed
 	}
-	_ = c.faults.At("convert.filled")
+	_ = c.fault.At("convert.filled")
 	clone, err := c.survey(ctx, "checks the clone", c.swap.Hidden, nil)
 	if err != nil {
 		return p, nil, err

@@ -26,7 +26,7 @@ type point struct {
 	provoke func(r *rig, c *cluster.Cluster, up func() error)
 }
 
-// points are all that there are, but for lonePoints, takeoverPoints and shardPoints.
+// points are all that there are, but for those in the lists below.
 var points = []point{
 	{"consensus.vote", 2, killLeader}, {"consensus.propose", 50, nil}, {"consensus.apply", 50, nil},
 	{"consensus.log.write", 50, nil}, {"consensus.log.sync", 50, nil}, {"consensus.log.extend", 0, nil},
@@ -55,6 +55,9 @@ var takeoverPoints = []string{"filedata.copied", "journal.answered", "journal.bu
 // shardPoints are passed when a replica changes its form; the tests of chunkserver/internal/store
 // cut the power there.
 var shardPoints = []string{"store.version", "store.place", "store.replace"}
+
+// convertPoints are passed by 'lcfs project create'; test/person kills that command there.
+var convertPoints = []string{"convert.created", "convert.filled", "convert.exchanged"}
 
 // few is how many points a test tries: all for a long one.
 func few() int {
@@ -88,7 +91,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}
