@@ -251,21 +251,25 @@ func TestMakeRoomRecalls(t *testing.T) {
 	}
 }
 
-// TestMakeRoomFrees checks that a removed file no longer counts once MakeRoom is answered.
+// TestMakeRoomFrees checks that a removed file under the same quota no longer counts once MakeRoom
+// is answered.
 func TestMakeRoomFrees(t *testing.T) {
 	t.Parallel()
 	m, _, owner := volume(t)
 	f := newProjectMount(t, m, owner)
-	id, top := f.project(lcfs.RootIno, 2)
+	_, outer := f.project(lcfs.RootIno, 4)
+	id, _ := f.project(outer, 2)
+	sibling, top := f.project(outer, 0)
 	for range 10 { // the leader's own rounds free the file, too, but not ten times in time
-		c := f.newDir(top, id)
+		c := f.newDir(top, sibling)
 		f.must(commit(c))
 		c.Inodes[0].V++
 		c.Inodes[1].V++
 		f.must(commit(&meta.Commit{Inodes: c.Inodes, Removed: c.Dentries}))
 		waitFor(t, "the leader to finish", func() bool { return !f.makeRoom(id) })
-		if used := f.list()[0].Files.Used; used != 1 {
-			t.Fatalf("%d files are used", used)
+		df := f.request(&wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: id}}}).GetStatFs()
+		if df.GetFreeInodes() != 1 {
+			t.Fatalf("df: %v", df)
 		}
 	}
 }

@@ -47,11 +47,11 @@
 // stream. The commit of an fsync may arrive in the goroutine of a lane, or of a mount in this
 // process (package lane); that goroutine sends the result itself unless an earlier result is due.
 // One goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
-// almost nothing. Each MakeRoom has a goroutine for a second at most, and all of them share one
-// round that frees orphans. Only its own stream waits for a slow mount. The stream's queues are
-// bounded (budget.go): a mount that exceeds them waits or loses the stream.
+// almost nothing. Each MakeRoom has a goroutine for a second at most, and those under one quota
+// share a goroutine that frees orphans. Only its own stream waits for a slow mount. The stream's
+// queues are bounded (budget.go): a mount that exceeds them waits or loses the stream.
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock
-// order is Mounts.noting or Mounts.freeing, Mounts.mu, outbox.mu.
+// order is Mounts.noting, Mounts.mu, outbox.mu.
 package mounts

@@ -94,7 +94,6 @@ type Mounts struct {
 	hellos  chan func() // work for handleHellos
 	beats   workQueue[beat]
 	begun   workQueue[state.Session]
-	freeing sync.Mutex // held during a round that frees orphans; take it before mu
 
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
@@ -110,7 +109,8 @@ type Mounts struct {
 	gate      chan struct{}           // closed and replaced when waiting requests should try again
 	// when reservations were last recalled; the keys have no amount
 	roomRecalls map[state.Reservation]time.Time
-	round       *freeRound // asked for and not begun yet; nil if there is none
+	// for each project with a runRounds: the round that has not begun yet, or nil
+	rounds map[lcfs.ProjectID]*freeRound
 }
 
 // New returns a Mounts with the sessions that the state lists. None has a stream yet.
@@ -120,7 +120,8 @@ func New(c Config) (*Mounts, error) {
 		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
-		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		rounds: map[lcfs.ProjectID]*freeRound{},
+		gate:   make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {

@@ -22,57 +22,71 @@ const (
 // until all sessions have said hello, as only then are the open inodes known. After freeing many,
 // it schedules another round, since more may follow: the sooner they are freed, the fewer of their
 // rows reach the disk.
-func (all *Mounts) FreeOrphans() {
-	all.freeing.Lock()
-	defer all.freeing.Unlock()
-	all.freeAll()
-}
+func (all *Mounts) FreeOrphans() { all.freeWithin(0) }
 
-// freeRound is a round of FreeOrphans for which requests wait.
+// freeRound is a call of freeWithin for which requests wait.
 type freeRound struct {
 	over     chan struct{}
 	complete bool // read it after over is closed
 }
 
-// nextRound returns a round that begins after this call. All callers share the round until it
-// begins. The round never begins if the term is over.
-func (all *Mounts) nextRound() *freeRound {
+// nextRound returns a round that begins after this call, and frees the orphans within a project.
+// All callers share the round until it begins. It never begins if the term is over.
+func (all *Mounts) nextRound(project lcfs.ProjectID) *freeRound {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.round != nil {
-		return all.round
+	next, running := all.rounds[project]
+	if next == nil {
+		next = &freeRound{over: make(chan struct{})}
+		all.rounds[project] = next
 	}
-	r := &freeRound{over: make(chan struct{})}
-	all.round = r
-	all.term.Go(func() {
-		all.freeing.Lock()
-		defer all.freeing.Unlock()
-		all.mu.Lock()
-		all.round = nil
-		all.mu.Unlock()
-		r.complete = all.freeAll()
-		close(r.over)
-		time.Sleep(roundPause)
-	})
-	return r
+	if !running {
+		all.term.Go(func() { all.runRounds(project) })
+	}
+	return next
 }
 
-// freeAll does the work of FreeOrphans, and reports whether it could do all of it. The caller holds
-// all.freeing.
-func (all *Mounts) freeAll() (complete bool) {
+// runRounds runs the rounds of a project until no request waits for one.
+func (all *Mounts) runRounds(project lcfs.ProjectID) {
+	for {
+		all.mu.Lock()
+		r := all.rounds[project]
+		if all.rounds[project] = nil; r == nil {
+			delete(all.rounds, project)
+			all.mu.Unlock()
+			return
+		}
+		all.mu.Unlock()
+		r.complete = all.freeWithin(project)
+		close(r.over)
+		time.Sleep(roundPause)
+	}
+}
+
+// freeWithin does the work of FreeOrphans in a project with its inner projects, or in the whole
+// volume. It reports whether all these orphans are gone, including those that another call frees.
+func (all *Mounts) freeWithin(project lcfs.ProjectID) (complete bool) {
 	all.mu.Lock()
 	complete = all.table.Settled()
 	all.mu.Unlock()
 	freed := 0
 	for after, more := lcfs.Ino(0), complete; more && !all.term.Over(); {
 		var page []state.Orphan
-		all.term.View(func(v *state.View) { page = v.Orphans(after, term.PageSize) })
-		if more = len(page) == term.PageSize; len(page) > 0 {
-			after = page[len(page)-1].Ino
-		}
-		free := all.freeable(page)
+		all.term.View(func(v *state.View) {
+			page = v.Orphans(after, term.PageSize)
+			if more = len(page) == term.PageSize; len(page) > 0 {
+				after = page[len(page)-1].Ino
+			}
+			if project != 0 {
+				page = orphansWithin(v, project, page)
+			}
+		})
+		free, taken := all.freeable(page)
 		freed += len(free)
 		complete = all.freeOrphans(free) && complete
+		if project != 0 {
+			all.awaitFreed(taken)
+		}
 	}
 	if freed >= freeWorkers {
 		all.term.Wake()
@@ -80,17 +94,44 @@ func (all *Mounts) freeAll() (complete bool) {
 	return complete && !all.term.Over()
 }
 
+// orphansWithin removes from a page the orphans that do not count against a project.
+func orphansWithin(v *state.View, project lcfs.ProjectID, page []state.Orphan) []state.Orphan {
+	within := map[lcfs.ProjectID]bool{}
+	return slices.DeleteFunc(page, func(o state.Orphan) bool {
+		n, _ := v.Inode(o.Ino)
+		id := n.Project()
+		if _, known := within[id]; !known {
+			within[id] = slices.ContainsFunc(v.Chain(id), func(p state.Project) bool { return p.ID == project })
+		}
+		return !within[id]
+	})
+}
+
 // freeable returns the orphans of a page that no session holds open. From now on no session can
-// open them.
-func (all *Mounts) freeable(page []state.Orphan) (inos []lcfs.Ino) {
+// open them. taken lists the orphans that another call is freeing.
+func (all *Mounts) freeable(page []state.Orphan) (inos, taken []lcfs.Ino) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, o := range page {
-		if all.opens.BeginFree(o.Ino) {
+		if all.opens.Freeing(o.Ino) {
+			taken = append(taken, o.Ino)
+		} else if all.opens.BeginFree(o.Ino) {
 			inos = append(inos, o.Ino)
 		}
 	}
-	return inos
+	return inos, taken
+}
+
+// awaitFreed waits until no call is freeing these inodes.
+func (all *Mounts) awaitFreed(inos []lcfs.Ino) {
+	for ; !all.term.Over(); time.Sleep(roundPause) {
+		all.mu.Lock()
+		busy := slices.ContainsFunc(inos, all.opens.Freeing)
+		all.mu.Unlock()
+		if !busy {
+			return
+		}
+	}
 }
 
 // freeOrphans frees inodes, and reports whether that has succeeded.

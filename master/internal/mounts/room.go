@@ -69,20 +69,28 @@ func (t *mountStream) answerMakeRoom(id uint64, project lcfs.ProjectID) {
 }
 
 // makeRoom recalls the reservations that compete with a session's reservation in a project, and
-// frees removed files. It does not wait for the mounts, and reports whether it has done the rest.
+// frees the removed files under the same quotas. It does not wait for the mounts, and reports
+// whether it has done the rest.
 func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcfs.ProjectID) (done bool) {
 	var rivals []state.Reservation
+	var widest lcfs.ProjectID // the outermost project with a quota
 	var orphans bool
 	all.term.View(func(v *state.View) {
-		rivals, orphans = reservedUnder(v, v.Chain(project)), v.Counters().Orphans > 0
+		chain := v.Chain(project)
+		for _, p := range chain {
+			if p.Quota != (lcfs.Amount{}) {
+				widest = p.ID
+			}
+		}
+		rivals, orphans = reservedUnder(v, chain), v.Counters().Orphans > 0
 	})
 	done = all.recallRoom(slices.DeleteFunc(rivals, func(r state.Reservation) bool {
 		return r.Session == sid && r.Project == project
 	}))
-	if !orphans {
+	if !orphans || widest == 0 {
 		return done
 	}
-	round := all.nextRound()
+	round := all.nextRound(widest)
 	select {
 	case <-round.over:
 		return done && round.complete
