@@ -102,5 +102,6 @@ func projectRecords() []record {
 		ofSession(&DeleteProject{ID: 2}),
 		ofSession(&ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}),
 		&entry{Time: 1, Cmd: &ExpireReservation{reservation}},
+		&omission{Top: 1, Outer: 2, Since: 3},
 	}
 }

@@ -72,15 +72,10 @@ func newest(notes []uint64) uint64 {
 // newestReader returns the newest snapshot up to s that can reach a key, or 0.
 func (h *history) newestReader(s uint64, key []byte) uint64 {
 	p := partOf(key)
-	id := h.projectOf(p.ino, nil)
-	s = h.skipLacking(s, id, p)
-	for s != 0 && table(key[0]) != meta.Inodes {
-		named := h.newestSnapshotWithName(s, p.ino)
-		if s = h.skipLacking(named, id, p); s == named {
-			break
-		}
+	if s = h.skipLacking(s, h.projectOf(p.ino, nil), p); s == 0 || table(key[0]) == meta.Inodes {
+		return s
 	}
-	return s
+	return h.newestSnapshotWithName(s, p.ino)
 }
 
 // newestSnapshotWithName returns the newest snapshot up to s at which an inode had a name, or 0.

@@ -15,7 +15,7 @@ import (
 type lackWorkload struct {
 	*workload
 	projects []lcfs.ProjectID
-	born     map[lcfs.Ino]bool // every inode that has ever existed
+	born     map[lcfs.Ino]lcfs.ProjectID // of every inode that has ever existed
 	copies   map[uint64]*fullCopy
 }
 
@@ -131,7 +131,7 @@ func (w *lackWorkload) create(parent lcfs.Ino, dir bool, number lcfs.ProjectID) 
 	w.next++
 	w.nodes[ino] = &modelNode{dir: dir, parent: parent, extents: map[int64]meta.Extent{}}
 	if w.try(&meta.Commit{Dentries: []meta.Dentry{w.dentry(key, ino)}}, number, parent, ino) {
-		w.names[key], w.born[ino] = ino, true
+		w.names[key], w.born[ino] = ino, w.project(ino)
 	} else {
 		delete(w.nodes, ino)
 	}
@@ -236,14 +236,13 @@ func (w *lackWorkload) check() {
 				}
 			}
 		}
-	})
-	allRows(w.m, func(key, _ []byte) {
-		if table(key[0]) != tOldRow {
-			return
-		}
-		if n := be.Uint64(key[1:]); w.copies[n] != nil && w.copies[n].lacking[partOf(key[9:])] {
-			w.t.Errorf("row %q is saved for snapshot %d, which lacks it", key[9:], n)
-		}
+		v.r.scan(key(tOldRow), nil, func(key, _ []byte) bool {
+			n, p := be.Uint64(key[1:]), partOf(key[9:])
+			if _, lacks := v.r.omission(n, w.born[p.ino], p); lacks {
+				w.t.Errorf("row %q is saved for snapshot %d, which lacks it", key[9:], n)
+			}
+			return true
+		})
 	})
 	if w.t.Failed() {
 		w.t.FailNow()
@@ -261,7 +260,7 @@ func (w *lackWorkload) checkPart(past *View, c *fullCopy, p part) {
 		w.t.Errorf("snapshot %d has of %v (lacks: %v)\n%q, want\n%q", past.r.past, p, lacks, got, want)
 	case c.lacking[p] && (got != "" || !lacks && (exists || visible)):
 		w.t.Errorf("snapshot %d must lack %v (lacks: %v), and has %q", past.r.past, p, lacks, got)
-	case !visible && n.Nlink > 0:
+	case !visible && n.Nlink > 0 || past.r.partial && n.V == 0 && got != "":
 		w.t.Errorf("snapshot %d has inode %d, which had no name then", past.r.past, p.ino)
 	}
 }
@@ -287,7 +286,7 @@ func TestLackingSnapshots(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := &lackWorkload{workload: newWorkload(t, seed), copies: map[uint64]*fullCopy{},
-				born: map[lcfs.Ino]bool{lcfs.RootIno: true}}
+				born: map[lcfs.Ino]lcfs.ProjectID{lcfs.RootIno: 0}}
 			defer w.m.Close()
 			w.m.tx.step = 7
 			for w.ok(&Sweep{}).More {
