@@ -229,9 +229,17 @@ func (s *statusReport) chunks() string {
 			parts = append(parts, fmt.Sprintf("%d with %s", n, copies))
 		}
 	}
-	add(c.Healthy, s.describeLevel(c.Wanted))
-	for live := min(c.Wanted, len(c.ByReplicas)) - 1; live > 0; live-- {
-		add(c.ByReplicas[live], s.describeLevel(live))
+	for _, g := range c.ByWanted() {
+		healthy := uint64(0)
+		for live, chunks := range g.ByReplicas {
+			if live >= g.Wanted {
+				healthy += chunks
+			}
+		}
+		add(healthy, s.describeLevel(g.Wanted, g.Wanted))
+		for live := min(g.Wanted, len(g.ByReplicas)) - 1; live > 0; live-- {
+			add(g.ByReplicas[live], s.describeLevel(live, g.Wanted))
+		}
 	}
 	lost, damaged := "none that can be read", "on all"
 	if s.Coding.HasShards() {
@@ -255,8 +263,10 @@ func (s *statusReport) chunks() string {
 
 // describeLevel completes "chunks with" for an index of Chunks.ByReplicas. With shards the index
 // counts no copies, but the servers whose loss would make a chunk unreadable.
-func (s *statusReport) describeLevel(level int) string {
-	switch wanted := s.Chunks.Wanted; {
+func (s *statusReport) describeLevel(level, wanted int) string {
+	switch {
+	case s.Coding.HasShards() && level < wanted && len(s.Chunks.Groups) > 0:
+		return fmt.Sprintf("%d of %s to spare", level-1, some(wanted-1, "server"))
 	case s.Coding.HasShards() && level == 1:
 		return "no server to spare"
 	case s.Coding.HasShards():

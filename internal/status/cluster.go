@@ -91,10 +91,27 @@ type Chunks struct {
 	// Unknown says that the live replicas cannot be counted now. ByReplicas is empty then,
 	// and Healthy is 0; UnderReplicated has the last known number.
 	Unknown bool `json:"unknown"`
+	// Groups splits ByReplicas by the number of replicas that the chunks want, in ascending order. It
+	// is empty unless projects make some chunks want another number than Wanted.
+	Groups []ChunkGroup `json:"by_wanted_copies,omitempty"`
+}
+
+// ChunkGroup counts the chunks that want one number of replicas.
+type ChunkGroup struct {
+	Wanted     int      `json:"wanted_copies"`
+	ByReplicas []uint64 `json:"by_copies"`
+}
+
+// ByWanted returns Groups, or the one group that has all chunks.
+func (c *Chunks) ByWanted() []ChunkGroup {
+	if len(c.Groups) > 0 {
+		return c.Groups
+	}
+	return []ChunkGroup{{c.Wanted, c.ByReplicas}}
 }
 
 // Forget marks the numbers of replicas as unknown.
-func (c *Chunks) Forget() { c.ByReplicas, c.Healthy, c.Unknown = []uint64{}, 0, true }
+func (c *Chunks) Forget() { c.ByReplicas, c.Groups, c.Healthy, c.Unknown = []uint64{}, nil, 0, true }
 
 // Space is the room for new data.
 type Space struct {

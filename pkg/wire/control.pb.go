@@ -3002,9 +3002,10 @@ type OpenChunk struct {
 	E             uint32                 `protobuf:"varint,2,opt,name=e,proto3" json:"e,omitempty"`
 	Suite         uint32                 `protobuf:"varint,3,opt,name=suite,proto3" json:"suite,omitempty"`
 	Salt          []byte                 `protobuf:"bytes,4,opt,name=salt,proto3" json:"salt,omitempty"`
-	Vid           []byte                 `protobuf:"bytes,5,opt,name=vid,proto3" json:"vid,omitempty"`          // first 16 bytes
-	Avoid         []string               `protobuf:"bytes,6,rep,name=avoid,proto3" json:"avoid,omitempty"`      // servers that just failed
-	Compact       bool                   `protobuf:"varint,7,opt,name=compact,proto3" json:"compact,omitempty"` // for compaction: may use the space reserved for it
+	Vid           []byte                 `protobuf:"bytes,5,opt,name=vid,proto3" json:"vid,omitempty"`            // first 16 bytes
+	Avoid         []string               `protobuf:"bytes,6,rep,name=avoid,proto3" json:"avoid,omitempty"`        // servers that just failed
+	Compact       bool                   `protobuf:"varint,7,opt,name=compact,proto3" json:"compact,omitempty"`   // for compaction: may use the space reserved for it
+	Replicas      uint32                 `protobuf:"varint,8,opt,name=replicas,proto3" json:"replicas,omitempty"` // that the projects of the coming bytes ask for; 0: the cluster's setting
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3086,6 +3087,13 @@ func (x *OpenChunk) GetCompact() bool {
 		return x.Compact
 	}
 	return false
+}
+
+func (x *OpenChunk) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
 }
 
 // Compact asks a mount to seal the live bytes of these chunks again in other chunks, so that these
@@ -9707,7 +9715,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"setProject\x12?\n" +
 	"\x0edelete_project\x18\r \x01(\v2\x16.lcfs.v1.DeleteProjectH\x00R\rdeleteProject\x129\n" +
 	"\freserve_room\x18\x0e \x01(\v2\x14.lcfs.v1.ReserveRoomH\x00R\vreserveRoomB\x06\n" +
-	"\x04body\"\x93\x01\n" +
+	"\x04body\"\xaf\x01\n" +
 	"\tOpenChunk\x12\f\n" +
 	"\x01d\x18\x01 \x01(\rR\x01d\x12\f\n" +
 	"\x01e\x18\x02 \x01(\rR\x01e\x12\x14\n" +
@@ -9715,7 +9723,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04salt\x18\x04 \x01(\fR\x04salt\x12\x10\n" +
 	"\x03vid\x18\x05 \x01(\fR\x03vid\x12\x14\n" +
 	"\x05avoid\x18\x06 \x03(\tR\x05avoid\x12\x18\n" +
-	"\acompact\x18\a \x01(\bR\acompact\"O\n" +
+	"\acompact\x18\a \x01(\bR\acompact\x12\x1a\n" +
+	"\breplicas\x18\b \x01(\rR\breplicas\"O\n" +
 	"\aCompact\x12\x16\n" +
 	"\x06chunks\x18\x01 \x03(\x04R\x06chunks\x12,\n" +
 	"\awindows\x18\x02 \x03(\v2\x12.lcfs.v1.WindowRefR\awindows\">\n" +

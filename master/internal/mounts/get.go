@@ -305,14 +305,14 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 		ops = maxCapabilities
 	}
 	now := t.term.Now()
-	replicas := int(t.term.Cluster().Settings.Replicas)
+	settings := t.term.Cluster().Settings
 	rows := make([]*wire.ChunkRow, len(chunks))
 	for i := range chunks {
 		c := &chunks[i]
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
 			Mac:  c.MAC[:], State: uint32(c.State)}
-		replaced := t.all.listReplaced(c, replicas)
+		replaced := t.all.listReplaced(c, c.Wanted(settings))
 		for _, r := range c.Replicas {
 			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || slices.Contains(replaced, r.Server) {
 				continue

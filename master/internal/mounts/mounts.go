@@ -62,7 +62,7 @@ type Chunks interface {
 	// ReportFailures records that writing a chunk failed on the given servers.
 	ReportFailures(chunk lcfs.ChunkID, on []string, d *placement.Doubts)
 	// StatFS returns the volume's used and free space.
-	StatFS() *wire.StatFSReply
+	StatFS(project lcfs.ProjectID) *wire.StatFSReply
 }
 
 // Metrics receives the durations of requests.

@@ -104,7 +104,7 @@ func (all *Mounts) writesInProjects(h *wire.Hello) (yes bool) {
 
 // statFS returns the figures for df, in a project or in the volume.
 func (all *Mounts) statFS(id lcfs.ProjectID) *wire.StatFSReply {
-	reply := all.cfg.Chunks.StatFS()
+	reply := all.cfg.Chunks.StatFS(id)
 	if id != 0 {
 		all.term.View(func(v *state.View) { reply = projects.StatFS(v, id, reply) })
 	}

@@ -13,10 +13,30 @@ type Cluster struct {
 	Wanted   int  // Replicas, or fewer if the present servers are fewer; at least 1
 	Coding   bool // the setting
 
+	// For a chunk with another rule than the setting: see With.
+	MinReplicas int // the setting
+	Present     int // servers that can take orders
+
 	// Servers are the live servers. A server that cannot take orders now is Suspect.
 	Servers []Server
 	// Zones has the zone of each chunkserver, dead ones included.
 	Zones []string
+}
+
+// Asks returns the number of replicas that a rule asks for.
+func (cl *Cluster) Asks(r state.Rule) int {
+	return r.Replicas(state.Settings{Replicas: uint8(cl.Replicas), MinReplicas: uint8(cl.MinReplicas)})
+}
+
+// With returns the cluster as the chunks with a rule see it: Replicas and Wanted are theirs.
+func (cl *Cluster) With(r state.Rule) *Cluster {
+	if r == 0 {
+		return cl
+	}
+	own := *cl
+	own.Replicas = cl.Asks(r)
+	own.Wanted = max(1, min(own.Replicas, cl.Present))
+	return &own
 }
 
 func (cl *Cluster) server(id lcfs.ServerID) *Server {

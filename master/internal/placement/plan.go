@@ -55,10 +55,11 @@ type Facts struct {
 	NeedOnly bool
 }
 
-// Plan returns the next step for a closed chunk. No step lowers the chunk's margin below
-// Replicas-1, and a chunk comes to rest after a few steps unless the cluster changes. For an open
-// chunk only Step.Margin is of use.
+// Plan returns the next step for a closed chunk. No step lowers the chunk's margin below what
+// its rule asks for, and a chunk comes to rest after a few steps unless the cluster changes. For an
+// open chunk only Step.Margin is of use.
 func Plan(c *state.Chunk, cl *Cluster, f Facts) Step {
+	cl = cl.With(c.Rule())
 	p := newPlanner(c, cl, f)
 	margin := p.code.Margin(p.held)
 	var step Step

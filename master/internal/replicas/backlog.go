@@ -49,7 +49,7 @@ func (m *Manager) Backlog() *Backlog { return m.backlog.Load() }
 
 // count adds a chunk to the backlog if it is closed and its margin is too low.
 func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
-	lacks := r.Wanted - 1 - c.Margin(r.Counts)
+	lacks := r.With(c.Rule()).Wanted - 1 - c.Margin(r.Counts)
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
 	}
@@ -86,5 +86,5 @@ func (r *repair) halfGone() bool {
 			}
 		}
 	}
-	return len(gone) > 1 && len(gone) >= r.present
+	return len(gone) > 1 && len(gone) >= r.Present
 }

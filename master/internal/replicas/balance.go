@@ -111,9 +111,10 @@ func (b *balance) round() *Balance {
 // room, moving other chunks may make some.
 func (m *Manager) repairs() bool {
 	var under uint64
+	servers := len(m.servers.Streams()) // a project that asks for more holds up no other chunks
 	m.term.View(func(v *state.View) {
-		n := v.Counters()
-		_, under = n.Healthy(m.term.Cluster().Settings.Replicas)
+		n := state.CountChunks(v)
+		under, _ = n.Uneven(max(servers, int(m.term.Cluster().Settings.Replicas)))
 	})
 	return under > m.Backlog().Stuck()
 }
@@ -295,7 +296,7 @@ func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) 
 		}
 	}
 	step := placement.Plan(c, cl, placement.Facts{NeedOnly: true})
-	if step.Need != placement.Nothing || step.Margin+1 != cl.Replicas {
+	if step.Need != placement.Nothing || step.Margin+1 != cl.Asks(c.Rule()) {
 		return false
 	}
 	with := *c

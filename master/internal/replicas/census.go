@@ -98,11 +98,12 @@ func (n *census) add(c *state.Chunk, now *survey) {
 		n.addWhole(c)
 		return
 	}
-	replicated := length * uint64(now.Replicas)
+	replicas := now.Asks(c.Rule())
+	replicated := length * uint64(replicas)
 	n.unfreed += replicated - min(replicated, stored)
 	n.moreReplicas += shards - min(shards, uint64(c.Code.Parity)+1)
 	twice := shards > uint64(bits.OnesCount64(seen))
-	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != now.Replicas-1 ||
+	if wholes > 0 || twice || !n.policy.on || int(c.Code.Parity) != replicas-1 ||
 		now.plan(c, placement.Facts{NeedOnly: true}).Need == placement.Conversion { // a zone has too many shards
 		n.Left += length
 	}

@@ -31,17 +31,21 @@ const CodingLeast = 8 << 20
 
 // policy says which chunks should become shards now.
 type policy struct {
-	on     bool
-	code   erasure.Code // zero if coding is off, or the cluster allows no code
-	least  uint32
-	before int64 // a chunk must have been closed by this time
-	fast   bool  // no limit on the pace
+	on bool
+	// by the number of replicas; zero if coding is off, or the cluster allows no code
+	codes    [lcfs.MaxReplicas + 1]erasure.Code
+	settings state.Settings
+	least    uint32
+	before   int64 // a chunk must have been closed by this time
+	fast     bool  // no limit on the pace
 }
 
 func (m *Manager) policy(now *survey) policy {
-	p := policy{on: now.Coding, least: m.cfg.CodingLeast}
-	if p.on {
-		p.code = now.Code()
+	p := policy{on: now.Coding, least: m.cfg.CodingLeast, settings: m.term.Cluster().Settings}
+	for n := range p.codes {
+		if p.on {
+			p.codes[n] = placement.CodeFor(now.Zones, n)
+		}
 	}
 	after := DefaultCodingAfter
 	m.term.View(func(v *state.View) {
@@ -54,15 +58,18 @@ func (m *Manager) policy(now *survey) policy {
 	return p
 }
 
+// code returns the code that a chunk without shards should get.
+func (p *policy) code(c *state.Chunk) erasure.Code { return p.codes[c.Wanted(p.settings)] }
+
 // whyWhole returns the reason why a chunk without shards stays whole, one of the constants
 // status.Uncoded…, or "" if the chunk should become shards.
 func (p *policy) whyWhole(c *state.Chunk) string {
 	switch {
-	case !p.code.Valid():
+	case !p.code(c).Valid():
 		return status.UncodedCluster
 	case c.State != state.ChunkClosed || c.Synced < c.Length || c.Changed > p.before:
 		return status.UncodedYoung
-	case c.Length < p.least || !p.code.Fits(c.Length):
+	case c.Length < p.least || !p.code(c).Fits(c.Length):
 		return status.UncodedSmall
 	case worthwhile(c, false) && c.Kept == 0: // with bytes of snapshots it would wait for long
 		return status.UncodedGarbage
@@ -85,7 +92,7 @@ func (m *Manager) Coding() status.Coding {
 	}
 	if now.Coding {
 		s.Setting = codingOn
-		s.Hindrance, s.Remedy = m.hindrance(&now)
+		s.Hindrance, s.Remedy = m.hindrance(&now, now.Replicas)
 	}
 	switch faulty := m.converter.faults.first(); {
 	case s.Hindrance != "" || s.Left == 0:
@@ -104,10 +111,10 @@ func (m *Manager) CodingChanged() {
 	signal(m.converter.changed)
 }
 
-// hindrance says why no further chunks can become shards now, and how to change that. what is ""
-// if they can.
-func (m *Manager) hindrance(now *survey) (what, remedy string) {
-	code := now.Code()
+// hindrance says why no further chunks that want so many replicas can become shards now, and how to
+// change that. what is "" if they can.
+func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
+	code := placement.CodeFor(now.Zones, replicas)
 	if !code.Valid() {
 		return whyNoCode(now)
 	}
@@ -128,7 +135,7 @@ func (m *Manager) hindrance(now *survey) (what, remedy string) {
 	case len(mounts) > 0:
 		return "mounts are of an older release, or have not answered the leader yet: " + some(mounts),
 			"upgrade or unmount these mounts"
-	case placement.CodeFor(zones, now.Replicas) != code:
+	case placement.CodeFor(zones, replicas) != code:
 		return fmt.Sprintf("too few chunkservers work for the code %s", code),
 			"start or repair the chunkservers that 'lcfs status' names, or drain them"
 	}

@@ -75,7 +75,7 @@ func (v *converter) sleep(d time.Duration) bool {
 type outlook struct {
 	survey
 	policy
-	paused bool // a repair or a drain comes first
+	paused bool // a repair, a drain or a change of rules comes first
 }
 
 func (v *converter) look() *outlook {
@@ -85,12 +85,17 @@ func (v *converter) look() *outlook {
 	m.term.View(func(view *state.View) {
 		o.paused = !state.HeldRangesKnown(view) || view.ClusterVersion() < state.Release3
 	})
-	o.paused = o.paused || o.leaving != "" || m.repairs()
+	o.paused = o.paused || o.leaving != "" || o.changing || m.repairs()
 	if !o.on {
 		return o
 	}
-	if what, _ := m.hindrance(&o.survey); what != "" {
-		o.code = erasure.Code{} // chunks that have shards go on
+	for n, code := range o.codes {
+		if !code.Valid() {
+			continue
+		}
+		if what, _ := m.hindrance(&o.survey, n); what != "" {
+			o.codes[n] = erasure.Code{} // chunks that have shards go on
+		}
 	}
 	for i := range o.Servers { // like compaction, coding frees more than it takes
 		o.Servers[i].Free += o.reserves[i]
@@ -102,7 +107,7 @@ func (v *converter) look() *outlook {
 func (o *outlook) next(c *state.Chunk) placement.Step {
 	f := placement.Facts{NeedOnly: true}
 	if !c.Coded() && o.whyWhole(c) == "" {
-		f.Code = o.code
+		f.Code = o.code(c)
 	}
 	return o.plan(c, f)
 }
@@ -127,7 +132,7 @@ func (v *converter) pass() bool {
 		if began = true; v.idle.Swap(false) {
 			signal(v.changed) // the figures move from now on
 		}
-		groups := int64(max(1, o.present/groupSize))
+		groups := int64(max(1, o.Present/groupSize))
 		if o.fast {
 			groups, turn = 2*groups, time.Now()
 		}
@@ -215,7 +220,7 @@ func (v *converter) agreeOnParity(c *state.Chunk, o *outlook) (agreed state.Code
 	var asking sync.WaitGroup
 	for i, p := range c.Replicas {
 		if o.Counts(&p) {
-			asking.Go(func() { codes[i], errs[i] = v.m.servers.ParityRoots(c, p, o.code) })
+			asking.Go(func() { codes[i], errs[i] = v.m.servers.ParityRoots(c, p, o.code(c)) })
 		}
 	}
 	asking.Wait()

@@ -56,7 +56,12 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 				"%d copies of each chunk are wanted, and %d other chunkservers live; add one first, or "+
 					"lower the number with 'lcfs set replicas=%d'", wanted, others, others)
 		}
-		left := d.needing(wanted)
+		left, most := d.needing()
+		if others < most {
+			return lcfs.Errorf(op, lcfs.Invalid,
+				"a project wants %d copies of chunks on this server, and %d other chunkservers live; add one first, "+
+					"or lower the number with 'lcfs project set PATH --replicas %d'", most, others, others)
+		}
 		if left > 0 {
 			empty = 0
 		} else if empty++; empty == 2 {
@@ -126,16 +131,23 @@ func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
 	}
 }
 
-// needing counts the chunks whose proven replicas on other servers lack the margin of so many
-// replicas. It closes the open ones.
-func (d *drain) needing(wanted int) (n uint64) {
+// needing counts the chunks whose proven replicas on other servers lack the wanted margin, and
+// closes the open ones. most is the most replicas that one of them wants. While rules change, all
+// chunks count.
+func (d *drain) needing() (n uint64, most int) {
+	changing := false
+	d.m.term.View(func(v *state.View) { changing = state.RulesChanging(v) })
+	settings := d.m.term.Cluster().Settings
 	d.each(func(c *state.Chunk, good []state.Replica) {
+		wanted := c.Wanted(settings)
 		isGood := func(p *state.Replica) bool { return slices.Contains(good, *p) }
 		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
-		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted {
+		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted && !changing {
 			return
 		}
-		n++
+		if n++; !changing && c.Live+c.Kept > 0 {
+			most = max(most, wanted)
+		}
 		if c.State == state.ChunkOpen {
 			if _, err := d.m.term.Propose(&state.CloseChunk{Chunk: c.ID}); err != nil {
 				d.m.log.Warn("chunk on a server that is to leave not closed", "chunk", c.ID, "err", err)
@@ -144,7 +156,7 @@ func (d *drain) needing(wanted int) (n uint64) {
 			d.m.CheckSoon(c.ID)
 		}
 	})
-	return n
+	return n, most
 }
 
 // prove has the other servers show that their disks hold the chunks as committed, until the drain

@@ -34,6 +34,9 @@ type merger struct {
 	stuck map[lcfs.ChunkID]setback
 	next  time.Time // no scan begins before
 
+	// A scan takes only the chunks that want this many replicas, as mounts keep the others apart.
+	replicas int
+
 	scan  chunkScan
 	took  time.Duration // of the scan so far
 	moved bool          // a batch of this scan has moved
@@ -57,7 +60,7 @@ func (b *mergeBatch) full() bool { return b.live >= mergeBytes || len(b.chunks) 
 // step goes on with the scan, and merges a batch if one is ready. It reports whether the scan has
 // more to do.
 func (g *merger) step() (more bool) {
-	if k := g.c.m.Coding(); !k.On() || k.Hindrance != "" || time.Now().Before(g.next) {
+	if time.Now().Before(g.next) || !g.chooseNumber() {
 		g.scan = chunkScan{}
 		return false
 	}
@@ -88,16 +91,39 @@ func (g *merger) step() (more bool) {
 	return !g.scan.over()
 }
 
+// chooseNumber gives a new scan the next number of replicas for which chunks can be coded. It reports
+// whether the scan has such a number.
+func (g *merger) chooseNumber() bool {
+	m, now := g.c.m, g.c.m.survey()
+	hindered := func(replicas int) bool {
+		what, _ := m.hindrance(&now, replicas)
+		return what != ""
+	}
+	if !now.Coding || !g.scan.over() {
+		return now.Coding && !hindered(g.replicas)
+	}
+	var tally state.Tally
+	m.term.View(func(v *state.View) { tally = state.CountChunks(v) })
+	numbers := slices.DeleteFunc(tally.Numbers(), hindered)
+	if len(numbers) == 0 {
+		return false
+	}
+	next, _ := slices.BinarySearch(numbers, g.replicas+1)
+	g.replicas = numbers[next%len(numbers)]
+	return true
+}
+
 // collect adds the small chunks of the next pages to the batch, until that is full.
 func (g *merger) collect() {
-	m, pins := g.c.m, g.c.m.pins()
+	m, pins, settings := g.c.m, g.c.m.pins(), g.c.m.term.Cluster().Settings
 	for n := 0; n < noPages && !g.scan.over() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
 		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) {
+			if !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) ||
+				c.Wanted(settings) != g.replicas {
 				continue
 			}
 			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live

@@ -48,7 +48,13 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	}
 	m.servers.Suspect(o.Avoid)
 	s := m.term.Cluster().Settings
-	wish := placement.Wish{Replicas: int(s.Replicas), Least: int(s.MinReplicas), Size: lcfs.MaxChunkSize}
+	var asked uint8
+	m.term.View(func(v *state.View) {
+		if v.HasProjects() { // so all masters know the field
+			asked = uint8(min(o.Replicas, lcfs.MaxReplicas))
+		}
+	})
+	wish := placement.Wish{Replicas: state.Rule(asked).Replicas(s), Least: int(s.MinReplicas), Size: lcfs.MaxChunkSize}
 	if n := m.compactor.moving.Load(); o.Compact && n > 0 {
 		wish.Size = min(wish.Size, n+moveMargin)
 	}
@@ -58,7 +64,8 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 			len(candidates))
 	}
 	m.applyDoubts(candidates, o.Avoid, d, wish)
-	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid)}
+	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
+		Replicas: asked}
 	if err := m.choose(open, o, candidates, wish); err != nil {
 		return nil, m.refusal(op, err)
 	}
@@ -195,10 +202,12 @@ func (m *Manager) Candidates() []placement.Server {
 	return out
 }
 
-// StatFS returns the cluster's capacity and free space, in bytes of file content.
-func (m *Manager) StatFS() *wire.StatFSReply {
-	r := &wire.StatFSReply{}
+// StatFS returns the cluster's capacity and free space, in bytes of file content with the
+// replicas that a project asks for. 0 is the volume.
+func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
+	r, replicas := &wire.StatFSReply{}, 0
 	m.term.View(func(v *state.View) {
+		replicas = int(v.Rules(project).Replicas)
 		n := v.Counters()
 		r.Inodes = n.Inodes
 		for _, s := range v.Snapshots() {
@@ -216,7 +225,7 @@ func (m *Manager) StatFS() *wire.StatFSReply {
 			r.Available += uint64(max(0, int64(s.Usage.Free)-keptFree(s.Usage.Capacity)))
 		}
 	}
-	if copies := uint64(min(alive, int(m.term.Cluster().Settings.Replicas))); copies > 1 {
+	if copies := uint64(min(alive, replicas)); copies > 1 {
 		// With the room that shards have freed, the used bytes stay those of the files.
 		r.Capacity = (r.Capacity + m.converter.census.Load().Freed) / copies
 		r.Free /= copies

@@ -48,8 +48,9 @@ type repair struct {
 	copying uint64    // COPYING replicas seen in this scan
 	seen    situation // at the start of this scan
 	risky   time.Time // when a chunk without a margin last got a new replica
-	grown   time.Time // when the achievable number of replicas last grew
-	number  int       // of this scan; chunks that it does not meet are forgotten
+	// for each number of replicas: when it last became achievable, or the setting rose to it
+	grown   [lcfs.MaxReplicas + 1]time.Time
+	number  int // of this scan; chunks that it does not meet are forgotten
 	short   map[lcfs.ChunkID]*shortage
 	damaged map[lcfs.ChunkID]int // the number of the scan that last met the chunk
 
@@ -58,8 +59,8 @@ type repair struct {
 
 // situation holds the counts whose change makes another scan worthwhile.
 type situation struct {
-	chunks           [lcfs.MaxReplicas + 1]uint64 // by margin
-	replicas, wanted int
+	chunks  [lcfs.MaxReplicas + 1]state.Levels // as in state.Tally
+	present int
 }
 
 // shortage tracks a chunk that has too few replicas.
@@ -98,9 +99,12 @@ func (m *Manager) CheckSoon(id lcfs.ChunkID) {
 
 func (r *repair) round() {
 	m := r.m
-	before := r.Wanted
-	if r.survey = m.survey(); r.Wanted > before {
-		r.grown = m.term.Now()
+	before := r.Cluster
+	r.survey = m.survey()
+	for n := range r.grown {
+		if n > before.Present && n <= r.Present || n > before.Wanted && n <= r.Wanted {
+			r.grown[n] = m.term.Now()
+		}
 	}
 	m.mu.Lock()
 	urgent := m.urgent
@@ -109,15 +113,15 @@ func (r *repair) round() {
 	var first, page []state.Chunk
 	var list reason
 	m.term.View(func(v *state.View) {
-		n := v.Counters()
+		n := state.CountChunks(v)
 		if r.scan.over() && r.due(&n) {
-			r.scan = r.wanting(v)
+			r.scan = r.wanting(v, n.Rules)
 			r.rested = time.Time{}
 			r.number++
 		}
 		if !r.scan.over() {
 			page, list = r.scan.next(v, repairPage)
-		} else if _, under := n.Healthy(uint8(r.Wanted)); under == 0 && r.leaving == "" {
+		} else if under, _ := n.Uneven(max(1, r.Present)); under == 0 && r.leaving == "" {
 			m.backlog.Store(newBacklog())
 		}
 	})
@@ -153,13 +157,9 @@ func (r *repair) round() {
 }
 
 // due reports whether it is time for another scan.
-func (r *repair) due(n *state.Counters) bool {
-	_, under := n.Healthy(uint8(r.Wanted))
-	over := uint64(0)
-	if r.Replicas < lcfs.MaxReplicas {
-		over, _ = n.Healthy(uint8(r.Replicas + 1))
-	}
-	rested, now := time.Since(r.rested), situation{n.Chunks, r.Replicas, r.Wanted}
+func (r *repair) due(n *state.Tally) bool {
+	under, over := n.Uneven(max(1, r.Present))
+	rested, now := time.Since(r.rested), situation{n.ByWanted, r.Present}
 	due := rested > scanPause || (under+over+r.copying > 0 || r.leaving != "") &&
 		(r.acted || now != r.seen || rested > idlePause)
 	if due {
@@ -257,9 +257,9 @@ func (r *repair) repeatCopies(c *state.Chunk) (copying bool) {
 
 // outgrown reports whether an open chunk has fewer replicas than a new chunk would get now.
 func (r *repair) outgrown(c *state.Chunk, live int, now time.Time) bool {
-	opened := time.Unix(0, c.Changed)
-	return c.State == state.ChunkOpen && live < r.Wanted && (opened.Before(r.grown) || now.Sub(opened) > ThinLife) &&
-		r.eligible() > live
+	opened, wanted := time.Unix(0, c.Changed), r.With(c.Rule()).Wanted
+	return c.State == state.ChunkOpen && live < wanted &&
+		(opened.Before(r.grown[wanted]) || now.Sub(opened) > ThinLife) && r.eligible() > live
 }
 
 // eligible counts the chunkservers that could take a new chunk.

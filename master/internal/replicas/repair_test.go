@@ -12,8 +12,9 @@ import (
 
 // surveyOf describes a cluster whose live servers have the names of these letters, and room.
 func surveyOf(replicas int, alive string) survey {
-	s := survey{Cluster: placement.Cluster{Replicas: replicas, Wanted: min(replicas, len(alive))},
-		present: len(alive), alive: map[lcfs.ServerID]bool{}}
+	s := survey{Cluster: placement.Cluster{Replicas: replicas, Wanted: min(replicas, len(alive)),
+		Present: len(alive)},
+		alive: map[lcfs.ServerID]bool{}}
 	for _, id := range alive {
 		s.alive[lcfs.ServerID(id)] = true
 		s.Servers = append(s.Servers, placement.Server{ID: lcfs.ServerID(id), Free: lcfs.MaxChunkSize, Shards: true})
@@ -48,7 +49,8 @@ func TestSlowCopiesFail(t *testing.T) {
 // not if there could not be more when it was opened.
 func TestOutgrown(t *testing.T) {
 	grown := time.Unix(1000, 0)
-	r := &repair{survey: surveyOf(3, "abc"), grown: grown}
+	r := &repair{survey: surveyOf(3, "abc")}
+	r.grown[3] = grown
 	for _, c := range []struct {
 		opened, passed time.Duration // since more can be made · since it was opened
 		live           int

@@ -65,14 +65,16 @@ func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reas
 // wanting begins a scan for repair. It yields the chunks with too few or too many replicas, those
 // with the fewest first; then the chunks with COPYING or STALE replicas; and last the chunks on the
 // server that is being drained.
-func (r *repair) wanting(v *state.View) chunkScan {
+func (r *repair) wanting(v *state.View, rules []state.Rule) chunkScan {
 	if !state.HeldRangesKnown(v) {
 		return chunkScan{lists: []list{everyChunk()}}
 	}
 	var lists []list
 	for n := range lcfs.MaxReplicas + 1 {
-		if n < r.Wanted || n > r.Replicas {
-			lists = append(lists, class(byNumber, state.Class(n)))
+		for _, rule := range rules {
+			if r.uneven(rule, n) {
+				lists = append(lists, class(byNumber, state.LevelClass(rule, n)))
+			}
 		}
 	}
 	lists = append(lists, class(byState, state.ClassUneven))
@@ -84,6 +86,12 @@ func (r *repair) wanting(v *state.View) chunkScan {
 	return chunkScan{lists: lists}
 }
 
+// uneven reports whether so many replicas are too few or too many for a chunk with this rule.
+func (r *repair) uneven(rule state.Rule, live int) bool {
+	cl := r.With(rule)
+	return live < cl.Wanted || live > cl.Replicas
+}
+
 // again reports whether a chunk was in an earlier list of the scan.
 func (r *repair) again(c *state.Chunk, why reason) bool {
 	if why != byState && why != byServer {
@@ -93,7 +101,7 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 	odd := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying || p.State == state.ReplicaStale
 	})
-	return live < r.Wanted || live > r.Replicas || why == byServer && odd
+	return r.uneven(c.Rule(), live) || why == byServer && odd
 }
 
 // withDead begins a scan of the chunks with much garbage.

@@ -17,7 +17,7 @@ type survey struct {
 	placement.Cluster
 	at       time.Time
 	reserves []int64                // for each element of Servers: see keptFree
-	present  int                    // servers with a stream, except the one that is being drained
+	changing bool                   // see state.RulesChanging
 	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
 	leaving  lcfs.ServerID          // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
@@ -33,7 +33,7 @@ func (m *Manager) survey() survey {
 		candidates[c.ID] = c
 	}
 	m.term.View(func(v *state.View) {
-		s.Coding = state.Option(v, OptionCoding) == codingOn
+		s.Coding, s.changing = state.Option(v, OptionCoding) == codingOn, state.RulesChanging(v)
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
 			member := row.State == state.ServerAlive || row.State == state.ServerDead
@@ -43,7 +43,7 @@ func (m *Manager) survey() survey {
 			s.Zones = append(s.Zones, row.Zone)
 			if c, ok := candidates[row.ID]; ok && s.alive[row.ID] {
 				s.Servers = append(s.Servers, c)
-				s.present++
+				s.Present++
 			} else if s.alive[row.ID] {
 				s.Servers = append(s.Servers, placement.Server{ID: row.ID, Zone: row.Zone, Doubt: placement.Suspect})
 			}
@@ -53,8 +53,9 @@ func (m *Manager) survey() survey {
 	for _, c := range s.Servers {
 		s.reserves = append(s.reserves, keptFree(known[c.ID].Usage.GetCapacity()))
 	}
-	s.Replicas = int(m.term.Cluster().Settings.Replicas)
-	s.Wanted = max(1, min(s.Replicas, s.present))
+	settings := m.term.Cluster().Settings
+	s.Replicas, s.MinReplicas = int(settings.Replicas), int(settings.MinReplicas)
+	s.Wanted = max(1, min(s.Replicas, s.Present))
 	return s
 }
 

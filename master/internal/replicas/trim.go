@@ -43,6 +43,9 @@ func (m *Manager) trimOne(id lcfs.ChunkID) error {
 		return nil // the conversion trims the chunk, now or later
 	}
 	c, now := m.chunk(id), m.recentSurvey()
+	if now.changing {
+		return nil // the state would refuse; the next scan offers the chunk again
+	}
 	if step := now.plan(&c, placement.Facts{From: m.origin(id), NeedOnly: true}); step.Need == placement.Trimming {
 		return m.eraseSurplus(&c, step.Server, &now)
 	}
@@ -85,7 +88,7 @@ func (m *Manager) proveOthers(c *state.Chunk, id lcfs.ServerID, cl *placement.Cl
 	enough := func() bool {
 		leaving := m.Draining() // the drain may have begun meanwhile
 		return c.Margin(func(p *state.Replica) bool { return p.Server != leaving && slices.Contains(proven, *p) }) >=
-			cl.Replicas-1
+			cl.Asks(c.Rule())-1
 	}
 	for _, p := range c.Replicas {
 		if p.Server == id || p.State != state.ReplicaGood || !cl.Counts(&p) || enough() {

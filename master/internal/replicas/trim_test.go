@@ -95,9 +95,10 @@ func TestProveOthers(t *testing.T) {
 
 // TestAgreeOnParity: the parity roots of one server are not enough.
 func TestAgreeOnParity(t *testing.T) {
-	o := &outlook{survey: surveyOf(2, "abcd"), policy: policy{code: erasure.Code{Data: 2, Parity: 1}}}
+	o := &outlook{survey: surveyOf(2, "abcd"), policy: policy{settings: state.Settings{Replicas: 2}}}
+	o.codes[2] = erasure.Code{Data: 2, Parity: 1}
 	code, err := managerOf(witnesses{}).converter.agreeOnParity(chunkOf(0, 0), o)
-	if err != nil || code.Code != o.code {
+	if err != nil || code.Code != o.codes[2] {
 		t.Errorf("two sound servers: %v, %v", code, err)
 	}
 	v := managerOf(witnesses{badMemory: "b"}).converter

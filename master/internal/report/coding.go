@@ -33,14 +33,18 @@ type chunkWords struct{ lost, last, few, wait, half, damaged string }
 // words returns the words that are true for this cluster. A chunk with shards has no copies to
 // count, only servers that it can spare.
 func (d *diagnosis) words() chunkWords {
+	spare, copies := fmt.Sprintf("the %d wanted", d.Chunks.Wanted-1), fmt.Sprintf("the %d wanted", d.Chunks.Wanted)
+	if len(d.Chunks.Groups) > 0 {
+		spare, copies = "wanted", "wanted"
+	}
 	if d.Coding.HasShards() {
 		return chunkWords{lost: "with too few copies or shards left to be read", last: "with no server to spare",
-			few:  fmt.Sprintf("with fewer servers to spare than the %d wanted", d.Chunks.Wanted-1),
+			few:  "with fewer servers to spare than " + spare,
 			wait: "wait until they are repaired", half: "with no server to spare are repaired",
 			damaged: "damaged beyond repair"}
 	}
 	return chunkWords{lost: "without a copy that can be read", last: "with only one copy",
-		few:  fmt.Sprintf("with fewer copies than the %d wanted", d.Chunks.Wanted),
+		few:  "with fewer copies than " + copies,
 		wait: "wait until they are copied", half: "with a single copy left are copied",
 		damaged: "damaged on all copies"}
 }

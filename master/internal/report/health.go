@@ -31,9 +31,9 @@ type diagnosis struct {
 
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
-	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkSpace(), d.checkMasters(), d.checkParted(),
-		d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(), d.checkCertificates(),
-		d.checkCrashes(), d.checkCoding())
+	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkRules(), d.checkSpace(), d.checkMasters(),
+		d.checkParted(), d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(),
+		d.checkCertificates(), d.checkCrashes(), d.checkCoding())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -64,11 +64,9 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
 			"%s %s", plural(lost, "chunk"), words.lost)
 	}
-	few := uint64(0)
-	for live := 1; live < min(d.Chunks.Wanted, d.alive()); live++ {
-		if few += d.Chunks.ByReplicas[live]; live == 1 && few > 0 {
-			add(status.AtRisk, words.wait, "%s %s", plural(few, "chunk"), words.last)
-		}
+	last, few := d.countShort()
+	if last > 0 {
+		add(status.AtRisk, words.wait, "%s %s", plural(last, "chunk"), words.last)
 	}
 	switch {
 	case waits[replicas.Room] > 0:
@@ -77,8 +75,8 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 		add(status.Degraded, "bring them back, or run 'lcfs drain SERVER' for one that will not come: then copies begin",
 			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
 				"only chunks %s", words.half)
-	case few > d.Chunks.ByReplicas[1]:
-		add(status.Degraded, words.wait, "%s %s", plural(few-d.Chunks.ByReplicas[1], "chunk"), words.few)
+	case few > 0:
+		add(status.Degraded, words.wait, "%s %s", plural(few, "chunk"), words.few)
 	}
 	if d.Chunks.Damaged > 0 {
 		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", plural(d.Chunks.Damaged, "chunk"),
@@ -89,6 +87,33 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 			"some chunkservers are fuller than others, and chunks do not move")
 	}
 	return out
+}
+
+// countShort counts the chunks with fewer replicas than they want and could have: those with one
+// replica, and those with more.
+func (d *diagnosis) countShort() (last, few uint64) {
+	for _, g := range d.Chunks.ByWanted() {
+		for live := 1; live < min(g.Wanted, d.alive()); live++ {
+			if live == 1 {
+				last += g.ByReplicas[live]
+			} else {
+				few += g.ByReplicas[live]
+			}
+		}
+	}
+	return last, few
+}
+
+// checkRules reports chunks whose projects want more replicas than there are chunkservers.
+func (d *diagnosis) checkRules() []status.Reason {
+	groups, alive := d.Chunks.Groups, d.alive()
+	if len(groups) == 0 || groups[len(groups)-1].Wanted <= max(alive, d.Chunks.Wanted) || alive == 0 {
+		return nil
+	}
+	return []status.Reason{about("", status.Degraded,
+		fmt.Sprintf("a project wants %d copies of its chunks, with %s to have them", groups[len(groups)-1].Wanted,
+			plural(uint64(alive), "chunkserver")),
+		"bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas N'")}
 }
 
 // alive counts the chunkservers that serve, or did when the last leader heard from them.

@@ -91,11 +91,14 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	s := status.New()
 	s.Mounts, s.Projects = mounts, projects
 	var n state.Counters
+	var tally state.Tally
 	var rows []state.Server
-	r.Term.View(func(v *state.View) { n, rows, s.Snapshots = state.Expected(v), v.Servers(), sumSnapshots(v) })
+	r.Term.View(func(v *state.View) {
+		n, tally, rows, s.Snapshots = v.Counters(), state.Expected(v), v.Servers(), sumSnapshots(v)
+	})
 	r.addServers(s, rows)
 	r.recallPorts(s)
-	s.Chunks = countChunks(&n, r.Term.Cluster().Settings.Replicas)
+	s.Chunks = countChunks(&tally, r.Term.Cluster().Settings.Replicas)
 	s.Chunks.Damaged = uint64(r.Replicas.Damaged())
 	s.Coding = r.Replicas.Coding()
 	backlog := r.Replicas.Backlog()
@@ -149,10 +152,18 @@ func (r *Reporter) addServers(s *status.Cluster, rows []state.Server) {
 	}
 }
 
-func countChunks(n *state.Counters, wanted uint8) status.Chunks {
+func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 	c := status.Chunks{ByReplicas: n.Chunks[:], Wanted: int(wanted)}
-	c.Healthy, c.UnderReplicated = n.Healthy(wanted)
-	c.Total = c.Healthy + c.UnderReplicated
+	for _, chunks := range n.Chunks {
+		c.Total += chunks
+	}
+	c.UnderReplicated, _ = n.Uneven(lcfs.MaxReplicas)
+	c.Healthy = c.Total - c.UnderReplicated
+	if n.ByWanted[wanted] != n.Chunks {
+		for _, number := range n.Numbers() {
+			c.Groups = append(c.Groups, status.ChunkGroup{Wanted: number, ByReplicas: n.ByWanted[number][:]})
+		}
+	}
 	return c
 }
 

@@ -100,7 +100,8 @@ func (cs *chunkSet) save(c *Chunk) {
 	}
 	old, _ := cs.chunk(c.ID)
 	cs.count(&old, -1)
-	if c.State != old.State || !slices.Equal(c.Replicas, old.Replicas) { // seldom, as chunks mostly grow
+	// seldom, as chunks mostly grow
+	if c.State != old.State || !slices.Equal(c.Replicas, old.Replicas) || c.Rule() != old.Rule() {
 		cs.countLive(&old, -1)
 		cs.countLive(c, 1)
 		cs.reindex(&old, c)

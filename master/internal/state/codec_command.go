@@ -197,6 +197,9 @@ func (k *OpenChunk) fields(c *codec) {
 	c.fixed(k.Salt[:])
 	c.fixed(k.VID[:])
 	list(c, &k.Servers, func(s *lcfs.ServerID) { str(c, s) })
+	if c.more(k.Replicas != 0) {
+		u8(c, &k.Replicas)
+	}
 }
 
 func (k *CloseChunk) fields(c *codec) { u64(c, &k.Chunk) }

@@ -133,6 +133,9 @@ type OpenChunk struct {
 	Salt    lcfs.Salt
 	VID     [16]byte
 	Servers []lcfs.ServerID
+	// Replicas is the number that the projects of the coming bytes ask for; 0: the setting. It counts
+	// only while the chunk has no bytes, and only if there is a project.
+	Replicas uint8
 }
 
 // CloseChunk closes a chunk at its committed length. It also succeeds if the chunk is closed or
@@ -189,7 +192,7 @@ type MarkStale struct {
 
 // EraseReplica orders a server to erase a surplus replica. Proven lists other servers whose
 // replicas have shown the chunk's root in this term. Invalid: fewer of these replicas than
-// Settings.Replicas are GOOD and on live servers.
+// Chunk.Wanted are GOOD and on live servers.
 type EraseReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID

@@ -37,6 +37,7 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 			if r := chargeCommit(v, c, changes); r != nil {
 				return r
 			}
+			stakes{&t.chunkSet}.addExtents(c.Extents)
 		}
 		slices.Sort(k.Held)
 		for i := range changes {

@@ -112,6 +112,7 @@ func (h *history) keptBytes(key, val []byte, by int64) {
 	e := parsed(key, val, meta.ParseExtent)
 	if c := h.load(e.Chunk); c != nil {
 		c.Kept += by * int64(e.Len)
+		stakes{&h.chunkSet}.keep(inodeIn(key), &e, by)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 )
 
 // Class is a key in the index by which the leader finds chunks that need work. Every chunk that is
-// not DOOMED is in the class of its margin plus 1, 0 to lcfs.MaxReplicas. Without shards, that is
-// its number of live replicas. A chunk may also be in the classes below.
+// not DOOMED is in the LevelClass of its rule and its margin plus 1. Without shards, that is its
+// number of live replicas. A chunk may also be in the classes below.
 type Class uint8
 
 // The classes that are not a number of replicas.
@@ -16,6 +16,8 @@ const (
 	ClassHalfDead                     // at least half of the chunk, and WorthIt bytes, are garbage
 	ClassPartlyDead                   // the same for a tenth of the chunk, but less than half
 	ClassCoded                        // a replica is a shard
+
+	classRuled Class = 64 // the first LevelClass of the rules other than 0
 )
 
 // WorthIt is the least garbage, in bytes, that puts a chunk into ClassHalfDead or ClassPartlyDead.
@@ -79,11 +81,7 @@ func (cs *chunkSet) countLive(c *Chunk, by int) {
 	if c.State == 0 || c.State == ChunkDoomed {
 		return
 	}
-	live := cs.level(c, "")
-	cs.counters().Chunks[live] += uint64(by)
-	if cs.indexed(c.ID) {
-		cs.flag(classKey(Class(live), c.ID), by < 0, by > 0)
-	}
+	cs.countAt(c, cs.level(c, ""), by)
 }
 
 // HeldRange summarizes the replicas that the state expects on one server, for one range of chunk
@@ -148,7 +146,7 @@ func (cs *chunkSet) indexChunk(c *Chunk) {
 	cs.reindexHeld(none, c)
 	cs.classify(none, c)
 	if c.State != ChunkDoomed {
-		cs.put(classKey(Class(cs.level(c, "")), c.ID), present)
+		cs.put(classKey(LevelClass(c.Rule(), cs.level(c, "")), c.ID), present)
 	}
 }
 

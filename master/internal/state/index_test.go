@@ -88,7 +88,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 			continue
 		}
 		if c.State != ChunkDoomed {
-			flag(classKey(Class(x.live(c, alive)), c.ID))
+			flag(classKey(LevelClass(c.Rule(), x.live(c, alive)), c.ID))
 		}
 		if c.uneven() {
 			flag(classKey(ClassUneven, c.ID))

@@ -73,6 +73,7 @@ func checkState(t testing.TB, m *Machine) {
 	past.check(t, m)
 	takeCensus(m).check(t)
 	indexes.check(t, chunks, servers)
+	checkStakes(t, m, chunks, func(c *Chunk) int { return indexes.live(c, servers) })
 	m.View(func(v *View) {
 		if got := v.Counters(); got != want {
 			t.Errorf("totals %+v, want %+v", got, want)

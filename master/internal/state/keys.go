@@ -50,6 +50,12 @@ const (
 	tProject     table = 'J' // project → Project
 	tReservation table = 'j' // project, session → Reservation
 
+	// The numbers of replicas that projects ask for: see stake.go and rule.go.
+	tStake      table = 'G' // project, chunk → stake
+	tKeptFile   table = 'g' // inode → keptFile
+	tRuleChange table = 'V' // project → ruleChange
+	tRuleLevels table = 'W' // rule → Levels of the chunks with that rule; no row for rule 0
+
 	tEvent     table = 'L' // number % MaxEvents → Event
 	tLastEvent table = 'l' // → number of the newest event
 	tSample    table = 'D' // minute of the day → Sample

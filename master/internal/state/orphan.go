@@ -23,6 +23,7 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 			if table == meta.Extents {
 				e := parsed(k, t.get(k), meta.ParseExtent)
 				t.use(&e, -1)
+				stakes{&t.chunkSet}.cut(k)
 				t.noteUse(k, e.Chunk, -1)
 				freed.Bytes += int64(e.Len)
 			}

@@ -157,16 +157,12 @@ func (r *reader) ruling(id lcfs.ProjectID) lcfs.ProjectID {
 }
 
 func (r *reader) rules(id lcfs.ProjectID) (rules Rules) {
-	for _, p := range r.chain(id) {
-		if rules.Replicas == 0 {
-			rules.Replicas = p.Own.Replicas
-		}
+	chain := r.chain(id)
+	for _, p := range chain {
 		rules.NoSnapshots = rules.NoSnapshots || p.Own.NoSnapshots
 	}
-	if rules.Replicas == 0 {
-		cluster, _ := r.cluster()
-		rules.Replicas = cluster.Settings.Replicas
-	}
+	cluster, _ := r.cluster()
+	rules.Replicas = uint8(Rule(askedReplicas(chain)).Replicas(cluster.Settings))
 	return rules
 }
 
@@ -214,8 +210,9 @@ func (l ledger) set(k *SetProject) *Result {
 	if k.Parts&PartFiles != 0 {
 		p.Quota.Files = k.Quota.Files
 	}
-	if k.Parts&PartReplicas != 0 {
+	if k.Parts&PartReplicas != 0 && p.Own.Replicas != k.Rules.Replicas {
 		p.Own.Replicas = k.Rules.Replicas
+		stakes{&l.chunkSet}.beginChange(&p)
 	}
 	if k.Parts&PartSnapshots != 0 {
 		p.Own.NoSnapshots = k.Rules.NoSnapshots
@@ -241,6 +238,9 @@ func (l ledger) delete(id lcfs.ProjectID) *Result {
 	case p.Top == 0:
 		l.remove(id)
 	default:
+		if p.Own.Replicas != 0 {
+			stakes{&l.chunkSet}.beginChange(&p)
+		}
 		p.Deleted, p.Label, p.Quota, p.Own = true, "", lcfs.Amount{}, Rules{}
 		l.putProject(&p)
 		for _, r := range all(&l.reader, key(tReservation), parse[Reservation]) {

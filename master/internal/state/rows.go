@@ -11,7 +11,7 @@ import (
 // Settings are the cluster settings of the first release. Older masters read this layout, so it
 // cannot grow: see "A setting of the cluster" in CONTRIBUTING.md.
 type Settings struct {
-	Replicas    uint8 // number of replicas that each chunk should have
+	Replicas    uint8 // number of replicas that a chunk should have, unless its Rule differs
 	MinReplicas uint8 // fewest replicas with which a chunk may be opened
 	EraseAfter  int64 // nanoseconds for which an EraseOrder waits
 }
@@ -171,6 +171,8 @@ type Chunk struct {
 	Replicas []Replica
 	Kept     int64 // bytes that the old extents of snapshots refer to
 	Code     Code  // zero unless a replica is a shard
+	Asked    uint8 // the chunk's Rule while it has no bytes: see OpenChunk.Replicas
+	Ruled    RuledBytes
 }
 
 func (k *Chunk) fields(c *codec) {
@@ -189,14 +191,19 @@ func (k *Chunk) fields(c *codec) {
 		u64(c, &r.Epoch)
 		u8(c, &r.State)
 	})
-	if c.more(k.Kept != 0 || k.Coded()) {
+	ruled := k.Asked != 0 || k.Ruled != RuledBytes{}
+	if c.more(k.Kept != 0 || k.Coded() || ruled) {
 		u64(c, &k.Kept)
 	}
-	if c.more(k.Coded()) {
+	if c.more(k.Coded() || ruled) {
 		k.Code.fields(c)
 		for i := range k.Replicas {
 			u8(c, &k.Replicas[i].Shard)
 		}
+	}
+	if c.more(ruled) {
+		u8(c, &k.Asked)
+		k.Ruled.fields(c)
 	}
 }
 
@@ -257,18 +264,6 @@ type Counters struct {
 	Live     int64 // bytes of files in chunks
 	Redo     int64 // bytes of redo held
 	Sessions uint64
-}
-
-// Healthy counts the chunks that are as safe as wanted live replicas, and the other chunks.
-func (n *Counters) Healthy(wanted uint8) (healthy, under uint64) {
-	for live, chunks := range n.Chunks {
-		if live >= min(int(wanted), lcfs.MaxReplicas) {
-			healthy += chunks
-		} else {
-			under += chunks
-		}
-	}
-	return healthy, under
 }
 
 func (n *Counters) fields(c *codec) {

@@ -161,6 +161,9 @@ func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 		return refuse(lcfs.Limit, "there are no numbers for chunks left")
 	}
 	c := &Chunk{ID: lcfs.ChunkID(t.id48(t.m.sys.NextChunk)), Session: sid, State: ChunkOpen, Changed: t.now}
+	if t.m.sys.Projects > 0 {
+		c.Asked = min(k.Replicas, lcfs.MaxReplicas)
+	}
 	t.m.sys.NextChunk++
 	for _, id := range k.Servers {
 		if s, _ := t.server(id); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver || c.Replica(id) != nil {

@@ -214,13 +214,13 @@ func (t coder) set(c *Chunk, r Replica, code Code) *Result {
 }
 
 // isSpare reports whether a chunk has the wanted margin without the replica r, counting only GOOD
-// replicas on live servers that are proven.
+// replicas on live servers that are proven. While rules change, the wanted margin is not known.
 func (t coder) isSpare(c *Chunk, r *Replica, proven func(*Replica) bool) bool {
 	cluster, _ := t.cluster()
-	return c.Margin(func(p *Replica) bool {
+	return !t.rulesChanging() && c.Margin(func(p *Replica) bool {
 		s, _ := t.server(p.Server)
 		return p != r && p.State == ReplicaGood && s.State == ServerAlive && proven(p)
-	}) >= int(cluster.Settings.Replicas)-1
+	}) >= c.Wanted(cluster.Settings)-1
 }
 
 func among(proofs []Proof) func(*Replica) bool {

@@ -42,6 +42,8 @@ func (t sweeper) sweep() *Result {
 	case sys.Transitions > 0:
 		u, _ := row(&t.reader, t.keys(key(tTransition), 1)[0], parse[ServerTransition])
 		t.continueTransition(&u)
+	case t.rulesChanging():
+		stakes{&t.chunkSet}.continueChange(t.page)
 	case sys.format < indexedSys:
 		sys.format = indexedSys
 	case sys.Indexed != math.MaxUint64:
@@ -54,7 +56,8 @@ func (t sweeper) sweep() *Result {
 
 func (r *reader) sweeping() bool {
 	sys := &r.m.sys
-	return sys.format < indexedSys || sys.Indexed != math.MaxUint64 || sys.UsesTo != allExtents || sys.Transitions > 0
+	return sys.format < indexedSys || sys.Indexed != math.MaxUint64 || sys.UsesTo != allExtents ||
+		sys.Transitions > 0 || r.rulesChanging()
 }
 
 // allExtents is greater than the key of any extent.
@@ -135,17 +138,17 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 	clear(t.lives)
 }
 
-// Expected returns the totals as they will be after the transitions of all dead and departed
+// Expected returns the counts as they will be after the transitions of all dead and departed
 // servers. Without it, a caller that waits for all chunks to have their replicas would stop too
 // early. The result is an estimate: it assumes that the affected chunks have the most live
 // replicas, and it ignores the range of ids that a transition is in.
-func Expected(v *View) Counters {
-	n := v.Counters()
+func Expected(v *View) Tally {
+	n := CountChunks(v)
 	for _, u := range all(v.r, key(tTransition), parse[ServerTransition]) {
 		if s, _ := v.Server(u.Server); s.State == ServerAlive {
 			continue
 		}
-		untold, before := uint64(0), n.Chunks
+		untold := uint64(0)
 		v.r.scan(onServer(tRangeSum, u.Server), nil, func(k, val []byte) bool {
 			r, at := lastID(k), meta.RangeOf(u.At)
 			if (r > at || u.At == 0) && u.Was || r < at && u.Is {
@@ -153,12 +156,7 @@ func Expected(v *View) Counters {
 			}
 			return true
 		})
-		for live := len(before) - 1; live > 0; live-- {
-			some := min(untold, before[live])
-			untold -= some
-			n.Chunks[live] -= some
-			n.Chunks[live-1] += some
-		}
+		n.lower(untold)
 	}
 	return n
 }
@@ -174,12 +172,8 @@ func (t sweeper) moveLive(c *Chunk, s lcfs.ServerID) {
 	if was == is {
 		return
 	}
-	t.counters().Chunks[was]--
-	t.counters().Chunks[is]++
-	if t.indexed(c.ID) {
-		t.del(classKey(Class(was), c.ID))
-		t.put(classKey(Class(is), c.ID), present)
-	}
+	t.countAt(c, was, -1)
+	t.countAt(c, is, 1)
 }
 
 // alive reports whether a server counts as alive for a chunk.

@@ -29,6 +29,7 @@ func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
 func (v volume) Delete(key []byte) {
 	if table(key[0]) == meta.Extents {
 		v.noteUse(key, v.used, -1)
+		stakes{&v.chunkSet}.cut(key)
 	}
 	v.replace(key, gone)
 }

@@ -1,0 +1,186 @@
+package state
+
+import (
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// stake is the row with a project's part of a chunk's Live and Kept. A stake outlives the row of its
+// project while snapshots keep bytes, and then keeps its number of replicas.
+type stake struct {
+	Bytes    int64
+	Replicas uint8 // the number under which the chunk's Ruled counts the bytes; 0: the setting
+}
+
+func (s *stake) fields(c *codec) {
+	u64(c, &s.Bytes)
+	u8(c, &s.Replicas)
+}
+
+func stakeKey(p lcfs.ProjectID, c lcfs.ChunkID) []byte {
+	return be.AppendUint64(idKey(tStake, uint64(p)), uint64(c))
+}
+
+// keptFile is the row of a file in a project, as long as snapshots have old extents of it. The
+// file's records may go before these extents.
+type keptFile struct {
+	Project lcfs.ProjectID
+	Extents int64
+}
+
+func (f *keptFile) fields(c *codec) {
+	u64(c, &f.Project)
+	u64(c, &f.Extents)
+}
+
+// ruleChange is the row of a project whose number of replicas has changed, while Sweep applies the
+// number to the stakes of the project and of those inside it. The stakes below the key are done.
+type ruleChange struct {
+	Project lcfs.ProjectID
+	Chunk   lcfs.ChunkID
+}
+
+func (r *ruleChange) fields(c *codec) {
+	u64(c, &r.Project)
+	u64(c, &r.Chunk)
+}
+
+// AskedReplicas returns the number of replicas that a project or an outer one asks for, or 0 if the
+// cluster's setting holds. A chunk for the project's bytes should be opened with this number.
+func AskedReplicas(v *View, id lcfs.ProjectID) uint8 { return askedReplicas(v.Chain(id)) }
+
+func askedReplicas(chain []Project) uint8 {
+	for _, p := range chain {
+		if p.Own.Replicas != 0 {
+			return p.Own.Replicas
+		}
+	}
+	return 0
+}
+
+// RulesChanging reports whether some chunks may still have an outdated rule. The state lets no
+// replica of a live chunk go meanwhile.
+func RulesChanging(v *View) bool { return v.r.rulesChanging() }
+
+func (r *reader) rulesChanging() bool {
+	return r.m.sys.format >= projectSys && len(r.keys(key(tRuleChange), 1)) > 0
+}
+
+// stakes keeps the stakes, and Chunk.Ruled, in step with the extents.
+type stakes struct{ *chunkSet }
+
+func (s stakes) projectOf(ino lcfs.Ino) lcfs.ProjectID {
+	n, _ := row(&s.reader, meta.Inodes.Key(ino), meta.ParseInode)
+	return n.Project()
+}
+
+// add adds an extent to a project's stake; by = -1 subtracts the extent. It reports whether the
+// number is that of a project.
+func (s stakes) add(id lcfs.ProjectID, e *meta.Extent, by int64) bool {
+	if id == 0 {
+		return false
+	}
+	k := stakeKey(id, e.Chunk)
+	st, ok := row(&s.reader, k, parse[stake])
+	if !ok {
+		chain := s.chain(id)
+		if len(chain) == 0 || by < 0 {
+			return false
+		}
+		st.Replicas = askedReplicas(chain)
+	}
+	s.load(e.Chunk).Ruled.add(st.Replicas, by*int64(e.Len))
+	if st.Bytes += by * int64(e.Len); st.Bytes == 0 {
+		s.del(k)
+	} else {
+		s.putRecord(k, &st)
+	}
+	return true
+}
+
+// addExtents adds the extents of a Commit, once its new inodes have their projects.
+func (s stakes) addExtents(extents []meta.FileExtent) {
+	for i := range extents {
+		s.add(s.projectOf(extents[i].Ino), &extents[i].Extent, 1)
+	}
+}
+
+// cut subtracts the extent with this key, which is about to be deleted.
+func (s stakes) cut(key []byte) {
+	if s.m.sys.Projects == 0 {
+		return
+	}
+	if id := s.projectOf(inodeIn(key)); id != 0 {
+		e := parsed(key, s.get(key), meta.ParseExtent)
+		s.add(id, &e, -1)
+	}
+}
+
+// keep adds an old extent of a file, for a snapshot; by = -1 subtracts the extent.
+func (s stakes) keep(ino lcfs.Ino, e *meta.Extent, by int64) {
+	if s.m.sys.format < projectSys {
+		return
+	}
+	k := idKey(tKeptFile, uint64(ino))
+	f, ok := row(&s.reader, k, parse[keptFile])
+	if !ok && by > 0 {
+		f.Project = s.projectOf(ino)
+	}
+	if !s.add(f.Project, e, by) {
+		return
+	}
+	if f.Extents += by; f.Extents == 0 {
+		s.del(k)
+	} else {
+		s.putRecord(k, &f)
+	}
+}
+
+// beginChange has Sweep apply a project's new number of replicas. An earlier change of the same
+// project begins again.
+func (s stakes) beginChange(p *Project) {
+	empty := p.Used.Files <= 1 && len(s.keys(idKey(tStake, uint64(p.ID)), 1)) == 0
+	if !empty {
+		s.putRecord(idKey(tRuleChange, uint64(p.ID)), &ruleChange{})
+	}
+}
+
+// continueChange handles the next stakes for the first change: at most limit of them. A project that
+// the change does not concern counts as one stake.
+func (s stakes) continueChange(limit int) {
+	change := s.keys(key(tRuleChange), 1)[0]
+	at, _ := row(&s.reader, change, parse[ruleChange])
+	changed := func(p Project) bool { return uint64(p.ID) == lastID(change) }
+	for range limit {
+		k, st := s.first(stakeKey(at.Project, at.Chunk))
+		if k == nil {
+			s.del(change)
+			return
+		}
+		id, chunk := lcfs.ProjectID(be.Uint64(k[1:])), lcfs.ChunkID(lastID(k))
+		chain := s.chain(id)
+		if !slices.ContainsFunc(chain, changed) {
+			at = ruleChange{id, 1<<64 - 1} // no chunk has this id
+			continue
+		}
+		at = ruleChange{id, chunk + 1}
+		if asked := askedReplicas(chain); asked != st.Replicas {
+			c := s.load(chunk)
+			c.Ruled.add(st.Replicas, -st.Bytes)
+			c.Ruled.add(asked, st.Bytes)
+			s.putRecord(k, &stake{st.Bytes, asked})
+		}
+	}
+	s.putRecord(change, &at)
+}
+
+// first returns the first stake from a key on. k is nil if there is none.
+func (s stakes) first(from []byte) (k []byte, st stake) {
+	s.scan(key(tStake), from, func(key, val []byte) bool {
+		k, st = slices.Clone(key), parsed(key, val, parse[stake])
+		return false
+	})
+	return k, st
+}

@@ -1,0 +1,373 @@
+package state
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// checkStakes recomputes the rows of stake.go and rule.go from the extents, old ones included.
+func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) int) {
+	t.Helper()
+	type use struct {
+		meta.Extent
+		ino lcfs.Ino
+		old bool
+	}
+	var uses []use
+	projects, have := map[lcfs.Ino]lcfs.ProjectID{}, map[string]stake{}
+	kept, levels := map[lcfs.Ino]keptFile{}, map[Rule]Levels{}
+	allRows(m, func(key, val []byte) {
+		old := table(key[0]) == tOldRow && !isNothing(val)
+		if old {
+			key = key[9:]
+		}
+		switch table(key[0]) {
+		case meta.Extents:
+			uses = append(uses, use{parsed(key, val, meta.ParseExtent), inodeIn(key), old})
+		case meta.Inodes:
+			n := parsed(key, val, meta.ParseInode)
+			projects[n.Ino] = n.Project()
+		case tStake:
+			have[string(key)] = parsed(key, val, parse[stake])
+		case tKeptFile:
+			kept[lcfs.Ino(lastID(key))] = parsed(key, val, parse[keptFile])
+		case tRuleLevels:
+			levels[Rule(key[1])] = parsed(key, val, parse[Levels])
+		}
+	})
+	want, wantKept, ruled := map[string]stake{}, map[lcfs.Ino]keptFile{}, map[lcfs.ChunkID]RuledBytes{}
+	m.View(func(v *View) {
+		for _, u := range uses {
+			id, ok := projects[u.ino]
+			if !ok {
+				id = kept[u.ino].Project
+			}
+			k := string(stakeKey(id, u.Chunk))
+			st, counted := have[k]
+			if _, lives := v.Project(id); !lives && !counted {
+				continue
+			} else if lives && !RulesChanging(v) {
+				st.Replicas = AskedReplicas(v, id)
+			}
+			want[k] = stake{want[k].Bytes + int64(u.Len), st.Replicas}
+			bytes := ruled[u.Chunk]
+			bytes.add(st.Replicas, int64(u.Len))
+			if ruled[u.Chunk] = bytes; u.old {
+				wantKept[u.ino] = keptFile{id, wantKept[u.ino].Extents + 1}
+			}
+		}
+	})
+	wantLevels := map[Rule]Levels{}
+	for _, c := range chunks {
+		if c.Ruled != ruled[c.ID] {
+			t.Errorf("%s has the ruled bytes %v, want %v", describeChunk(c), c.Ruled, ruled[c.ID])
+		}
+		if l := wantLevels[c.Rule()]; c.Rule() != 0 && c.State != ChunkDoomed {
+			l[level(&c)]++
+			wantLevels[c.Rule()] = l
+		}
+	}
+	if !maps.Equal(have, want) || !maps.Equal(kept, wantKept) || !maps.Equal(levels, wantLevels) {
+		t.Errorf("stakes %x, want %x\nkept files %v, want %v\nlevels %v, want %v", have, want, kept, wantKept, levels,
+			wantLevels)
+	}
+}
+
+// ruleWorld has files that lie in projects and share chunks. Each extent has 100 bytes.
+type ruleWorld struct {
+	*workload
+	inodes map[lcfs.Ino]meta.Inode
+	tops   map[lcfs.ProjectID]lcfs.Ino
+	files  map[lcfs.Ino][]lcfs.ChunkID // the chunk of each extent
+}
+
+func newRuleWorld(t *testing.T, seed uint64) *ruleWorld {
+	w := &ruleWorld{workload: newWorkload(t, seed), inodes: map[lcfs.Ino]meta.Inode{},
+		tops: map[lcfs.ProjectID]lcfs.Ino{0: lcfs.RootIno}, files: map[lcfs.Ino][]lcfs.ChunkID{}}
+	t.Cleanup(func() { w.m.Close() })
+	w.m.View(func(v *View) { w.inodes[lcfs.RootIno], _ = v.Inode(lcfs.RootIno) })
+	if w.inodes[lcfs.RootIno].V == 0 { // the workload has sent a stale version
+		w.inodes[lcfs.RootIno] = inodeOf(lcfs.RootIno, meta.TypeDir)
+		w.send(&meta.Commit{}, lcfs.RootIno)
+	}
+	w.settle()
+	return w
+}
+
+func (w *ruleWorld) settle() {
+	for w.ok(&Sweep{}).More {
+	}
+}
+
+func (w *ruleWorld) send(c *meta.Commit, inos ...lcfs.Ino) {
+	w.t.Helper()
+	for _, ino := range slices.Sorted(slices.Values(inos)) {
+		n := w.inodes[ino]
+		n.V++
+		w.inodes[ino], c.Inodes = n, append(c.Inodes, n)
+	}
+	w.ok(w.mount(&Commit{Rows: c.Append(nil)}))
+}
+
+func (w *ruleWorld) name(ino lcfs.Ino) []meta.Dentry {
+	n := w.inodes[ino]
+	return []meta.Dentry{dentryOf(n.Parent, fmt.Sprint(ino), ino, n.Mode&meta.TypeMask)}
+}
+
+func (w *ruleWorld) newInode(in lcfs.ProjectID, kind uint32, project lcfs.ProjectID) lcfs.Ino {
+	n := inodeOf(w.next, kind)
+	n.Parent, n.ParentFID, n.Quota = w.tops[in], fidOf(w.tops[in]), lcfs.Ino(project)
+	w.next++
+	w.inodes[n.Ino] = n
+	return n.Ino
+}
+
+func (w *ruleWorld) project(id, outer lcfs.ProjectID, replicas uint8) {
+	w.ok(w.mount(&CreateProject{ID: id}))
+	w.ask(id, replicas)
+	w.tops[id] = w.newInode(outer, meta.TypeDir, id)
+	w.send(&meta.Commit{Dentries: w.name(w.tops[id])}, w.tops[outer], w.tops[id])
+}
+
+func (w *ruleWorld) ask(id lcfs.ProjectID, replicas uint8) {
+	w.ok(w.mount(&SetProject{ID: id, Parts: PartReplicas, Rules: Rules{Replicas: replicas}}))
+}
+
+// chunk opens a chunk on so many servers, and commits some bytes.
+func (w *ruleWorld) chunk(servers int, asked uint8) lcfs.ChunkID {
+	id := w.ok(w.mount(&OpenChunk{Servers: fourServers[:servers], Replicas: asked})).Chunk
+	w.send(&meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: lcfs.ChunkHeaderSize + 200, Root: rootOf(1),
+		RedoOff: lcfs.ChunkHeaderSize, Redo: make([]byte, 200)}}}, lcfs.RootIno)
+	return id
+}
+
+func (w *ruleWorld) row(id lcfs.ChunkID) (c Chunk) {
+	w.m.View(func(v *View) { c, _ = v.Chunk(id) })
+	return c
+}
+
+func (w *ruleWorld) finalize(id lcfs.ChunkID) {
+	w.ok(&CloseChunk{id})
+	c := w.row(id)
+	for _, r := range c.Replicas {
+		w.apply(&ReportReplica{id, r.Server, r.Epoch, c.Length, c.Root})
+	}
+}
+
+// file creates a file with an extent in each chunk. As an old mount, it sends no project.
+func (w *ruleWorld) file(in lcfs.ProjectID, chunks ...lcfs.ChunkID) lcfs.Ino {
+	ino := w.newInode(in, meta.TypeFile, 0)
+	c := &meta.Commit{Dentries: w.name(ino)}
+	for i, id := range chunks {
+		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Off: int64(i) * 100, Len: 100,
+			Chunk: id, Block: lcfs.ChunkHeaderSize, Sealed: 100 + lcfs.BlockOverhead}})
+	}
+	w.files[ino] = chunks
+	w.send(c, w.tops[in], ino)
+	return ino
+}
+
+func (w *ruleWorld) cutLast(ino lcfs.Ino) {
+	if n := len(w.files[ino]) - 1; n >= 0 {
+		w.files[ino] = w.files[ino][:n]
+		w.send(&meta.Commit{Cut: []meta.ExtentKey{{Ino: ino, Off: int64(n) * 100}}}, ino)
+	}
+}
+
+func (w *ruleWorld) unlink(ino lcfs.Ino) {
+	w.send(&meta.Commit{Removed: w.name(ino)}, w.inodes[ino].Parent, ino)
+	delete(w.files, ino)
+	w.ok(&FreeOrphan{ino})
+}
+
+func (w *ruleWorld) dropSnapshot(n uint64) {
+	w.ok(&DropSnapshot{Number: n})
+	for w.ok(&FreeSnapshot{Number: n}).More {
+	}
+}
+
+func (w *ruleWorld) wanted(id lcfs.ChunkID) (n int) {
+	w.m.View(func(v *View) {
+		cluster, _ := v.Cluster()
+		c, _ := v.Chunk(id)
+		n = c.Wanted(cluster.Settings)
+	})
+	return n
+}
+
+func (w *ruleWorld) wants(id lcfs.ChunkID, replicas int, when string) {
+	w.t.Helper()
+	if checkState(w.t, w.m); w.wanted(id) != replicas {
+		w.t.Fatalf("%s: the chunk wants %d replicas, want %d", when, w.wanted(id), replicas)
+	}
+}
+
+func TestChunkFollowsStrictestProject(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.project(1, 0, 1)
+	w.project(3, 0, 3)
+	w.project(4, 3, 0)
+	id := w.chunk(1, 1)
+	w.wants(id, 1, "it is empty")
+	w.file(1, id)
+	w.wants(id, 1, "it has a file with one replica")
+	w.ok(&PutSettings{Settings{Replicas: 4, MinReplicas: 2}})
+	w.wants(id, 2, "min-replicas is 2")
+	plain := w.file(0, id)
+	w.wants(id, 4, "the volume shares it")
+	w.ok(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
+	w.wants(id, 2, "the setting has fallen")
+	inner := w.file(4, id)
+	w.wants(id, 3, "an inner project shares it")
+	w.ask(3, 4)
+	w.settle()
+	w.wants(id, 4, "the outer project asks for more")
+
+	w.ok(&TakeSnapshot{Name: "s"})
+	for _, ino := range []lcfs.Ino{plain, inner, w.tops[4], w.tops[3]} {
+		w.unlink(ino)
+	}
+	w.wants(id, 4, "only a snapshot has the files, and their projects are gone")
+	w.dropSnapshot(w.m.sys.Latest)
+	w.wants(id, 1, "the snapshot is gone")
+	w.ok(w.mount(&DeleteProject{ID: 1}))
+	w.settle()
+	w.wants(id, 2, "its project is deleted")
+}
+
+// TestTrimChecksRule: the leader has planned a trim, and the rule rises before the command arrives.
+func TestTrimChecksRule(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.project(1, 0, 0)
+	w.project(3, 0, 3)
+	id := w.chunk(3, 0)
+	w.file(1, id)
+	w.finalize(id)
+	trim := func(server int) Command {
+		return &EraseReplica{Chunk: id, Server: fourServers[server], Epoch: w.row(id).Replicas[server].Epoch,
+			Proven: fourServers}
+	}
+	shared := w.file(3, id)
+	w.want(lcfs.Invalid, trim(2))
+	w.unlink(shared)
+	w.ask(1, 3)
+	w.want(lcfs.Invalid, trim(2)) // before Sweep has reached the chunk
+	w.settle()
+	w.want(lcfs.Invalid, trim(2))
+	w.ask(1, 1)
+	w.settle()
+	w.ok(trim(2))
+	w.ok(trim(1))
+	w.want(lcfs.Invalid, trim(0))
+}
+
+func TestRuleChangesInSteps(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.project(1, 0, 0)
+	w.project(2, 0, 0)
+	const chunks = 40
+	for range chunks {
+		w.file(1, w.chunk(2, 0))
+		w.file(2, w.chunk(2, 0))
+	}
+	w.ask(2, 3)
+	for done := uint64(0); done < chunks; {
+		more := w.ok(&Sweep{}).More
+		var n Tally
+		w.m.View(func(v *View) { n = CountChunks(v) })
+		under, _ := n.Uneven(len(fourServers))
+		if under > done+uint64(w.m.tx.page) || under == done || under < chunks && !more {
+			t.Fatalf("a step goes from %d to %d chunks with too few replicas; more steps: %v", done, under, more)
+		}
+		done = under
+	}
+}
+
+// TestRandomRules recounts the rows after random work. No chunk may want less than one of its files
+// asks for, unless the state says that rules are changing.
+func TestRandomRules(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(3) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			w := newRuleWorld(t, seed)
+			for i, outer := range []lcfs.ProjectID{0, 0, 1, 3, 2} {
+				w.project(lcfs.ProjectID(i+1), outer, uint8(w.rnd.IntN(4)))
+			}
+			for i := range 600 {
+				if w.randomStep(i); i%10 == 0 {
+					checkState(t, w.m)
+				}
+				if w.checkFiles(); t.Failed() {
+					t.Fatalf("after step %d", i)
+				}
+			}
+		})
+	}
+}
+
+func (w *ruleWorld) checkFiles() {
+	w.m.View(func(v *View) {
+		cluster, _ := v.Cluster()
+		for ino, chunks := range w.files {
+			n, _ := v.Inode(ino)
+			for _, id := range chunks {
+				c, _ := v.Chunk(id)
+				asked := int(v.Rules(n.Project()).Replicas)
+				if got := c.Wanted(cluster.Settings); got < asked && !RulesChanging(v) {
+					w.t.Errorf("%s wants %d replicas, and file %d asks for %d", describeChunk(c), got, ino, asked)
+				}
+			}
+		}
+	})
+}
+
+func (w *ruleWorld) randomStep(i int) {
+	project, files := lcfs.ProjectID(w.rnd.IntN(6)), slices.Sorted(maps.Keys(w.files))
+	var file lcfs.Ino
+	if len(files) > 0 {
+		file = files[w.rnd.IntN(len(files))]
+	}
+	var snapshots []Snapshot
+	w.m.View(func(v *View) { snapshots = v.Snapshots() })
+	switch n := w.rnd.IntN(40); {
+	case n < 6 || file == 0:
+		id := w.chunk(2+w.rnd.IntN(2), uint8(w.rnd.IntN(4)))
+		if w.file(project, id, id); n%2 == 0 {
+			w.finalize(id)
+		}
+	case n < 14:
+		w.file(project, slices.Concat(w.files[files[0]], w.files[file][:min(2, len(w.files[file]))])...)
+	case n < 18:
+		w.cutLast(file)
+	case n < 26:
+		w.unlink(file)
+	case n < 28: // refused for the volume, and for a deleted project
+		w.apply(w.mount(&SetProject{ID: project, Parts: PartReplicas, Rules: Rules{Replicas: uint8(w.rnd.IntN(5))}}))
+	case n < 29 && i > 300:
+		w.apply(w.mount(&DeleteProject{ID: project}))
+	case n < 30:
+		w.ok(&PutSettings{Settings{Replicas: uint8(2 + w.rnd.IntN(2)), MinReplicas: uint8(1 + w.rnd.IntN(2))}})
+	case n < 31:
+		w.ok(&TakeSnapshot{Name: fmt.Sprint(i)})
+	case n < 32 && len(snapshots) > 0:
+		w.dropSnapshot(snapshots[w.rnd.IntN(len(snapshots))].Number)
+	case n < 33:
+		s := Server{ID: "a", Role: lcfs.RoleChunkserver, State: ServerDead, Boot: 1}
+		w.ok(&PutServer{s})
+		w.ok(&Sweep{})
+		s.State = ServerAlive
+		w.ok(&PutServer{s})
+	case n < 36:
+		w.ok(&Sweep{})
+	default:
+		w.settle()
+	}
+}
