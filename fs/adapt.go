@@ -35,10 +35,11 @@ type chunks struct {
 
 // Open opens a chunk for this session. The chunk's header names the key that seals its blocks, so
 // Open refuses any header other than the requested one.
-func (c chunks) Open(ctx context.Context, avoid []string, compact bool) (*wire.ChunkRow, error) {
+func (c chunks) Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error) {
 	want := seal.Header{E: c.ring.Write(0), Suite: c.suite, Salt: lcfs.NewSalt(), VID: [16]byte(c.vid[:16])}
 	r, err := c.s.Do(ctx, &wire.Command{Body: &wire.Command_OpenChunk{OpenChunk: &wire.OpenChunk{
-		E: want.E, Suite: uint32(want.Suite), Salt: want.Salt[:], Vid: want.VID[:], Avoid: avoid, Compact: compact}}})
+		E: want.E, Suite: uint32(want.Suite), Salt: want.Salt[:], Vid: want.VID[:], Avoid: avoid, Compact: compact,
+		Replicas: uint32(replicas)}}})
 	if err != nil {
 		return nil, err
 	}

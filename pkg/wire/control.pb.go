@@ -3622,6 +3622,7 @@ type Reservation struct {
 	Held          *Amount                `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
 	Others        bool                   `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`       // held is less than need, and other reservations are in the way
 	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"` // the number stands for the volume, for ever: it needs no reservation
+	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`   // for OpenChunk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3675,6 +3676,13 @@ func (x *Reservation) GetUnlimited() bool {
 		return x.Unlimited
 	}
 	return false
+}
+
+func (x *Reservation) GetReplicas() uint32 {
+	if x != nil {
+		return x.Replicas
+	}
+	return 0
 }
 
 // MakeRoom asks the leader to recall the reservations that compete with a project, and to free
@@ -3861,6 +3869,7 @@ func (x *FindRuling) GetProjects() []uint64 {
 type Ruling struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Projects      []uint64               `protobuf:"varint,1,rep,packed,name=projects,proto3" json:"projects,omitempty"`
+	Replicas      []uint32               `protobuf:"varint,2,rep,packed,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3898,6 +3907,13 @@ func (*Ruling) Descriptor() ([]byte, []int) {
 func (x *Ruling) GetProjects() []uint64 {
 	if x != nil {
 		return x.Projects
+	}
+	return nil
+}
+
+func (x *Ruling) GetReplicas() []uint32 {
+	if x != nil {
+		return x.Replicas
 	}
 	return nil
 }
@@ -9762,11 +9778,12 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\x12#\n" +
 	"\x04keep\x18\x02 \x01(\v2\x0f.lcfs.v1.AmountR\x04keep\x12#\n" +
 	"\x04need\x18\x03 \x01(\v2\x0f.lcfs.v1.AmountR\x04need\x12#\n" +
-	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\"h\n" +
+	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\"\x84\x01\n" +
 	"\vReservation\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.lcfs.v1.AmountR\x04held\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\bR\x06others\x12\x1c\n" +
-	"\tunlimited\x18\x03 \x01(\bR\tunlimited\"$\n" +
+	"\tunlimited\x18\x03 \x01(\bR\tunlimited\x12\x1a\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\"$\n" +
 	"\bMakeRoom\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\" \n" +
 	"\bRoomMade\x12\x14\n" +
@@ -9776,9 +9793,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\"(\n" +
 	"\n" +
 	"FindRuling\x12\x1a\n" +
-	"\bprojects\x18\x01 \x03(\x04R\bprojects\"$\n" +
+	"\bprojects\x18\x01 \x03(\x04R\bprojects\"@\n" +
 	"\x06Ruling\x12\x1a\n" +
-	"\bprojects\x18\x01 \x03(\x04R\bprojects\"$\n" +
+	"\bprojects\x18\x01 \x03(\x04R\bprojects\x12\x1a\n" +
+	"\breplicas\x18\x02 \x03(\rR\breplicas\"$\n" +
 	"\fListProjects\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
 	"\bProjects\x12\x12\n" +

@@ -31,7 +31,8 @@ const (
 // holder is the chunk's goroutine or, for quick work, another goroutine in attend or committed.
 type chunk struct {
 	w        *Writer
-	compacts bool // the chunk holds bytes that are sealed again
+	compacts bool  // the chunk holds bytes that are sealed again
+	replicas uint8 // as in Job
 	wake     chan struct{}
 	results  chan func() *failure // outcomes of the commit and the sync in flight; run calls them
 	turn     sync.Mutex           // taken before w.mu
@@ -122,7 +123,7 @@ func (c *chunk) open() *failure {
 		case <-c.w.ctx.Done():
 		}
 	}
-	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts)
+	row, err := c.w.cfg.Master.Open(c.w.ctx, avoid, c.compacts, c.replicas)
 	if err != nil {
 		return &failure{opening, err}
 	}

@@ -154,15 +154,43 @@ func TestFenced(t *testing.T) {
 	}
 }
 
+// TestReplicas: files share chunks only with files that ask for the same number of replicas.
+func TestReplicas(t *testing.T) {
+	c := chunktest.New(t.Errorf)
+	c.Trust = true
+	w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
+	defer w.Close()
+	done, small := make(chan error, 1), map[lcfs.ChunkID]bool{}
+	for ino := lcfs.Ino(1); ino <= 30; ino++ {
+		j := job(ino, 0, []int{100, 1 << 20}[ino%2], done)
+		j.Replicas = uint8(ino % 3)
+		w.Write(j)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		extents, _, _ := c.Extents(t.Context(), ino, lcfs.Range{Len: 1})
+		row, _ := c.Chunk(t.Context(), extents[0].Chunk, true)
+		if want := []int{c.Replicas, 1, 2}[j.Replicas]; len(row.Replicas) != want {
+			t.Errorf("file %d has %d replicas, want %d", ino, len(row.Replicas), want)
+		}
+		if !j.Own {
+			small[extents[0].Chunk] = true
+		}
+	}
+	if len(small) != 3 {
+		t.Errorf("small files with three rules lie in %d chunks", len(small))
+	}
+}
+
 // picky notes which servers are avoided when a chunk is opened.
 type picky struct {
 	*chunktest.Cluster
 	avoided chan []string
 }
 
-func (p picky) Open(ctx context.Context, avoid []string, compact bool) (*wire.ChunkRow, error) {
+func (p picky) Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error) {
 	p.avoided <- avoid
-	return p.Cluster.Open(ctx, avoid, compact)
+	return p.Cluster.Open(ctx, avoid, compact, replicas)
 }
 
 // TestCutOff has servers end the chains of a session that is over, before this mount hears of it

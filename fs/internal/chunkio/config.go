@@ -62,7 +62,8 @@ type Master interface {
 	// Open returns a new chunk of this session, with capabilities to append. avoid names servers
 	// that have just failed. Kind NoSpace: there is no room for the chunk. compact marks a chunk
 	// for bytes that are only sealed again; the masters reserve some room for such chunks.
-	Open(ctx context.Context, avoid []string, compact bool) (*wire.ChunkRow, error)
+	// replicas is as in Job.
+	Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error)
 	// CloseChunk closes a chunk at its committed length. Closing a closed chunk is no error.
 	CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error
 	// Redo returns committed bytes of a chunk that the masters keep until all replicas have synced

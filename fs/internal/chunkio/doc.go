@@ -4,12 +4,14 @@
 //
 // # The path of a job
 //
-// Writer.Write assigns a Job to an open chunk (writer.go). Small jobs share one chunk. A large file
-// fills chunks of its own and begins a new chunk at each window border, so that 64 MiB become one
-// extent. The goroutine that holds the chunk's lock, chunk.turn, seals the job's runs into blocks,
-// hashes them into the chunk's tree and appends them (chunk.go). When a caller waits, or enough
-// data has gathered, all appended jobs become one commit (commit.go). The chunk appends the next
-// jobs meanwhile. The Writer calls Job.Done when the masters have applied the commit.
+// Writer.Write assigns a Job to an open chunk (writer.go). Small jobs share one chunk for each
+// number of replicas, whatever their projects. A large file fills chunks of its own and begins a
+// new chunk at each window border, so that 64 MiB become one extent.
+//
+// The goroutine that holds the chunk's lock, chunk.turn, seals the job's runs into blocks, hashes
+// them into the chunk's tree and appends them (chunk.go). When a caller waits, or enough data has
+// gathered, all appended jobs become one commit (commit.go). The chunk appends the next jobs
+// meanwhile. The Writer calls Job.Done when the masters have applied the commit.
 //
 // # Invariants
 //

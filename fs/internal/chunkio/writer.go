@@ -43,6 +43,9 @@ type Job struct {
 	Instead []meta.Extent  // as in FileUpdate
 	Own     bool           // large or part of something large: goes into a chunk of the file's own
 	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
+	// Replicas is the number that the file's project asks for; 0: the cluster's setting. Jobs with
+	// different numbers share no chunk, unless the cluster is full.
+	Replicas uint8
 	// Wait says that a caller waits for the job. If the job is small, the commit carries its bytes
 	// as redo, and the replicas sync afterwards.
 	Wait   bool
@@ -134,9 +137,8 @@ func (w *Writer) place(jobs ...*Job) {
 		} else {
 			c.poke()
 		}
-		if j.Own && c.room < lcfs.MaxChunkSize/2 &&
-			!slices.ContainsFunc(w.chunks, func(c *chunk) bool { return c.owner == spare }) {
-			w.open(spare)
+		if j.Own && c.room < lcfs.MaxChunkSize/2 && w.find(spare, j.Replicas) == nil {
+			w.open(spare, j.Replicas)
 		}
 	}
 	w.mu.Unlock()
@@ -176,9 +178,9 @@ func (w *Writer) pick(j *Job) *chunk {
 	} else if j.Instead != nil {
 		owner = compacted
 	}
-	if i := slices.IndexFunc(w.chunks, func(c *chunk) bool { return c.owner == owner }); i >= 0 {
+	if c := w.find(owner, j.Replicas); c != nil {
 		// A window of a large file begins a new chunk, so that it becomes a single extent.
-		c, at := w.chunks[i], j.Runs[0].Off
+		at := j.Runs[0].Off
 		border := j.Own && at > 0 && at%lcfs.WindowSize == 0 && !j.Append && c.room < chunkRoom-(1<<20) &&
 			w.full.IsZero()
 		if c.room >= j.size && !border {
@@ -190,12 +192,12 @@ func (w *Writer) pick(j *Job) *chunk {
 		return c
 	}
 	if !j.Own {
-		return w.open(owner)
+		return w.open(owner, j.Replicas)
 	}
 	var other *chunk
 	for _, c := range slices.Clone(w.chunks) {
 		switch {
-		case c.owner == 0 || c.owner == compacted:
+		case c.owner == 0 || c.owner == compacted || c.replicas != j.Replicas:
 		case c.room < j.size:
 			if c.jobs == 0 {
 				w.retire(c)
@@ -210,7 +212,17 @@ func (w *Writer) pick(j *Job) *chunk {
 	if other != nil && len(w.chunks) > maxOpen {
 		return other
 	}
-	return w.open(owner)
+	return w.open(owner, j.Replicas)
+}
+
+// find returns the chunk of an owner for a number of replicas, or nil. The caller holds mu.
+func (w *Writer) find(owner lcfs.Ino, replicas uint8) *chunk {
+	for _, c := range w.chunks {
+		if c.owner == owner && c.replicas == replicas {
+			return c
+		}
+	}
+	return nil
 }
 
 // left returns the open chunk with the most room, regardless of its owner, if the cluster has no
@@ -233,10 +245,10 @@ func (w *Writer) left(j *Job) (most *chunk) {
 }
 
 // open starts a chunk. The caller holds mu.
-func (w *Writer) open(owner lcfs.Ino) *chunk {
+func (w *Writer) open(owner lcfs.Ino, replicas uint8) *chunk {
 	now := time.Now()
-	c := &chunk{w: w, owner: owner, compacts: owner == compacted, room: chunkRoom, opened: now, last: now,
-		wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
+	c := &chunk{w: w, owner: owner, compacts: owner == compacted, replicas: replicas, room: chunkRoom,
+		opened: now, last: now, wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
 	w.chunks = append(w.chunks, c)
 	w.wg.Add(1)
 	go c.run()

@@ -31,8 +31,9 @@ type file struct {
 	mtime    int64             // of the last write; 0: the file's time was set since
 	told     int64             // the mtime that a program last saw
 	// the latest sequential writes that stream has not flushed yet
-	run   lcfs.Range
-	large bool // the file fills chunks of its own
+	run      lcfs.Range
+	large    bool  // the file fills chunks of its own
+	replicas uint8 // as of the last write: see WithReplicas
 	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
 	record handover.Record // see inherit.go

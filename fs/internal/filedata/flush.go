@@ -255,7 +255,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 	started = true
 	d.writer.Write(&chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
-		Runs: []chunkio.Run{{Parts: [][]byte{b}}},
+		Runs: []chunkio.Run{{Parts: [][]byte{b}}}, Replicas: replicasOf(ctx),
 		Done: func(err error) {
 			d.mem.add(-int64(cap(b)))
 			d.pool.Put(b)

@@ -30,7 +30,7 @@ func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 	}
 	done := make(chan error, 1)
 	d.writer.Write(&chunkio.Job{
-		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents,
+		Ino: ino, FID: fid, Mtime: d.cfg.Now().UnixNano(), Instead: extents, Replicas: replicasOf(ctx),
 		Runs: []chunkio.Run{{Off: r.Off, Parts: [][]byte{b}}},
 		Done: func(err error) {
 			over()

@@ -15,6 +15,22 @@ const ownChunk = 1 << 20
 // maxRuns bounds the extents of one job.
 const maxRuns = 1000
 
+type replicasKey struct{}
+
+// WithReplicas returns a context with which Write, WriteAtEnd, Append and Reseal put their bytes
+// into chunks with so many replicas. 0 stands for the cluster's setting.
+func WithReplicas(ctx context.Context, n uint8) context.Context {
+	if n == 0 {
+		return ctx
+	}
+	return context.WithValue(ctx, replicasKey{}, n)
+}
+
+func replicasOf(ctx context.Context) uint8 {
+	n, _ := ctx.Value(replicasKey{}).(uint8)
+	return n
+}
+
 // Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
 // nanoseconds since 1970. Write blocks while there is too much dirty data.
 func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
@@ -43,6 +59,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.wrote(fid, mtime)
+	f.replicas = replicasOf(ctx)
 	waiting := d.mem.add(f.writeOnce(note, off, p))
 	f.stream(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.limit/2 {
@@ -103,6 +120,7 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 	}
 	f.large = f.large || total >= ownChunk
 	proto.Ino, proto.FID, proto.Mtime, proto.Own = f.ino, f.fid, f.mtime, f.large
+	proto.Replicas = f.replicas
 	for _, j := range jobs {
 		proto.Runs = j.Runs
 		j.Job = proto

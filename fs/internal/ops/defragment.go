@@ -132,18 +132,22 @@ func (d *defragmenter) defragmentOn(ctx context.Context) {
 // left for the next round. A window that keeps changing is queued again.
 func (d *defragmenter) defragment(ctx context.Context, w window) error {
 	for range 10 {
-		fid, runs, later, err := d.fragmentsIn(ctx, w)
+		rec, runs, later, err := d.fragmentsIn(ctx, w)
 		if err != nil || len(runs) == 0 && !later {
 			return err
 		}
 		if len(runs) == 0 {
 			break
 		}
+		ctx, err := d.withReplicas(ctx, rec.Project())
+		if err != nil {
+			return err
+		}
 		for _, run := range runs {
 			if w.chunks == nil {
-				err = d.join(ctx, w.ino, fid, run)
+				err = d.join(ctx, w.ino, rec.FID, run)
 			} else {
-				err = d.data.Reseal(ctx, w.ino, fid, run)
+				err = d.data.Reseal(ctx, w.ino, rec.FID, run)
 			}
 			if err != nil {
 				return err
@@ -156,6 +160,16 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 	}
 	time.AfterFunc(time.Second, func() { d.fragmented.put(w) })
 	return nil
+}
+
+// withReplicas returns a context for Reseal that has the number of replicas of a project.
+func (d *defragmenter) withReplicas(ctx context.Context, id lcfs.ProjectID) (context.Context, error) {
+	rooms := metadata.RoomsOf(d.names)
+	if id == 0 || rooms == nil {
+		return ctx, nil
+	}
+	n, err := rooms.AskReplicas(ctx, id)
+	return filedata.WithReplicas(ctx, n), err
 }
 
 // join reseals the small extents that the file now has in the range of run, and then pauses.
@@ -179,19 +193,18 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 
 // fragmentsIn returns the runs of extents that are worth resealing. later is true if the window has
 // many extents and some are too recent for that.
-func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (fid lcfs.FID, runs [][]meta.Extent, later bool,
+func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent, later bool,
 	err error) {
 	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
 	rec, extents, err := ReadExtents(ctx, d.names.ViewBytes, w.ino, r)
-	fid = rec.FID
 	if w.chunks != nil || err != nil {
-		return fid, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
+		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
 	}
 	if waits(len(extents), time.Duration(d.names.Now()-rec.Mtime), time.Since(w.noted)) {
-		return fid, nil, true, nil
+		return rec, nil, true, nil
 	}
 	old, err := d.synced(ctx, extents)
-	return fid, fragments(old), len(extents) >= manyRows && len(old) < len(extents), err
+	return rec, fragments(old), len(extents) >= manyRows && len(old) < len(extents), err
 }
 
 // waits reports whether a window is left for later. quiet is the time since the last write to the

@@ -181,6 +181,9 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
 	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))})
 	defer claim.EndWrite(f.Ino)
+	if claim.Project != 0 {
+		ctx = filedata.WithReplicas(ctx, o.quotas.rooms.Replicas(claim.Project))
+	}
 	switch {
 	case err != nil:
 		return 0, err

@@ -1,6 +1,7 @@
 // Package rooms keeps a mount within the quotas of projects. It reserves room at the masters, and
 // hands the room out to operations before they accept data or change anything. It also remembers
-// which projects have no border between them (borders.go).
+// which projects have no border between them (borders.go), and how many replicas they ask for
+// (replicas.go).
 //
 // # Invariant
 //

@@ -76,6 +76,7 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	if session != rs.session {
 		return Claim{}, false, lcfs.E("reserve room", lcfs.Fenced, nil)
 	}
+	r.replicas = uint8(min(answer.GetReplicas(), lcfs.MaxReplicas))
 	if answer.GetUnlimited() {
 		rs.remember(r.id, 0)
 	}

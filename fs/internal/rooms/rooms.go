@@ -30,6 +30,7 @@ type Master interface {
 	Do(context.Context, *wire.Command) (*wire.Result, error)
 	MakeRoom(context.Context, lcfs.ProjectID) (again bool, err error)
 	FindRuling(context.Context, ...lcfs.ProjectID) ([]lcfs.ProjectID, error)
+	FindReplicas(context.Context, lcfs.ProjectID) (uint8, error)
 	Clock() time.Duration
 }
 
@@ -71,6 +72,7 @@ type room struct {
 	users     int           // goroutines that have or await the turn, or will
 	holds     bool          // the masters may hold a reservation
 	scarce    bool          // the last answer had fewer bytes than the mount wanted
+	replicas  uint8         // as of the last answer: see Replicas
 	recalled  bool
 	returning bool
 }

@@ -63,6 +63,8 @@ func (w *world) MakeRoom(context.Context, lcfs.ProjectID) (bool, error) {
 	return false, nil
 }
 
+func (w *world) FindReplicas(context.Context, lcfs.ProjectID) (uint8, error) { return 0, nil }
+
 func (w *world) FindRuling(_ context.Context, ids ...lcfs.ProjectID) ([]lcfs.ProjectID, error) {
 	return ids, nil
 }

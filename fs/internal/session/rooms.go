@@ -40,6 +40,19 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 	return rulings, nil
 }
 
+// FindReplicas returns the number of replicas that a project asks for, or 0 if the cluster's setting
+// holds.
+func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
+	find := &wire.FindRuling{Projects: []uint64{uint64(id)}}
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
+	if found := d.GetRuling().GetReplicas(); len(found) > 0 {
+		return uint8(min(found[0], lcfs.MaxReplicas)), err
+	} else if lcfs.KindOf(err) == lcfs.Unsupported {
+		return 0, nil
+	}
+	return 0, err
+}
+
 // StatProject is like StatFS, within the quotas of a project.
 func (cs *calls) StatProject(ctx context.Context, id lcfs.ProjectID) (*wire.StatFSReply, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: uint64(id)}}})

@@ -126,6 +126,11 @@ func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 	return &wire.Projects{Json: text, Next: uint64(next)}
 }
 
+func (all *Mounts) askedReplicas(project uint64) (n uint32) {
+	all.term.View(func(v *state.View) { n = uint32(state.AskedReplicas(v, lcfs.ProjectID(project))) })
+	return n
+}
+
 func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
 	if len(numbers) > maxRulings {
 		t.refuse(id, lcfs.Errorf("find projects", lcfs.Limit, "%d numbers, of at most %d", len(numbers), maxRulings))
@@ -135,6 +140,7 @@ func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
 	t.term.View(func(v *state.View) {
 		for _, n := range numbers {
 			r.Projects = append(r.Projects, uint64(v.Ruling(lcfs.ProjectID(n))))
+			r.Replicas = append(r.Replicas, uint32(state.AskedReplicas(v, lcfs.ProjectID(n))))
 		}
 	})
 	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Ruling{Ruling: r}})

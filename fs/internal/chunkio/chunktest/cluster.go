@@ -2,6 +2,7 @@ package chunktest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -105,7 +106,7 @@ func (c *Cluster) fail(op Op, id lcfs.ChunkID) error {
 }
 
 // Open is for chunkio.Master.
-func (c *Cluster) Open(_ context.Context, avoid []string, _ bool) (*wire.ChunkRow, error) {
+func (c *Cluster) Open(_ context.Context, avoid []string, _ bool, replicas uint8) (*wire.ChunkRow, error) {
 	if err := c.fail(OpOpen, 0); err != nil {
 		return nil, err
 	}
@@ -119,7 +120,7 @@ func (c *Cluster) Open(_ context.Context, avoid []string, _ bool) (*wire.ChunkRo
 	for _, wanted := range []bool{false, true} {
 		for i := range c.Servers {
 			name := fmt.Sprintf("server-%d", (i+int(c.last))%c.Servers)
-			if len(ch.replicas) < c.Replicas && slices.Contains(avoid, name) == wanted {
+			if len(ch.replicas) < cmp.Or(int(replicas), c.Replicas) && slices.Contains(avoid, name) == wanted {
 				ch.replicas[name] = &replica{length: lcfs.ChunkHeaderSize}
 				ch.row.Replicas = append(ch.row.Replicas,
 					&wire.Replica{Server: name, State: uint32(meta.ReplicaWriting)})
