@@ -1,35 +1,53 @@
 package projects
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lcfs/test/cluster"
 )
 
-// TestMountKilled kills a mount that holds room. The other mounts get that room.
-func TestMountKilled(t *testing.T) {
+// TestSilentMounts kills one mount and stops another while both hold room. The other mounts get
+// that room. The stopped mount reports the loss of its bytes when it is back.
+func TestSilentMounts(t *testing.T) {
 	const quota = 3*mib + 9
 	r := newRig(t)
 	r.project("create", "p", "--quota", quota)
-	r.shell(3, "mkdir p/dead")
-	c := r.newCrew(3, ownDirs)
-	f := r.open(3, "p/dead/file", os.O_WRONLY)
-	r.Must(f.Sync())
-	_, err := f.Write(r.random(1000))
-	r.Must(err)
+	r.shell(2, "mkdir p/stopped")
+	r.shell(3, "mkdir p/killed")
+	c, content := r.newCrew(2, ownDirs), r.random(1000)
+	stopped, killed := r.open(2, "p/stopped/file", os.O_WRONLY), r.open(3, "p/killed/file", os.O_WRONLY)
+	for _, f := range []*os.File{stopped, killed} {
+		r.Must(f.Sync())
+		_, err := f.Write(content)
+		r.Must(err)
+	}
 	r.Kill(t, "mount-4")
-	f.Close() // fails, as the mount is gone
+	killed.Close() // fails, as the mount is gone
 	defer r.Up(t)
 
 	began := time.Now()
-	c.fill()
+	func() {
+		r.Signal(t, "mount-3", unix.SIGSTOP)
+		defer r.Signal(t, "mount-3", unix.SIGCONT)
+		c.fill()
+	}()
 	t.Logf("%d bytes are left after %v", quota-c.total.Load(), time.Since(began))
-	dead, err := os.Stat(r.path(0, "p/dead/file"))
+	// On a slow machine, a mount may have committed its bytes before the signal.
+	left := int64(quota)
+	if err := errors.Join(stopped.Sync(), stopped.Close()); err == nil {
+		left -= int64(len(content))
+	} else {
+		r.wantErr("fsync in the mount that was stopped", err, unix.EDQUOT)
+	}
+	info, err := os.Stat(r.path(0, "p/killed/file"))
 	r.Must(err)
-	c.refill(quota - dead.Size())
+	c.refill(left - info.Size())
 	c.finish()
 	r.wantCounted("p")
 }
