@@ -38,8 +38,12 @@ func announceCoding(ctx context.Context, w io.Writer, c wire.AdminClient, change
 		fmt.Fprintln(w, "Coding is off: coding-after counts once you run 'lcfs set coding=on'.")
 	}
 	if k := &s.Coding; !k.On() && k.Chunks > 0 {
+		more := max(k.Bytes*uint64(s.Chunks.Wanted), k.Stored) - k.Stored
+		if len(s.Chunks.Groups) > 0 {
+			more = k.Freed
+		}
 		fmt.Fprintf(w, "%s in shards become copies again, which take %s more; 'lcfs status' shows the progress.\n",
-			size(k.Bytes), size(max(k.Bytes*uint64(s.Chunks.Wanted), k.Stored)-k.Stored))
+			size(k.Bytes), size(more))
 	}
 }
 

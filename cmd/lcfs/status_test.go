@@ -41,6 +41,9 @@ func TestStatusText(t *testing.T) {
 		{`{"chunks": {"by_copies": [0, 0, 0], "wanted_copies": 2}}`, "HEALTHY: no chunks yet\n"},
 		{`{"chunks": {"healthy": 7, "by_copies": [0, 0, 0, 7], "wanted_copies": 3}}`,
 			"HEALTHY: 7 chunks with all 3 copies\n"},
+		{`{"chunks": {"total": 7, "by_copies": [0, 1, 2, 4], "wanted_copies": 2, "by_wanted_copies": [
+			{"wanted_copies": 1, "by_copies": [0, 1, 0, 0]}, {"wanted_copies": 3, "by_copies": [0, 0, 2, 4]}]}}`,
+			"HEALTHY: 7 chunks, 1 with one copy, 4 with all 3 copies, 2 with 2 of 3 copies\n"},
 		{`{"chunks": {"total": 12, "healthy": 7, "by_copies": [1, 0, 4, 7], "wanted_copies": 3, "damaged": 1},
 			"recopies": {"running": 2, "left_chunks": 5, "left_bytes": 1060000000, "bytes_per_second": 100000000,
 				"seconds_left": 11, "waits": [{"chunks": 4, "why": "no disk has room"}]}}`,

@@ -56,7 +56,7 @@ const hasShards = ({ coding: c }) => !!c && (c.chunks > 0 || c.left > 0 || c.set
 
 // safety describes a cluster in which no chunk lacks anything.
 function safety(s) {
-  const spare = s.chunks.wanted_copies - 1;
+  const spare = (s.chunks.by_wanted_copies?.[0] ?? s.chunks).wanted_copies - 1; // the least
   return hasShards(s) && spare > 0 ? `Every chunk survives the loss of any ${spare > 1 ? `${spare} chunkservers` : "chunkserver"}.` :
     hasShards(s) ? "Every chunk can be read." : "Every chunk has all its copies.";
 }

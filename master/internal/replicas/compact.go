@@ -134,11 +134,15 @@ func compareWindows(a, b state.Window) int {
 // moveMargin is the free space, in bytes, that compaction needs beyond a chunk's live bytes.
 const moveMargin = 4 << 20
 
-// roomToMove returns how many live bytes fit into a new chunk, which may use the space reserved for
-// compaction.
-func (c *compactor) roomToMove() int64 {
-	return freeOnEach(c.m.candidatesFor(&wire.OpenChunk{Compact: true}), c.m.term.Cluster().Settings.Replicas) -
-		moveMargin
+// roomToMove returns a test of whether a chunk's live bytes fit into a new chunk with the wanted
+// number of replicas. The new chunk may use the space reserved for compaction.
+func (c *compactor) roomToMove() (fits func(*state.Chunk) bool) {
+	candidates, settings := c.m.candidatesFor(&wire.OpenChunk{Compact: true}), c.m.term.Cluster().Settings
+	var room [lcfs.MaxReplicas + 1]int64
+	for n := range room {
+		room[n] = freeOnEach(candidates, uint8(n)) - moveMargin
+	}
+	return func(k *state.Chunk) bool { return k.Live <= room[k.Wanted(settings)] }
 }
 
 // freeOnEach returns the size of the largest chunk for which enough servers have room.
@@ -179,16 +183,16 @@ func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	}
 	var best []*state.Chunk
 	d.live = lcfs.MaxChunkSize
-	pins, room := m.pins(), int64(lcfs.MaxChunkSize)
+	pins, fits := m.pins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
 	if tight {
-		room = d.c.roomToMove()
+		fits = d.c.roomToMove()
 	}
 	for n := 0; !d.over() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
 		var page []state.Chunk
 		m.term.View(func(v *state.View) { page, _ = d.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if _, asked := but[c.ID]; asked || !worthwhile(c, tight) || c.Live > room {
+			if _, asked := but[c.ID]; asked || !worthwhile(c, tight) || !fits(c) {
 				continue
 			}
 			if wins, later := pins.wins(c, tight); wins {

@@ -89,7 +89,7 @@ func (g *gain) enough(c *compactor) bool {
 func (c *compactor) canGain(bytes int64) bool {
 	m, t := c.m, chunkScan{}
 	m.term.View(func(v *state.View) { t = withDead(v, true) })
-	pins, room, begins := m.pins(), c.roomToMove(), false
+	pins, fits, begins := m.pins(), c.roomToMove(), false
 	for n := 0; n < noPages && !t.over() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		m.term.View(func(v *state.View) { page, _ = t.next(v, term.PageSize) })
@@ -97,7 +97,7 @@ func (c *compactor) canGain(bytes int64) bool {
 			chunk := &page[i]
 			if wins, _ := pins.wins(chunk, true); wins && worthwhile(chunk, true) {
 				bytes -= chunk.Dead()
-				begins = begins || chunk.Live <= room
+				begins = begins || fits(chunk)
 			}
 		}
 		if begins && bytes <= 0 {

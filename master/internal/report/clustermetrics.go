@@ -60,7 +60,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.chunks = c.gauge("lcfs_cluster_chunks",
 		"Chunks by the number of copies that can be read; the last number also has those with more. "+
 			"A coded chunk counts as the copies that survive as many losses.", "copies")
-	c.wanted = c.gauge("lcfs_cluster_wanted_copies", "Copies of each chunk that there should be.")
+	c.wanted = c.gauge("lcfs_cluster_wanted_copies", "Copies of a chunk, unless its projects ask otherwise.")
 	c.missing = c.gauge("lcfs_cluster_under_replicated_chunks", "Chunks with fewer copies than that.")
 	c.damaged = c.gauge("lcfs_cluster_damaged_chunks",
 		"Chunks that are damaged on all copies: 'lcfs verify' names the files.")

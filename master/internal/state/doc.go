@@ -53,6 +53,14 @@
 // freed, whose bytes pass on with its rows. So the bytes of all snapshots add up to their total
 // cost.
 //
+// # Replicas of projects
+//
+// A stake (stake.go) counts one project's bytes in one chunk, old extents included, under the number
+// of replicas that the project asks for. The chunk's row sums its stakes by that number, and
+// Chunk.Wanted (rule.go) derives the chunk's number from the row and the settings alone. When a
+// project's number changes, Sweep passes over its stakes. No replica is trimmed or replaced until
+// Sweep is done, so no trim rests on an outdated number.
+//
 // # Files and layers
 //
 // A command passes codec_command.go, machine.go, fetch.go and apply.go. It then reaches one of

@@ -103,5 +103,11 @@ func projectRecords() []record {
 		ofSession(&ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}),
 		&entry{Time: 1, Cmd: &ExpireReservation{reservation}},
 		&omission{Top: 1, Outer: 2, Since: 3},
+		&Chunk{ID: 1, Live: 9, Replicas: []Replica{{"cs1", 2, ReplicaGood, 0}}, Asked: 3, Ruled: RuledBytes{4, 0, 5}},
+		ofSession(&OpenChunk{Servers: fourServers[:1], Replicas: 3}),
+		&stake{Bytes: 1, Replicas: 2},
+		&keptFile{Project: 1, Extents: 2},
+		&ruleChange{Project: 1, Chunk: 2},
+		&Levels{1, 2},
 	}
 }

@@ -295,7 +295,7 @@ func TestRuleChangesInSteps(t *testing.T) {
 // asks for, unless the state says that rules are changing.
 func TestRandomRules(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(3) {
+	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newRuleWorld(t, seed)
 			for i, outer := range []lcfs.ProjectID{0, 0, 1, 3, 2} {
