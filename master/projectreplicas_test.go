@@ -55,7 +55,8 @@ func (w projectWard) move(id lcfs.ProjectID, chunk uint64) {
 	w.mount.must(commit(&meta.Commit{Inodes: []meta.Inode{root, file}, Removed: w.made[chunk].Dentries}))
 }
 
-// reachHealth waits until the status has this health, and a reason with these words unless they are "".
+// reachHealth waits until the status has this health, and a reason with these words unless they are
+// "".
 func (w projectWard) reachHealth(health, words string) (s *status.Cluster) {
 	w.t.Helper()
 	waitFor(w.t, health+" "+words, func() bool {
@@ -66,7 +67,8 @@ func (w projectWard) reachHealth(health, words string) (s *status.Cluster) {
 	return s
 }
 
-// TestProjectReplicas follows chunks through shares, changes of the rules, and the loss of a server.
+// TestProjectReplicas follows chunks through shares, changes of the rules, and the loss of a
+// server.
 func TestProjectReplicas(t *testing.T) {
 	t.Parallel()
 	w := newProjectWard(t, 4)
@@ -121,8 +123,8 @@ func TestChunkOpensWithReplicas(t *testing.T) {
 	open := func(asked uint32, want int) {
 		t.Helper()
 		salt := lcfs.NewSalt()
-		r := w.mount.must(&wire.Command{Body: &wire.Command_OpenChunk{OpenChunk: &wire.OpenChunk{Suite: 1, Salt: salt[:],
-			Vid: make([]byte, 16), Replicas: asked}}})
+		r := w.mount.must(&wire.Command{Body: &wire.Command_OpenChunk{OpenChunk: &wire.OpenChunk{Suite: 1,
+			Salt: salt[:], Vid: make([]byte, 16), Replicas: asked}}})
 		if got := len(r.Rows.Chunks[0].Replicas); got != want {
 			t.Errorf("a chunk for %d replicas has %d, want %d", asked, got, want)
 		}

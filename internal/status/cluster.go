@@ -91,8 +91,8 @@ type Chunks struct {
 	// Unknown says that the live replicas cannot be counted now. ByReplicas is empty then,
 	// and Healthy is 0; UnderReplicated has the last known number.
 	Unknown bool `json:"unknown"`
-	// Groups splits ByReplicas by the number of replicas that the chunks want, in ascending order. It
-	// is empty unless projects make some chunks want another number than Wanted.
+	// Groups splits ByReplicas by the number of replicas that the chunks want, in ascending order.
+	// It is empty unless projects make some chunks want another number than Wanted.
 	Groups []ChunkGroup `json:"by_wanted_copies,omitempty"`
 }
 

@@ -6,9 +6,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Replicas returns the number of replicas that a project asked for at its last reservation. 0 stands
-// for the cluster's setting. An outdated number costs only copies: the masters correct each chunk.
-// Replicas never waits.
+// Replicas returns the number of replicas that a project asked for at its last reservation. 0
+// stands for the cluster's setting. An outdated number costs only copies: the masters correct each
+// chunk. Replicas never waits.
 func (rs *Rooms) Replicas(id lcfs.ProjectID) uint8 {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -40,8 +40,8 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 	return rulings, nil
 }
 
-// FindReplicas returns the number of replicas that a project asks for, or 0 if the cluster's setting
-// holds.
+// FindReplicas returns the number of replicas that a project asks for, or 0 if the cluster's
+// setting holds.
 func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
 	find := &wire.FindRuling{Projects: []uint64{uint64(id)}}
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})

@@ -20,8 +20,8 @@
 //
 // # Invariants
 //
-//   - The wanted margin is that of the chunk's own rule (state.Chunk.Wanted), which projects may set
-//     above or below the cluster's setting.
+//   - The wanted margin is that of the chunk's own rule (state.Chunk.Wanted), which projects may
+//     set above or below the cluster's setting.
 //   - Each round derives its work from the state, so a lost message, a restart or a new leader
 //     changes nothing.
 //   - If half of the chunkservers die at once, the leader repairs only chunks with a single live

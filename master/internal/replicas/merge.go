@@ -91,8 +91,8 @@ func (g *merger) step() (more bool) {
 	return !g.scan.over()
 }
 
-// chooseNumber gives a new scan the next number of replicas for which chunks can be coded. It reports
-// whether the scan has such a number.
+// chooseNumber gives a new scan the next number of replicas for which chunks can be coded. It
+// reports whether the scan has such a number.
 func (g *merger) chooseNumber() bool {
 	m, now := g.c.m, g.c.m.survey()
 	hindered := func(replicas int) bool {

@@ -133,8 +133,8 @@ type OpenChunk struct {
 	Salt    lcfs.Salt
 	VID     [16]byte
 	Servers []lcfs.ServerID
-	// Replicas is the number that the projects of the coming bytes ask for; 0: the setting. It counts
-	// only while the chunk has no bytes, and only if there is a project.
+	// Replicas is the number that the projects of the coming bytes ask for; 0: the setting. It
+	// counts only while the chunk has no bytes, and only if there is a project.
 	Replicas uint8
 }
 

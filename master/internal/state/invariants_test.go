@@ -74,6 +74,11 @@ func checkState(t testing.TB, m *Machine) {
 	takeCensus(m).check(t)
 	indexes.check(t, chunks, servers)
 	checkStakes(t, m, chunks, func(c *Chunk) int { return indexes.live(c, servers) })
+	checkTotals(t, m, want)
+}
+
+func checkTotals(t testing.TB, m *Machine, want Counters) {
+	t.Helper()
 	m.View(func(v *View) {
 		if got := v.Counters(); got != want {
 			t.Errorf("totals %+v, want %+v", got, want)

@@ -6,9 +6,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Rule says how many replicas a chunk should have. It names the cluster's setting without its value,
-// so a change of the setting changes no row. 0: the setting. n up to lcfs.MaxReplicas: n replicas.
-// orSetting + n: n replicas, or the setting if that is more.
+// Rule says how many replicas a chunk should have. It names the cluster's setting without its
+// value, so a change of the setting changes no row. 0: the setting. n up to lcfs.MaxReplicas: n
+// replicas. orSetting + n: n replicas, or the setting if that is more.
 type Rule uint8
 
 const orSetting Rule = lcfs.MaxReplicas
@@ -44,8 +44,8 @@ func (k *Chunk) Rule() (r Rule) {
 // Wanted returns the number of replicas that the chunk should have: its wanted margin plus 1.
 func (k *Chunk) Wanted(s Settings) int { return k.Rule().Replicas(s) }
 
-// RuledBytes has at index n-1 the part of a chunk's Live and Kept whose projects ask for n replicas.
-// All other bytes follow the cluster's setting.
+// RuledBytes has at index n-1 the part of a chunk's Live and Kept whose projects ask for n
+// replicas. All other bytes follow the cluster's setting.
 type RuledBytes [lcfs.MaxReplicas]int64
 
 func (b *RuledBytes) add(replicas uint8, bytes int64) {
@@ -157,8 +157,8 @@ func (t *Tally) Numbers() (numbers []int) {
 	return numbers
 }
 
-// lower moves n chunks down by one level, those with the highest levels first. Among equals it takes
-// the chunks that want the most.
+// lower moves n chunks down by one level, those with the highest levels first. Among equals it
+// takes the chunks that want the most.
 func (t *Tally) lower(n uint64) {
 	before := t.ByWanted
 	for level := lcfs.MaxReplicas; level > 0; level-- {

@@ -7,8 +7,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// stake is the row with a project's part of a chunk's Live and Kept. A stake outlives the row of its
-// project while snapshots keep bytes, and then keeps its number of replicas.
+// stake is the row with a project's part of a chunk's Live and Kept. A stake outlives the row of
+// its project while snapshots keep bytes, and then keeps its number of replicas.
 type stake struct {
 	Bytes    int64
 	Replicas uint8 // the number under which the chunk's Ruled counts the bytes; 0: the setting
@@ -147,8 +147,8 @@ func (s stakes) beginChange(p *Project) {
 	}
 }
 
-// continueChange handles the next stakes for the first change: at most limit of them. A project that
-// the change does not concern counts as one stake.
+// continueChange handles the next stakes for the first change: at most limit of them. A project
+// that the change does not concern counts as one stake.
 func (s stakes) continueChange(limit int) {
 	change := s.keys(key(tRuleChange), 1)[0]
 	at, _ := row(&s.reader, change, parse[ruleChange])
