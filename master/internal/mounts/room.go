@@ -82,7 +82,7 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 				widest = p.ID
 			}
 		}
-		rivals, orphans = reservedUnder(v, chain), v.Counters().Orphans > 0
+		rivals, orphans = reservedUnder(v, chain, competes), v.Counters().Orphans > 0
 	})
 	done = all.recallRoom(slices.DeleteFunc(rivals, func(r state.Reservation) bool {
 		return r.Session == sid && r.Project == project
@@ -108,10 +108,7 @@ func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
 		var excess []state.Reservation
 		all.term.View(func(v *state.View) {
 			p, _ := v.Project(project)
-			if promised := p.Used.Add(p.Reserved); p.Quota.Bytes > 0 && promised.Bytes > p.Quota.Bytes ||
-				p.Quota.Files > 0 && promised.Files > p.Quota.Files {
-				excess = reservedUnder(v, []state.Project{p})
-			}
+			excess = reservedUnder(v, []state.Project{p}, exceeds)
 		})
 		if len(excess) == 0 {
 			return
@@ -125,11 +122,19 @@ func (all *Mounts) enforceQuota(ctx context.Context, project lcfs.ProjectID) {
 	}
 }
 
-// reservedUnder returns the reservations that count against a quota of one of these projects.
-func reservedUnder(v *state.View, quotas []state.Project) []state.Reservation {
-	limits := func(p state.Project, held lcfs.Amount) bool {
-		return p.Quota.Bytes > 0 && held.Bytes > 0 || p.Quota.Files > 0 && held.Files > 0
-	}
+// competes reports whether reserved room counts against a quota of a project.
+func competes(p state.Project, held lcfs.Amount) bool {
+	return p.Quota.Bytes > 0 && held.Bytes > 0 || p.Quota.Files > 0 && held.Files > 0
+}
+
+// exceeds is competes for the quotas that are below the project's use plus its reservations.
+func exceeds(p state.Project, held lcfs.Amount) bool {
+	return competes(p, held.Min(p.Used.Add(p.Reserved).Sub(p.Quota)))
+}
+
+// reservedUnder returns the reservations inside one of these projects for which limits is true.
+func reservedUnder(v *state.View, quotas []state.Project,
+	limits func(state.Project, lcfs.Amount) bool) []state.Reservation {
 	if !slices.ContainsFunc(quotas, func(p state.Project) bool { return limits(p, p.Reserved) }) {
 		return nil
 	}
