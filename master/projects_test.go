@@ -316,7 +316,8 @@ func TestReservationsExpire(t *testing.T) {
 	f.id = f.format()
 	f.rejoin(m)
 	id, top := f.project(lcfs.RootIno, 100)
-	nameless := meta.Inode{Ino: f.newRange(), FID: lcfs.NewFID(), Mode: meta.TypeFile, V: 1, Parent: top, Auth: []byte("a")}
+	nameless := meta.Inode{Ino: f.newRange(), FID: lcfs.NewFID(), Mode: meta.TypeFile, V: 1, Parent: top,
+		Auth: []byte("a")}
 	open := commit(&meta.Commit{Inodes: []meta.Inode{nameless}})
 	open.Held = []uint64{uint64(nameless.Ino)}
 	f.must(open)

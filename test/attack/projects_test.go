@@ -179,7 +179,7 @@ func TestHostileMountInProject(t *testing.T) {
 	first := lcfs.Ino(m.do(&wire.Command{Body: &wire.Command_NewRange{NewRange: &wire.NewRange{Inodes: 3}}}).
 		GetResult().GetFirst())
 	for i, kind := range []lcfs.Kind{0, 0, lcfs.Quota} {
-		// the file claims to belong to the volume, or to no known project, and to be created outside
+		// the file claims a home outside, and the number of the volume or of no project
 		n := meta.Inode{Ino: first + lcfs.Ino(i), FID: lcfs.NewFID(), Mode: meta.TypeFile, V: 1, Parent: lcfs.RootIno,
 			Quota: lcfs.Ino(i), Auth: []byte("auth")}
 		want("create", kind, func() *meta.Commit { m.next(lcfs.RootIno); return m.link(top, n) })

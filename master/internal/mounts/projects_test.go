@@ -61,9 +61,11 @@ func TestProjectsBesideOlderMaster(t *testing.T) {
 // TestRoomOnFullDisk checks that a nearly full log takes a ReserveRoom only if it asks for nothing.
 func TestRoomOnFullDisk(t *testing.T) {
 	keep := &wire.Amount{Bytes: 5, Files: 5}
-	for want, frees := range map[*wire.Amount]bool{keep: true, {Bytes: 6, Files: 5}: false, {Bytes: 5, Files: 6}: false} {
+	for want, frees := range map[*wire.Amount]bool{keep: true, {Bytes: 6, Files: 5}: false,
+		{Bytes: 5, Files: 6}: false} {
 		r := &wire.ReserveRoom{Keep: keep, Need: keep, Want: want}
-		if p := (&proposal{command: &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: r}}}); p.frees() != frees {
+		p := &proposal{command: &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: r}}}
+		if p.frees() != frees {
 			t.Errorf("%v: frees is %v", r, !frees)
 		}
 	}

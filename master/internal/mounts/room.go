@@ -167,7 +167,8 @@ func (all *Mounts) recallRoom(list []state.Reservation) (done bool) {
 			expired = append(expired, r)
 		} else if t != nil && !recalled {
 			all.roomRecalls[r] = now
-			t.out.push(&wire.Down{Body: &wire.Down_RecallRoom{RecallRoom: &wire.RecallRoom{Project: uint64(r.Project)}}})
+			recall := &wire.RecallRoom{Project: uint64(r.Project)}
+			t.out.push(&wire.Down{Body: &wire.Down_RecallRoom{RecallRoom: recall}})
 		}
 	}
 	all.mu.Unlock()

@@ -248,7 +248,7 @@ func (t *Table) Retry() bool {
 	return retry
 }
 
-// Silent reports whether this leader has not heard a session for SilentLimit, or has its sleep note.
+// Silent reports whether this leader has not heard a session for SilentLimit, or found it asleep.
 func (t *Table) Silent(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
 	return s != nil && now.Sub(s.heard) >= SilentLimit
