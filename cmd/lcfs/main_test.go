@@ -9,8 +9,8 @@ import (
 func TestUnknownCommand(t *testing.T) {
 	const none = "; there is no command of that name, see "
 	for line, want := range map[string]string{
-		"project --quota 1G":    "unknown command: project" + none + "'lcfs --help'",
-		"-v project -q --help":  "unknown command: project" + none + "'lcfs --help'",
+		"nonesuch --quota 1G":   "unknown command: nonesuch" + none + "'lcfs --help'",
+		"-v nonesuch -q --help": "unknown command: nonesuch" + none + "'lcfs --help'",
 		"key export --to paper": "unknown command: key export" + none + "'lcfs key --help'",
 		"statsu --json":         "unknown command: statsu; did you mean 'lcfs status'?",
 		"--quota":               "command line: there is no option --quota; see 'lcfs --help'",

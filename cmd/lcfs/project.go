@@ -26,7 +26,7 @@ copying bytes.
 
 Run these commands as the user who has mounted the volume. To change projects, the mount's key needs the right to
 manage them. The key that made the volume has it, and 'lcfs key add --projects' gives it.`
-	// The options are no settings: the masters' "replicas" in the configuration file must not count.
+	// The options are no settings: the masters' "replicas" in the configuration must not count.
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
 	cmd.AddCommand(projectCreate(), projectSet(), projectList(), projectDelete())
 	return cmd
@@ -104,6 +104,8 @@ func (o *projectOptions) create(ctx context.Context, path string) error {
 	parent, name := filepath.Split(strings.TrimRight(path, "/"))
 	if _, err := os.Lstat(parent + name); err == nil || name == "" {
 		return o.convert(ctx, what, path)
+	} else if errors.Is(err, unix.ENAMETOOLONG) {
+		return fail(what, withoutPath(err), "choose a shorter name")
 	} else if !errors.Is(err, unix.ENOENT) {
 		return fail(what, err, "")
 	}
@@ -176,7 +178,7 @@ func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error 
 var projectRemedies = map[lcfs.Kind]string{
 	lcfs.NotPermitted: "use the machine that made the volume, or give this one the right there: 'lcfs key add --projects'",
 	lcfs.NotFound:     "'lcfs project list' shows the projects",
-	lcfs.Quota:        "the project around it is full: remove files there, or raise its limits with 'lcfs project set'",
+	lcfs.Quota:        "remove files in the projects around it, or raise their limits with 'lcfs project set'",
 	lcfs.Limit: fmt.Sprintf("projects can lie %d deep, and a volume can have %d: choose another place, or delete one",
 		lcfs.MaxProjectDepth, lcfs.MaxProjects),
 	lcfs.Fenced: "run the command again",

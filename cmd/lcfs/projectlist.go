@@ -137,7 +137,8 @@ func printProjects(out io.Writer, list []listedProject) error {
 			snapshots = "on"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\n", cmp.Or(plain(p.Path), "(removed, still in use)"),
-			size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, p.ID, cmp.Or(plain(p.Label), "-"))
+			size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, p.ID,
+			cmp.Or(plain(p.Label), "-"))
 	}
 	return w.Flush()
 }
