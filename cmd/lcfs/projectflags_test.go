@@ -2,7 +2,9 @@ package main
 
 import (
 	"os/exec"
+	"strings"
 	"testing"
+	"unicode"
 )
 
 func TestProjectLimits(t *testing.T) {
@@ -28,7 +30,7 @@ func TestForShell(t *testing.T) {
 	for _, path := range []string{"/a/b.before", "/a b", "/it's", "/$HOME/*", "/a\n'\x1b[2J\xff\\\"", "/größe"} {
 		quoted := forShell(path)
 		got, err := exec.Command("bash", "-c", "printf '<%s>' "+quoted).Output()
-		if err != nil || string(got) != "<"+path+">" || plain(quoted) != quoted && quoted[0] != '$' {
+		if err != nil || string(got) != "<"+path+">" || strings.ContainsFunc(quoted, unicode.IsControl) {
 			t.Errorf("%q is quoted as %s, which means %q, %v", path, quoted, got, err)
 		}
 	}
