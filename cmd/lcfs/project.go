@@ -165,6 +165,11 @@ func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error 
 		warn("%d replicas need as many chunkservers, and the cluster has %d; add chunkservers, or lower --replicas",
 			*c.Replicas, dir.list.Chunkservers)
 	}
+	if c.Replicas != nil && *c.Replicas > 0 && p.Replicas > *c.Replicas {
+		warn("the project gets %d replicas, as that is the cluster's min-replicas; see 'lcfs set'", p.Replicas)
+	} else if c.Replicas != nil && *c.Replicas == 1 && dir.list.Chunkservers > 1 {
+		warn("with 1 replica, one failed disk loses files of the project")
+	}
 	if c.Snapshots != nil && *c.Snapshots && !p.Snapshots {
 		warn("snapshots stay off, because they are off in a project around this one; turn them on there")
 	}

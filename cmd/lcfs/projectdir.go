@@ -36,6 +36,9 @@ func openProjectDir(ctx context.Context, what, path string) (d *projectDir, err 
 		full = workingDir() + "/" + path // not filepath.Join, which misreads ".." behind a link
 	}
 	if d.path, err = filepath.EvalSymlinks(full + "/"); err != nil {
+		if _, e := os.Readlink(full); e == nil && errors.Is(err, unix.ENOENT) {
+			return nil, fail(what, errors.New("the symbolic link leads nowhere"), "give the path of its target")
+		}
 		return nil, fail(what, withoutPath(err), "")
 	}
 	if d.process, d.request, err = daemon.ServingDir(ctx, d.path); err != nil {

@@ -66,6 +66,8 @@ func parseLimit(text string, bases map[string]int64, want string) (int64, error)
 		}
 	}
 	switch n := new(big.Int).Quo(exact.Num(), exact.Denom()); {
+	case m[2] == "" && !exact.IsInt(): // the unit is probably missing
+		return 0, errors.New(want)
 	case n.Sign() == 0:
 		return 0, errors.New("want at least 1, or none for no limit")
 	case n.Cmp(big.NewInt(lcfs.MaxQuota)) > 0:

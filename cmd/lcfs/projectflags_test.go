@@ -22,7 +22,7 @@ func TestProjectLimits(t *testing.T) {
 		"1025P": refused, "99999999999999999999T": refused, "0": refused, "0.1": refused, "-1G": refused, "": refused,
 		"T": refused, "2iB": refused, "1,5G": refused, "1e3": refused, "2X": refused})
 	check(parseFiles, map[string]int64{"1M": 1e6, "1.5k": 1500, "7": 7, "none": 0, "1MB": refused, "1Mi": refused,
-		"0": refused})
+		"0": refused, "1.5": refused})
 }
 
 // TestForShell has a shell read the quoted paths: 'rm -rf' must get exactly the one path.

@@ -136,7 +136,7 @@ func printProjects(out io.Writer, list []listedProject) error {
 		if p.Snapshots {
 			snapshots = "on"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\n", cmp.Or(plain(p.Path), "(removed, still in use)"),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\n", cmp.Or(plain(p.Path), "(removed)"),
 			size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, p.ID,
 			cmp.Or(plain(p.Label), "-"))
 	}

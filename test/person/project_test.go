@@ -101,7 +101,7 @@ func TestProject(t *testing.T) {
 	open, err := os.Create(point + "/team/films/\x1b[2J\xff/open")
 	must(t, err)
 	must(t, os.RemoveAll(point+"/team"))
-	if list := h.run(t, "project", "list", point); !strings.Contains(list, "(removed, still in use)") {
+	if list := h.run(t, "project", "list", point); !strings.Contains(list, "(removed)") {
 		t.Errorf("with a file open in a removed project, the list is\n%s", list)
 	}
 	must(t, open.Close())
