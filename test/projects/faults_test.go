@@ -31,13 +31,7 @@ func TestSilentMounts(t *testing.T) {
 	killed.Close() // fails, as the mount is gone
 	defer r.Up(t)
 
-	began := time.Now()
-	func() {
-		r.Signal(t, "mount-3", unix.SIGSTOP)
-		defer r.Signal(t, "mount-3", unix.SIGCONT)
-		c.fill()
-	}()
-	t.Logf("%d bytes are left after %v", quota-c.total.Load(), time.Since(began))
+	c.fillBeside("mount-3", quota-2*int64(len(content)))
 	// On a slow machine, a mount may have committed its bytes before the signal.
 	left := int64(quota)
 	if err := errors.Join(stopped.Sync(), stopped.Close()); err == nil {
@@ -50,6 +44,24 @@ func TestSilentMounts(t *testing.T) {
 	c.refill(left - info.Size())
 	c.finish()
 	r.wantCounted("p")
+}
+
+// fillBeside stops a mount until the writers have reached a total. They have to wait for that
+// mount's room, and may get EDQUOT earlier only after 15 s.
+func (c *crew) fillBeside(mount string, total int64) {
+	c.Signal(c, mount, unix.SIGSTOP)
+	defer c.Signal(c, mount, unix.SIGCONT)
+	began := time.Now()
+	cluster.Wait(c, "the room of the silent mounts", func() error {
+		if c.fill(); c.total.Load() >= total {
+			return nil
+		}
+		if time.Since(began) < 15*time.Second {
+			c.Fatalf("the writers have got EDQUOT at %d bytes, after %v", c.total.Load(), time.Since(began))
+		}
+		return fmt.Errorf("%d bytes were accepted", c.total.Load())
+	})
+	c.Log("the writers have the room of the silent mounts after", time.Since(began))
 }
 
 // TestTakeover kills the worker of a mount with much room left in the project, and with little.
