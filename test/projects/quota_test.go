@@ -20,7 +20,7 @@ func TestBytes(t *testing.T) {
 	for name, files := range map[string]layout{"own directories": ownDirs, "one directory": sharedDir,
 		"one file": oneLog} {
 		t.Run(name, func(t *testing.T) {
-			const quota, old = 6*mib + 4321, mib + 77
+			const quota, old = 4*mib + 4321, mib + 77
 			r := newRig(t)
 			r.project("create", "p", "--quota", quota)
 			r.put(1, "p/old", old)
