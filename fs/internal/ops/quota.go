@@ -117,6 +117,7 @@ func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
 func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
 	err := v.Write(ctx, f, off, p)
 	if lcfs.KindOf(err) == lcfs.Quota {
+		v.defragmenter.log.Error("data lost", "ino", f.Ino, "err", err)
 		v.losses.Add(f.Ino, &lcfs.Error{Op: "write back", Kind: lcfs.Quota, Ino: f.Ino, Err: err})
 	}
 	return err

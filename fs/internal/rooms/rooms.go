@@ -12,7 +12,7 @@ import (
 const (
 	trustFor  = 8 * time.Second // the masters wait for 10 s
 	idleAfter = 5 * time.Second
-	// how long a claim waits for other mounts' room: longer than the masters wait for a silent mount
+	// how long a claim waits for other mounts' room: longer than the masters wait for a silent one
 	patience = 15 * time.Second
 	// bounds of the pause between two tries of such a claim
 	firstPause, lastPause = time.Millisecond, 250 * time.Millisecond

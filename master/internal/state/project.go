@@ -19,7 +19,7 @@ type Project struct {
 	Created int64
 	Creator [32]byte // the member's key in the keyring
 	Domain  uint32   // of the keys that seal the project; always 0, the volume's
-	// Deleted says that the project has neither rules nor a border. The row goes with the last inode.
+	// Deleted: the project has neither rules nor a border. The row goes with the last inode.
 	Deleted bool
 	Quota   lcfs.Amount // 0: no limit
 	Own     Rules       // see View.Rules for the rules that hold
