@@ -34,8 +34,8 @@ type merger struct {
 	stuck map[lcfs.ChunkID]setback
 	next  time.Time // no scan begins before
 
-	// A scan takes only the chunks that want this many replicas, as mounts keep the others apart.
-	replicas int
+	// A scan takes only the chunks that have this rule, as mounts keep other bytes apart.
+	rule state.Rule
 
 	scan  chunkScan
 	took  time.Duration // of the scan so far
@@ -60,7 +60,7 @@ func (b *mergeBatch) full() bool { return b.live >= mergeBytes || len(b.chunks) 
 // step goes on with the scan, and merges a batch if one is ready. It reports whether the scan has
 // more to do.
 func (g *merger) step() (more bool) {
-	if time.Now().Before(g.next) || !g.chooseNumber() {
+	if time.Now().Before(g.next) || !g.chooseRule() {
 		g.scan = chunkScan{}
 		return false
 	}
@@ -91,39 +91,37 @@ func (g *merger) step() (more bool) {
 	return !g.scan.over()
 }
 
-// chooseNumber gives a new scan the next number of replicas for which chunks can be coded. It
-// reports whether the scan has such a number.
-func (g *merger) chooseNumber() bool {
+// chooseRule gives a new scan the next rule whose chunks can be coded. It reports whether the scan
+// has such a rule.
+func (g *merger) chooseRule() bool {
 	m, now := g.c.m, g.c.m.survey()
-	hindered := func(replicas int) bool {
-		what, _ := m.hindrance(&now, replicas)
+	hindered := func(r state.Rule) bool {
+		what, _ := m.hindrance(&now, now.Asks(r))
 		return what != ""
 	}
 	if !now.Coding || !g.scan.over() {
-		return now.Coding && !hindered(g.replicas)
+		return now.Coding && !hindered(g.rule)
 	}
-	var tally state.Tally
-	m.term.View(func(v *state.View) { tally = state.CountChunks(v) })
-	numbers := slices.DeleteFunc(tally.Numbers(), hindered)
-	if len(numbers) == 0 {
+	var rules []state.Rule
+	m.term.View(func(v *state.View) { rules = state.CountChunks(v).Rules })
+	if rules = slices.DeleteFunc(rules, hindered); len(rules) == 0 {
 		return false
 	}
-	next, _ := slices.BinarySearch(numbers, g.replicas+1)
-	g.replicas = numbers[next%len(numbers)]
+	next, _ := slices.BinarySearch(rules, g.rule+1)
+	g.rule = rules[next%len(rules)]
 	return true
 }
 
 // collect adds the small chunks of the next pages to the batch, until that is full.
 func (g *merger) collect() {
-	m, pins, settings := g.c.m, g.c.m.pins(), g.c.m.term.Cluster().Settings
+	m, pins := g.c.m, g.c.m.pins()
 	for n := 0; n < noPages && !g.scan.over() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
 		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) ||
-				c.Wanted(settings) != g.replicas {
+			if c.Rule() != g.rule || !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) {
 				continue
 			}
 			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live

@@ -109,7 +109,7 @@ func (cs *chunkSet) countAt(c *Chunk, level, by int) {
 type Tally struct {
 	Chunks   Levels                       // all of them
 	ByWanted [lcfs.MaxReplicas + 1]Levels // by Chunk.Wanted
-	Rules    []Rule                       // 0, and all other rules that a chunk has
+	Rules    []Rule                       // 0, and all other rules that a chunk has; ascending
 }
 
 // CountChunks returns the present Tally. It reads one row for each rule.
