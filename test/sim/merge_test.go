@@ -115,3 +115,32 @@ func TestMerge(t *testing.T) {
 		s.stop()
 	})
 }
+
+// TestMergeByRule: small chunks count together only if they have the same rule. The project asks
+// for as many replicas as the setting, but its bytes stay apart from the others.
+func TestMergeByRule(t *testing.T) {
+	disk := newDisk(t)
+	bubble(t, func(t *testing.T) {
+		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
+		m, err := s.mountAt("10.0.3.2")
+		must(t, err)
+		_, err = m.volume.CreateProject(bg, lcfs.RootIno, "p", 0o777, fs.Caller{}, fs.ProjectChange{Replicas: new(2)})
+		must(t, err)
+		s.writeChunk("a", 1, codingLeast*6/10)
+		s.writeChunk("p", 1, codingLeast*6/10)
+		before := s.chunksAfter(0)
+		must(t, s.admin(func(ctx context.Context, a wire.AdminClient) error {
+			_, err := a.Set(ctx, &wire.SetRequest{Values: map[string]string{"coding": "on", "coding-after": "0"}})
+			return err
+		}))
+		if got := s.chunksAfter(time.Minute); !slices.Equal(got, before) {
+			t.Fatalf("the chunks %v have become %v, though each rule has too few bytes for a code", before, got)
+		}
+		s.writeChunk("p", 1, codingLeast*6/10)
+		if got := s.chunksAfter(time.Minute); len(got) != 2 || got[0] != before[0] || got[1] == before[1] {
+			t.Errorf("the chunks %v and one more in the project have become %v", before, got)
+		}
+		must(t, errors.Join(m.volume.Close(bg), s.reader.volume.Close(bg)))
+		s.stop()
+	})
+}
