@@ -29,6 +29,7 @@ type Conn struct {
 	seq   uint64
 	trust time.Duration
 	fence bool
+	hold  chan struct{} // commands wait until it is closed; nil: they do not wait
 
 	restarts atomic.Int32
 
@@ -38,6 +39,7 @@ type Conn struct {
 
 type command struct {
 	c    *wire.Command
+	sid  lcfs.SessionID
 	done func(*wire.Result, error)
 
 	release []lcfs.Ino // inodes to release instead of a command
@@ -53,7 +55,7 @@ func (m *Master) Connect(jitter bool) *Conn {
 				c.release(k.release)
 				continue
 			}
-			k.done(c.work(k.c))
+			k.done(c.work(k.c, k.sid))
 		}
 	})
 	return c
@@ -61,6 +63,7 @@ func (m *Master) Connect(jitter bool) *Conn {
 
 // Close ends the session. Later commands fail with Kind Fenced.
 func (c *Conn) Close() {
+	c.Resume()
 	c.ending.Lock()
 	c.ended = true
 	close(c.queue)
@@ -75,15 +78,39 @@ func (c *Conn) SetTrust(d time.Duration) {
 	c.trust = d
 }
 
-// Fence ends the session at the masters: unanswered and later commands fail with Kind Fenced, until
-// Renew.
-func (c *Conn) Fence() {
+// Hold leaves commands unanswered until Resume or Fence; reads go on. A mount sends its changes
+// after some milliseconds, so a test needs Hold if they must stay pending while it works.
+func (c *Conn) Hold() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fence = true
+	if c.hold == nil {
+		c.hold = make(chan struct{})
+	}
 }
 
-// Renew begins another session.
+// Resume ends a Hold, and waits until the held commands have their answers.
+func (c *Conn) Resume() {
+	c.mu.Lock()
+	hold := c.hold
+	c.hold = nil
+	c.mu.Unlock()
+	if hold != nil {
+		close(hold)
+		c.AwaitReleases() // its command is answered behind all others
+	}
+}
+
+// Fence ends the session at the masters: unanswered and later commands fail with Kind Fenced, until
+// Renew. Held commands have failed when Fence returns, as a real session fails them before the
+// mount resets its cache.
+func (c *Conn) Fence() {
+	c.mu.Lock()
+	c.fence = true
+	c.mu.Unlock()
+	c.Resume()
+}
+
+// Renew begins another session. Unanswered commands of the old one fail with Kind Fenced.
 func (c *Conn) Renew() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -121,7 +148,7 @@ func (c *Conn) Submit(build func(lcfs.SessionID, uint64) *wire.Command, done fun
 	defer c.mu.Unlock()
 	c.seq++
 	select {
-	case c.queue <- command{c: build(c.sid, c.seq), done: done}:
+	case c.queue <- command{c: build(c.sid, c.seq), sid: c.sid, done: done}:
 	default:
 		panic("fakemaster: more commands without an answer than the masters take")
 	}
@@ -149,9 +176,14 @@ func (c *Conn) Do(_ context.Context, k *wire.Command) (r *wire.Result, err error
 	return r, err
 }
 
-func (c *Conn) work(k *wire.Command) (*wire.Result, error) {
+func (c *Conn) work(k *wire.Command, sid lcfs.SessionID) (*wire.Result, error) {
 	c.mu.Lock()
-	fenced := c.fence
+	if hold := c.hold; hold != nil {
+		c.mu.Unlock()
+		<-hold
+		c.mu.Lock()
+	}
+	fenced := c.fence || sid != c.sid
 	c.mu.Unlock()
 	if fenced {
 		return nil, lcfs.E("command", lcfs.Fenced, nil)

@@ -148,7 +148,7 @@ func TestLinkedFileKept(t *testing.T) {
 	m.alone()
 	o := watch(t, w)
 	m.unnamed(t, "precious", "linked")
-	m.conn.Fence()
+	m.conn.Hold()
 	o.released()
 	m.end()
 	must(t, m.keeper.Save(bg))

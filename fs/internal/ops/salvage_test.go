@@ -61,6 +61,7 @@ func (w *world) salvaged(t testing.TB) (files map[string]string, undone string) 
 
 // end has the session end with all that was pending.
 func (m *mount) end() {
+	m.conn.Fence()
 	m.data.Lose(lcfs.Fenced)
 	m.names.Reset(lcfs.Fenced, m.conn.Renew)
 }
@@ -87,21 +88,21 @@ func TestSalvage(t *testing.T) {
 	m.write(t, kept, 0, "here")
 	must(t, m.SyncAll(bg))
 
-	m.conn.Fence()
+	m.conn.Hold()
 	odd := "\xff\n\x1b[2J" + strings.Repeat("n", 249)
 	sub := m.create(t, dir, odd, meta.TypeDir|0o700)
 	made := m.create(t, sub, "new", meta.TypeFile|0o600)
 	m.write(t, made, 0, "new text")
 	m.write(t, edited, 3, "xyz")
-	_, err := m.Link(bg, made, root, "second name")
-	must(t, err)
 	m.create(t, root, "empty", meta.TypeFile|0o600)
-	_, err = m.Symlink(bg, root, "link", "dir/new", ops.Caller{UID: 7})
+	_, err := m.Symlink(bg, root, "link", "dir/new", ops.Caller{UID: 7})
 	must(t, err)
 	must(t, m.Rename(bg, root, "moved", dir, "there", 0))
 	must(t, m.Unlink(bg, root, "removed"))
 	mode := uint32(0o600)
 	_, err = m.SetAttr(bg, kept, ops.Change{Mode: &mode})
+	must(t, err)
+	_, err = m.Link(bg, made, root, "second name") // last: later changes would wait for the file's bytes
 	must(t, err)
 
 	g := other.openFile(t, edited)
@@ -155,7 +156,7 @@ func TestSalvageCopies(t *testing.T) {
 	m.write(t, within.Ino, 0, "abcdefghij")
 	must(t, m.SyncAll(bg))
 
-	m.conn.Fence()
+	m.conn.Hold()
 	made := m.create(t, root, "new", meta.TypeFile|0o600)
 	from := ops.Source{Ino: source, FID: m.attr(t, source).FID}
 	for _, to := range []lcfs.Ino{made, target} {
@@ -190,7 +191,7 @@ func TestSalvageAgain(t *testing.T) {
 	m.alone()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	must(t, m.SyncAll(bg))
-	m.conn.Fence()
+	m.conn.Hold()
 	want := map[string]string{"dir": "40755 0 "}
 	for i := range 5 {
 		name := fmt.Sprint("file", i)
@@ -239,10 +240,12 @@ func TestSalvageRefused(t *testing.T) {
 		}
 		return pass(c)
 	}
+	m.conn.Hold()
 	ino := m.create(t, dir, "new", meta.TypeFile|0o600)
 	m.write(t, ino, 0, "text")
 	sub := m.create(t, dir, "sub", meta.TypeDir|0o700)
 	m.create(t, sub, "below", meta.TypeFile|0o600)
+	m.conn.Resume()
 	wantKind(t, "sync", m.SyncNames(bg, dir), lcfs.NoSpace)
 	full = false
 	must(t, m.keeper.Save(bg))
@@ -266,8 +269,8 @@ func TestSalvageNothing(t *testing.T) {
 	m.end()
 	must(t, m.keeper.Save(bg))
 	m.alone()
+	m.conn.Hold()
 	m.write(t, ino, 0, "text") // as it is there already
-	m.conn.Fence()
 	m.end()
 	must(t, m.keeper.Save(bg))
 	if all := m.found(t, root, "", map[string]string{}); len(all) != 1 {
@@ -292,7 +295,7 @@ func TestSalvagePlaces(t *testing.T) {
 	for _, mount := range []*mount{m, other} {
 		mount.alone() // the fake masters do not mind
 		mount.found(t, root, "", map[string]string{})
-		mount.conn.Fence()
+		mount.conn.Hold()
 	}
 	m.write(t, linked, 2, "r")
 	other.write(t, large, 5, "x")
@@ -405,7 +408,7 @@ func TestSalvageUnreadable(t *testing.T) {
 	ino := m.create(t, root, "file", meta.TypeFile|0o644)
 	m.write(t, ino, 0, "0123456789")
 	must(t, m.SyncAll(bg))
-	m.conn.Fence()
+	m.conn.Hold()
 	m.write(t, ino, 3, "xyz")
 	m.end()
 	broken.Store(true)
@@ -427,7 +430,7 @@ func TestSalvageMeanwhile(t *testing.T) {
 	m.create(t, root, "there", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
 	before := m.attr(t, root).Mtime
-	m.conn.Fence()
+	m.conn.Hold()
 	dir := m.create(t, root, "dir", meta.TypeDir|0o755)
 	m.write(t, m.create(t, dir, "below", meta.TypeFile|0o600), 0, "below")
 	for _, name := range []string{"unwanted", "wanted"} {
@@ -507,24 +510,13 @@ func TestSalvageAttributes(t *testing.T) {
 	m.alone()
 	m.create(t, root, "there", meta.TypeFile|0o644)
 	must(t, m.SyncAll(bg))
-	var ended atomic.Bool
-	made, pass := make(chan struct{}), w.Refuse
-	w.Refuse = func(c *meta.Commit) lcfs.Kind {
-		if ended.Load() {
-			return pass(c)
-		}
-		<-made
-		return lcfs.Fenced
-	}
+	m.conn.Hold()
 	ino := m.create(t, root, "file", meta.TypeFile|0o644)
 	const many = 2 * lcfs.MaxCommand / lcfs.MaxXattr
 	for i := range many {
 		must(t, m.SetXattr(bg, ino, fmt.Sprint("user.", i), make([]byte, lcfs.MaxXattr), 0))
 	}
-	m.conn.Fence()
-	close(made)
 	m.end()
-	ended.Store(true)
 	must(t, m.keeper.Save(bg))
 	home, err := m.Lookup(bg, root, "lost+found")
 	must(t, err)

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/ops"
@@ -178,8 +179,10 @@ func TestLoss(t *testing.T) {
 	other := m.create(t, root, "other", meta.TypeDir)
 	must(t, m.SyncNames(bg, root))
 	refuse.Store(int32(lcfs.NoSpace))
+	m.conn.Hold()
 	m.create(t, root, "b", meta.TypeFile)
 	m.create(t, other, "c", meta.TypeFile)
+	m.conn.Resume()
 	wantKind(t, "fsync", m.SyncNames(bg, root), lcfs.NoSpace)
 	wantKind(t, "the other's fsync", m.SyncNames(bg, other), lcfs.NoSpace)
 	_, err := m.Create(bg, root, "b", meta.TypeFile, 0, ops.Caller{})
@@ -323,13 +326,12 @@ func TestLateData(t *testing.T) {
 	m.alone()
 	f := m.openFile(t, ino)
 	must(t, m.Write(bg, f, 0, []byte("old")))
-	m.conn.Fence()
+	m.conn.Hold()
 	g := other.openFile(t, ino)
 	must(t, other.Write(bg, g, 0, []byte("new")))
 	must(t, other.Flush(bg, ino))
 	late := filedata.FileUpdate{Ino: ino, Size: 9, Mtime: m.names.Now(), Session: m.names.Session()}
-	m.data.Lose(lcfs.Fenced)
-	m.names.Reset(lcfs.Fenced, m.conn.Renew)
+	m.end()
 	wantKind(t, "fsync", m.FsyncFile(bg, f), lcfs.Fenced)
 	wantKind(t, "a commit that was under way", m.store.Commit(bg, []filedata.FileUpdate{late}, nil), lcfs.IO)
 	must(t, m.Fsync(bg, ino))
@@ -352,12 +354,11 @@ func TestLostFile(t *testing.T) {
 	m := w.mount(t, false)
 	m.alone()
 	m.create(t, root, "other", meta.TypeFile|0o644) // has numbers for more
-	m.conn.Fence()
+	m.conn.Hold()
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	f := m.openFile(t, ino)
 	must(t, m.Write(bg, f, 0, []byte("lost")))
-	m.data.Lose(lcfs.Fenced)
-	m.names.Reset(lcfs.Fenced, m.conn.Renew)
+	m.end()
 	wantKind(t, "the first fsync", m.Fsync(bg, ino), lcfs.Fenced)
 	for _, flush := range []func(context.Context, lcfs.Ino) error{m.Flush, m.Fsync, m.Fsync} {
 		err := m.Write(bg, f, 0, []byte("lost again"))
@@ -371,8 +372,10 @@ func TestLostFile(t *testing.T) {
 }
 
 // TestLossBelow refuses a change while another one on top of it waits: both are lost,
-// and what comes later is not.
-func TestLossBelow(t *testing.T) {
+// and what comes later is not. The clock is virtual, so that the upper change stays unsent.
+func TestLossBelow(t *testing.T) { synctest.Test(t, testLossBelow) }
+
+func testLossBelow(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	m.alone()

@@ -133,6 +133,7 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	running.Go(func() { _ = m.Volume.Run(ctx) })
 	t.Cleanup(func() {
 		cancel()
+		m.conn.Resume() // after a failure
 		running.Wait()
 		m.conn.Close()
 	})
