@@ -52,6 +52,7 @@ func TestPage(t *testing.T) {
 	b.shows("#chunkservers", "chunkserver-3")
 	run(t, c, "mount", "--replace", c.Mounts[0])
 	b.shows("#mounts", "on request (version")
+	showsProjects(t, c, b)
 
 	c.Kill(t, "chunkserver-2")
 	b.shows("h1", "chunkserver-2 is dead.")
@@ -63,6 +64,24 @@ func TestPage(t *testing.T) {
 	b.shows("h1", "This master does not answer.")
 	c.Up(t)
 	b.shows("h1", "All is well.")
+}
+
+// showsProjects makes two projects, fills the second, and deletes both.
+func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
+	plain, films := filepath.Join(c.Mounts[0], "plain"), filepath.Join(c.Mounts[0], "films")
+	run(t, c, "project", "create", plain)
+	run(t, c, "project", "create", films, "--quota", "1M", "--files", "2", "--label", "<b>films")
+	if err := os.WriteFile(filepath.Join(films, "file"), make([]byte, 1<<19), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	b.shows("#projects td", "<b>films")
+	b.shows("#projects td:nth-child(2)", "512 KiB of 1 MiB\n50 %")
+	b.shows("#projects td:nth-child(3)", "2 of 2\nfull")
+	b.shows("#events", `"<b>films" is full`)
+	b.shows("h1", "All is well.")
+	run(t, c, "project", "delete", plain)
+	run(t, c, "project", "delete", films)
+	b.shows("#quotas[hidden]", "Projects")
 }
 
 // TestThreeMasters checks the page of the cluster that docs/INSTALL.md sets up. It also makes the
