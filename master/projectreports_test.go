@@ -20,7 +20,8 @@ import (
 func (f *fakeMount) makeProjectDirs(n int) (ids []lcfs.ProjectID) {
 	f.t.Helper()
 	root, _ := f.inode(lcfs.RootIno)
-	ino := lcfs.Ino(f.must(&wire.Command{Body: &wire.Command_NewRange{NewRange: &wire.NewRange{Inodes: uint32(n)}}}).First)
+	numbers := &wire.NewRange{Inodes: uint32(n)}
+	ino := lcfs.Ino(f.must(&wire.Command{Body: &wire.Command_NewRange{NewRange: numbers}}).First)
 	all := &meta.Commit{Inodes: []meta.Inode{root}}
 	all.Inodes[0].V++
 	for range n {
@@ -67,7 +68,8 @@ func TestProjectReports(t *testing.T) {
 		t.Errorf("%s because %v, and without projects %s because %v", s.Health, s.Reasons, before.Health, before.Reasons)
 	}
 	now := onThePage(t, m)
-	if shown := now.Status.Projects; now.Projects != len(ids) || len(shown) != 50 || shown[0] != s.Projects[len(ids)-1] {
+	shown := now.Status.Projects
+	if now.Projects != len(ids) || len(shown) != 50 || shown[0] != s.Projects[len(ids)-1] {
 		t.Errorf("the page counts %d projects, and shows %v", now.Projects, shown)
 	}
 

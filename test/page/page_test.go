@@ -74,6 +74,7 @@ func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	if err := os.WriteFile(filepath.Join(films, "file"), make([]byte, 1<<19), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	run(t, c, "project", "list", films) // commits the write at once
 	b.shows("#projects td", "<b>films")
 	b.shows("#projects td:nth-child(2)", "512 KiB of 1 MiB\n50 %")
 	b.shows("#projects td:nth-child(3)", "2 of 2\nfull")

@@ -33,8 +33,8 @@ type fact struct {
 	value string
 	event state.Event   // for a change to this level; no event if the text is empty
 	after time.Duration // the level must last so long first
-	// The fact says only that a server, a mount or a project has come or left. That may have happened
-	// long before the first round, so the first round records the value without the event.
+	// The fact says only that a server, a mount or a project has come or left. That may have
+	// happened long before the first round, so the first round records the value without the event.
 	membership bool
 }
 

@@ -15,6 +15,7 @@ const (
 	projectSubject = "project "       // level: the limits of bytes and of files; next line: the label
 	bytesSubject   = "project-bytes " // level: the mark that the use has reached; no value below all
 	filesSubject   = "project-files "
+	offSubject     = "project-snapshots " // has a value while the project's snapshots are off
 )
 
 // marks are the percentages of a quota that are events, the highest first.
@@ -35,12 +36,13 @@ func (f *facts) projects() {
 		id := p.ID.String()
 		there[id] = true
 		f.project(p, id)
+		f.projectSnapshots(p, id)
 		f.quota(p, bytesSubject+id, p.Bytes, describeBytes)
 		f.quota(p, filesSubject+id, p.Files, describeFiles)
 	}
 	var gone []string
 	for subject := range f.known {
-		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject} {
+		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject, offSubject} {
 			if id, is := strings.CutPrefix(subject, kind); is && !there[id] {
 				gone = append(gone, subject)
 			}
@@ -77,6 +79,18 @@ func (f *facts) project(p *status.Project, id string) {
 			describeQuota(before))
 	}
 	f.list = append(f.list, fact)
+}
+
+// projectSnapshots adds whether snapshots leave a project out. An intruder would want that unseen.
+func (f *facts) projectSnapshots(p *status.Project, id string) {
+	fact, text := fact{subject: offSubject + id}, "new snapshots include project %s again"
+	if !p.Snapshots {
+		fact.value, text = "off", "new snapshots leave project %s out"
+	}
+	if fact.value != f.known[fact.subject] {
+		fact.event = event("project-snapshots", "", id, text, p.Name())
+		f.list = append(f.list, fact)
+	}
 }
 
 // quota adds the highest mark that a project's bytes or files have reached.

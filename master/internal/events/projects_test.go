@@ -19,7 +19,7 @@ func withProjects(all ...status.Project) ClusterView {
 
 // films has a quota of 100 bytes.
 func films(used int64) status.Project {
-	return status.Project{ID: 0xa1, Label: "films", Bytes: status.Quota{Used: used, Limit: 100}}
+	return status.Project{ID: 0xa1, Label: "films", Snapshots: true, Bytes: status.Quota{Used: used, Limit: 100}}
 }
 
 const filmsName = `project 0000000000a1 "films" `
@@ -66,10 +66,10 @@ func TestProjectFills(t *testing.T) {
 	}
 }
 
-// TestProjectChanges tells of quotas, but not of labels, and judges the files apart from the bytes.
+// TestProjectChanges tells of quotas and snapshots, but not of labels. Files have their own marks.
 func TestProjectChanges(t *testing.T) {
 	_, leader := begin()
-	p := status.Project{ID: 0xa1, Files: status.Quota{Used: 10}}
+	p := status.Project{ID: 0xa1, Snapshots: true, Files: status.Quota{Used: 10}}
 	expect(t, leader.see(withProjects(p), time.Hour), "project 0000000000a1 was created, with no quota")
 	p.Label = "films"
 	expect(t, leader.see(withProjects(p), time.Hour))
@@ -81,13 +81,18 @@ func TestProjectChanges(t *testing.T) {
 	expect(t, leader.see(withProjects(p), time.Hour),
 		filmsName+"has a quota of 1 KiB now, and had a quota of 1 KiB and 10 files")
 	expect(t, leader.see(withProjects(p), stays), filmsName+"has more room again: it uses 10 files, without a limit")
+	p.Snapshots = false
+	expect(t, leader.see(withProjects(p), time.Hour), "new snapshots leave "+filmsName+"out")
+	expect(t, leader.see(withProjects(p), time.Hour))
+	p.Snapshots = true
+	expect(t, leader.see(withProjects(p), time.Hour), "new snapshots include "+filmsName+"again")
 }
 
 // TestProjectFlaps: a project that is filled and emptied all day does not hold up the events of
 // another one.
 func TestProjectFlaps(t *testing.T) {
 	l, leader := begin()
-	other := status.Project{ID: 0xb2, Bytes: status.Quota{Limit: 100}}
+	other := status.Project{ID: 0xb2, Snapshots: true, Bytes: status.Quota{Limit: 100}}
 	for i := range int64(24 * 60) {
 		s := withProjects(films(100*(i%2)), other)
 		leader.see(s, time.Minute-stays)
@@ -109,7 +114,7 @@ func TestManyProjects(t *testing.T) {
 	all := make([]status.Project, lcfs.MaxProjects)
 	for i := range all {
 		all[i] = films(100)
-		all[i].ID, all[i].Label = lcfs.ProjectID(i+1), fmt.Sprint("label ", i)
+		all[i].ID, all[i].Label, all[i].Snapshots = lcfs.ProjectID(i+1), fmt.Sprint("label ", i), false
 	}
 	leader.see(withProjects(all...), time.Second)
 	leader.see(withProjects(), time.Second)
