@@ -121,7 +121,8 @@ func (g *merger) collect() {
 		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if c.Rule() != g.rule || !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) || !m.mergeable(c) {
+			if c.Rule() != g.rule || !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) ||
+				!m.mergeable(c) {
 				continue
 			}
 			g.batch.chunks, g.batch.live = append(g.batch.chunks, c.ID), g.batch.live+c.Live
