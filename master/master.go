@@ -312,3 +312,12 @@ func Chunks(m *Master) (rows []Chunk) {
 	m.self.State.View(func(v *state.View) { rows = v.Chunks(0, state.MaxList) })
 	return rows
 }
+
+// Reservation is the row of a session's room in a project.
+type Reservation = state.Reservation
+
+// Reservations returns the reservations in a master's state, for tests.
+func Reservations(m *Master) (rows []Reservation) {
+	m.self.State.View(func(v *state.View) { rows = v.Reservations() })
+	return rows
+}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -27,7 +28,8 @@ type cluster struct {
 	net      *network
 	log      *slog.Logger
 	replicas int
-	rots     bool // disks may change what was written
+	rots     bool   // disks may change what was written
+	remains  string // if set, a mount reports the death of the mounts before it on its machine
 	masters  []*process
 	servers  []*process
 	leaving  []*process // chunkservers that are being drained, or have been
@@ -136,6 +138,9 @@ func (c *cluster) volumeConfig(h *host) fs.Config {
 	start := time.Now()
 	cfg := fs.Config{Identity: c.client, Keys: c.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
 		Network: h.network(), Clock: func() time.Duration { return time.Since(start) }}
+	if c.remains != "" {
+		cfg.Remains = filepath.Join(c.remains, h.name)
+	}
 	for _, m := range c.masters {
 		cfg.Masters = append(cfg.Masters, m.addr())
 	}

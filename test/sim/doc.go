@@ -30,6 +30,10 @@
 // and a checker decides whether the results of the calls are linearizable. These rounds simulate
 // the kernel's dentry cache (system.go).
 //
+// Projects (projects.go) are a third kind. Mounts work near the quotas of nested projects, and a
+// model judges each EDQUOT and EXDEV (tenant.go). After each round, the totals must equal a count
+// of all files (count.go). Then all mounts fill one project at once (fill.go).
+//
 // A seed determines all random choices, but not the order in which goroutines run. So a failing
 // seed may need several runs to fail again.
 package sim

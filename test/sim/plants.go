@@ -15,6 +15,9 @@ var elsewhere = map[string][2]string{
 	"the index is believed whatever became of a file": {"chunkserver/internal/store", "TestIndexDecidesNothing"},
 	"what a server says of an earlier replica counts": {"master/internal/state", "TestScripts"},
 	"surplus replicas go without proof of others":     {"master", "TestSurplusIsProven"},
+	// Only old and hostile mounts send such commits.
+	"quota: the masters let names cross a border": {"master/internal/state", "TestProjects"},
+	"quota: the masters trust a mount's number":   {"master/internal/state", "TestProjects"},
 	// A master that comes back with old data asks the other masters first, so no state diverges in
 	// a simulation.
 	"masters give up changes that a leader lacks": {"master/internal/consensus", "TestLeaderLacksCommittedEntries"},

@@ -23,7 +23,7 @@ func sow(t *testing.T) (overlay string) {
 	must(t, err)
 	dir := t.TempDir()
 	replace, sources := map[string]string{}, map[string]string{}
-	for _, p := range slices.Concat(plants, rules, shardPlants) {
+	for _, p := range slices.Concat(plants, rules, shardPlants, projectPlants) {
 		path := filepath.Join(root, p.file)
 		if sources[path] == "" {
 			b, err := os.ReadFile(path)
@@ -77,11 +77,13 @@ func TestPlants(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	first := int(number(t, "LCFS_TEST_SEED", 1)) - 1
-	all := slices.Concat(plants, rules, shardPlants)
+	all := slices.Concat(plants, rules, shardPlants, projectPlants)
 	for i := range min(count, len(all)) {
 		which := (first*count + i) % len(all)
 		p, test := all[which], "TestSim"
-		if which >= len(plants)+len(rules) {
+		if which >= len(all)-len(projectPlants) {
+			test = "TestSimProjects"
+		} else if which >= len(plants)+len(rules) {
 			test = "TestSimCoded"
 		} else if which >= len(plants) {
 			test = "TestHistories"

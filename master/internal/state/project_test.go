@@ -417,7 +417,8 @@ func (w *tenants) lead() {
 		r, stale := oneOf(w, w.now.reservations), w.rnd.Int64N(2)
 		r.Renewed -= stale
 		w.do(&ExpireReservation{r})
-		if got := w.now.held(r.Project, r.Session); stale == 1 && got != r.Held || stale == 0 && got != (lcfs.Amount{}) {
+		got := w.now.held(r.Project, r.Session)
+		if stale == 1 && got != r.Held || stale == 0 && got != (lcfs.Amount{}) {
 			w.t.Fatalf("entry %d: %s is %v now; stale: %d", len(w.log), describeReservation(r), got, stale)
 		}
 	case n < 29:

@@ -1,0 +1,405 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// projects is a simulation in which mounts work near the quotas of nested projects. It keeps a
+// model of all files, and judges each call by it.
+type projects struct {
+	*simulation
+	manager *mount // changes and lists the projects; no fault aims at it
+	tenants []*tenant
+
+	// model guards the fields below, and all projects, folders and documents. A goroutine holds it
+	// except while it waits.
+	model     sync.Mutex
+	all       []*project // also the deleted ones
+	folders   []*folder
+	documents []*document
+	doubts    []*doubt
+	// between these times, faults may delay changes
+	shaken, steady time.Time
+	named          int
+	seen           map[string]int // outcomes of calls
+}
+
+// project is the model of a project. nil is the volume.
+type project struct {
+	id    lcfs.ProjectID
+	top   lcfs.Ino
+	outer *project
+	quota lcfs.Amount // unlimited: no limit
+	// deleting and deleted: the call that deletes the project has begun, and has returned
+	deleting, deleted bool
+	changing          bool      // a call changes the quota
+	changed           time.Time // when the last such call returned
+	ceiling           lcfs.Amount
+}
+
+var unlimited = lcfs.Amount{Bytes: math.MaxInt64, Files: math.MaxInt64}
+
+type folder struct {
+	ino   lcfs.Ino
+	in    *project
+	owner *tenant // nil: all mounts use it
+}
+
+// document is a regular file. Only its owner changes it.
+type document struct {
+	ino     lcfs.Ino
+	in      *project
+	owner   *tenant
+	names   []name
+	content []byte   // 0 in holes, and nowhere else
+	open    *fs.File // nil: closed
+}
+
+// doubt is use that the masters or a mount may count, although the model does not: the growth of a
+// call that is under way, or the shrinking that a call has just made.
+type doubt struct {
+	lcfs.Amount
+	in    *project
+	by    *mount
+	ended time.Time     // zero: the call is under way
+	lasts time.Duration // for other mounts, after the call; the own mount must know at once
+	held  bool          // it lasts also for the own mount
+}
+
+const (
+	// journalDelay is more than a mount needs to tell the masters of a change, if nothing fails.
+	journalDelay = 300 * time.Millisecond
+	// replacedDelay is the same for a file that a rename has replaced.
+	replacedDelay = 2*time.Second + journalDelay
+	// recovery is more than mounts need to catch up after a fault.
+	recovery = 12 * time.Second
+	// roomPatience is how long a call waits for the room of a mount that does not answer.
+	roomPatience = 15 * time.Second
+)
+
+func stored(content []byte) (n int64) {
+	for _, b := range content {
+		if b != 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func (p *project) within(outer *project) bool {
+	for p != nil && p != outer {
+		p = p.outer
+	}
+	return p == outer
+}
+
+// borders returns the projects that may be the innermost border around p.
+func (p *project) borders() (list []*project) {
+	for ; p != nil && p.deleting; p = p.outer {
+		if !p.deleted {
+			list = append(list, p)
+		}
+	}
+	return append(list, p)
+}
+
+// used returns the use of a project in the model.
+func (s *projects) used(p *project) (sum lcfs.Amount) {
+	for _, f := range s.folders {
+		if f.in.within(p) {
+			sum.Files++
+		}
+	}
+	for _, d := range s.documents {
+		if d.in.within(p) {
+			sum = sum.Add(lcfs.Amount{Bytes: stored(d.content), Files: 1})
+		}
+	}
+	return sum
+}
+
+// mostUsed returns the greatest use that a call of a mount may have met since it began.
+func (s *projects) mostUsed(p *project, m *mount, began time.Time) lcfs.Amount {
+	sum, shaken := s.used(p), began.Before(s.steady)
+	if shaken && s.shaken.Before(began) {
+		began = s.shaken
+	}
+	for _, d := range s.doubts {
+		known := d.ended.Add(d.lasts).Before(began) || d.by == m && !d.held && !shaken
+		over := !d.ended.IsZero() && d.by.keeps() && known
+		if !over && d.in.within(p) {
+			sum = sum.Add(d.Amount)
+		}
+	}
+	return sum
+}
+
+// checkFull fails the test unless a quota around p may lack room for need.
+func (s *projects) checkFull(what string, p *project, need lcfs.Amount, m *mount, began time.Time) {
+	if time.Since(began) >= roomPatience && began.Before(s.steady) {
+		return
+	}
+	var around string
+	for ; p != nil; p = p.outer {
+		most := s.mostUsed(p, m, began)
+		if p.changing || !p.changed.Before(began) || !p.quota.Sub(most).Max(lcfs.Amount{}).Covers(need) {
+			s.seen[what+" at the quota"]++
+			return
+		}
+		around += fmt.Sprintf("; %s uses at most %v of %v", p.id, most, p.quota)
+	}
+	s.Errorf("%s: %s finds no room for %v after %v%s", m.ip, what, need, time.Since(began), around)
+}
+
+// wait runs f without the model's lock.
+func (s *projects) wait(f func()) {
+	s.model.Unlock()
+	defer s.model.Lock()
+	f()
+}
+
+func (s *projects) newName() string {
+	s.named++
+	return fmt.Sprint("n", s.named)
+}
+
+// pick returns a random element that fits.
+func pick[T any](rnd *rand.Rand, list []T, fits func(T) bool) (t T, ok bool) {
+	list = slices.DeleteFunc(slices.Clone(list), func(t T) bool { return !fits(t) })
+	if len(list) == 0 {
+		return t, false
+	}
+	return list[rnd.IntN(len(list))], true
+}
+
+func newProjects(c *cluster, seed uint64, mounts int) *projects {
+	c.remains = c.TempDir()
+	s := &projects{simulation: newSimulation(c, seed, 0), seen: map[string]int{}}
+	s.model.Lock()
+	defer s.model.Unlock()
+	var err error
+	s.manager, err = c.mountAt("10.0.3.50")
+	must(c.T, err)
+	for i := range mounts {
+		s.tenants = append(s.tenants, newTenant(s, fmt.Sprintf("10.0.3.%d", i+1), seed))
+	}
+	s.eventually("ready for projects", func() error { // all masters have to answer
+		if err := s.manager.volume.DeleteProject(bg, 1); lcfs.KindOf(err) != lcfs.NotFound {
+			return fmt.Errorf("no such project is there, but: %w", err)
+		}
+		return nil
+	})
+	s.folders = []*folder{{ino: lcfs.RootIno}}
+	for range 3 {
+		s.createProject()
+	}
+	return s
+}
+
+// someQuota returns a quota near a use, mostly above it, or none. The change also has other rules.
+func (s *projects) someQuota(used lcfs.Amount) (quota lcfs.Amount, change fs.ProjectChange) {
+	var bytes, files int64
+	if quota = unlimited; s.rnd.IntN(5) > 0 {
+		bytes = max(1, used.Bytes+s.rnd.Int64N(2*longestFile)-longestFile/4)
+		quota.Bytes = bytes
+	}
+	if s.rnd.IntN(2) > 0 {
+		files = max(1, used.Files+s.rnd.Int64N(12)-1)
+		quota.Files = files
+	}
+	replicas, snapshots := s.rnd.IntN(len(s.servers)+1), s.rnd.IntN(3) > 0
+	return quota, fs.ProjectChange{Bytes: &bytes, Files: &files, Replicas: &replicas, Snapshots: &snapshots}
+}
+
+// someFolder returns a directory that a tenant may use, seldom the root.
+func (s *projects) someFolder(rnd *rand.Rand, t *tenant) *folder {
+	f, ok := pick(rnd, s.folders, func(f *folder) bool { return (f.owner == nil || f.owner == t) && f.in != nil })
+	if !ok || rnd.IntN(10) == 0 {
+		return s.folders[0]
+	}
+	return f
+}
+
+// createProject creates a project, mostly inside another one.
+func (s *projects) createProject() {
+	dir := s.someFolder(s.rnd, nil)
+	quota, change := s.someQuota(lcfs.Amount{Files: 5})
+	p, name, began := &project{outer: dir.in, quota: quota, ceiling: quota}, s.newName(), time.Now()
+	growth := &doubt{Amount: lcfs.Amount{Files: 1}, in: dir.in, by: s.manager}
+	s.doubts = append(s.doubts, growth)
+	var err error
+	s.wait(func() {
+		if p.id, err = s.manager.volume.CreateProject(bg, dir.ino, name, 0o755, fs.Caller{}, change); err == nil {
+			var a fs.Attr
+			a, err = s.manager.files.Lookup(bg, dir.ino, name)
+			p.top = a.Ino
+		}
+	})
+	growth.ended = time.Now()
+	s.note("project %s is created in directory %d with %v: %v", p.id, dir.ino, quota, err)
+	switch lcfs.KindOf(err) {
+	case 0:
+		growth.Files = 0
+		s.all, s.folders = append(s.all, p), append(s.folders, &folder{ino: p.top, in: p})
+	case lcfs.Quota:
+		s.checkFull("project create", dir.in, lcfs.Amount{Files: 1}, s.manager, began)
+	case lcfs.Limit: // too deep
+	default:
+		s.Errorf("create a project: %v", err)
+	}
+}
+
+// changeProject sets the quota of a project, or deletes the project. From the return of the call
+// on, only changes that were accepted before may take the use past the new quota.
+func (s *projects) changeProject(p *project, deletes bool) {
+	quota, change := s.someQuota(s.used(p))
+	began := time.Now()
+	p.changing, p.deleting, p.ceiling = true, deletes, unlimited
+	var err error
+	s.wait(func() {
+		if deletes {
+			quota, err = unlimited, s.manager.volume.DeleteProject(bg, p.id)
+		} else {
+			err = s.manager.volume.SetProject(bg, p.id, change)
+		}
+	})
+	if err != nil {
+		s.Errorf("change project %s: %v", p.id, err)
+	}
+	s.note("project %s has the quota %v; deleted: %v", p.id, quota, deletes)
+	p.quota, p.deleted, p.changing, p.changed = quota, deletes, false, time.Now()
+	if time.Since(began) < 2*time.Second { // otherwise the leader has not waited for all mounts
+		p.ceiling = quota.Max(s.mostUsed(p, nil, began))
+	}
+}
+
+// manage changes projects and takes snapshots until ctx ends.
+func (s *projects) manage(ctx context.Context) {
+	for pause(ctx, s.some(2*time.Second)) {
+		s.model.Lock()
+		p, ok := pick(s.rnd, s.all, func(p *project) bool { return !p.deleted })
+		switch n := s.rnd.IntN(10); {
+		case n < 1 || !ok:
+			s.createProject()
+		case n < 7:
+			s.changeProject(p, n == 1)
+		default:
+			name := s.newName()
+			s.wait(func() {
+				s.note("snapshot %s: %v", name, s.admin(func(ctx context.Context, c wire.AdminClient) error {
+					_, err := c.TakeSnapshot(ctx, &wire.TakeSnapshotRequest{Name: name})
+					return err
+				}))
+			})
+		}
+		s.model.Unlock()
+	}
+}
+
+// watch checks until ctx ends that the use of no project passes its quota.
+func (s *projects) watch(ctx context.Context) {
+	for pause(ctx, 100*time.Millisecond) {
+		began := time.Now()
+		list, err := s.manager.volume.Projects(ctx)
+		if err != nil {
+			continue
+		}
+		s.model.Lock()
+		for _, got := range list {
+			p, ok := find(s.all, func(p *project) bool { return p.id == got.ID })
+			if ok && p.changed.Before(began) && !p.ceiling.Covers(usedBy(got)) {
+				s.Errorf("project %s uses %v, with a quota of %v; at most %v was accepted", p.id, usedBy(got), p.quota,
+					p.ceiling)
+				p.ceiling = unlimited
+			}
+		}
+		s.model.Unlock()
+	}
+}
+
+// find returns the first element that fits.
+func find[T any](list []T, fits func(T) bool) (t T, ok bool) {
+	if i := slices.IndexFunc(list, fits); i >= 0 {
+		return list[i], true
+	}
+	return t, false
+}
+
+func usedBy(p fs.Project) lcfs.Amount { return lcfs.Amount{Bytes: p.Bytes.Used, Files: p.Files.Used} }
+
+// shake runs a fault, and notes the time in which it may delay changes.
+func (s *projects) shake(fault func()) {
+	s.model.Lock()
+	if time.Now().After(s.steady) {
+		s.shaken = time.Now()
+	}
+	s.steady = time.Now().Add(patience)
+	s.model.Unlock()
+	fault()
+	s.model.Lock()
+	defer s.model.Unlock()
+	s.steady = time.Now().Add(recovery)
+}
+
+// breakThings breaks one thing after another until ctx ends. Mounts lose changes only if rough is
+// set.
+func (s *projects) breakThings(ctx context.Context, rough bool) {
+	for pause(ctx, s.some(4*time.Second)) {
+		master, m := s.masters[s.rnd.IntN(len(s.masters))], s.tenants[s.rnd.IntN(len(s.tenants))].mount
+		s.shake(func() {
+			switch n := s.rnd.IntN(10); {
+			case n < 3:
+				s.outage(ctx, master)
+			case n < 4:
+				s.outage(ctx, s.servers[0])
+			case n < 6 || !rough || !m.keeps():
+				s.isolate(ctx, m.ip, time.Second)
+			case n < 8:
+				m.doubted.Store(true)
+				s.cutOff(m.ip)
+				pause(ctx, 8*time.Second+s.some(5*time.Second))
+				m.stranded.Store(true)
+				s.note("%s is back", m.ip)
+				s.net.set(func() { clear(s.net.cut) })
+			default:
+				s.note("mount %s dies", m.ip)
+				m.kill(n == 8)
+			}
+		})
+	}
+}
+
+// round lets some or all mounts work, and then counts.
+func (s *projects) round(steps int, faults bool) {
+	s.Helper()
+	ctx, cancel := context.WithCancel(bg)
+	var working, others sync.WaitGroup
+	busy, rough := s.tenants[:1+s.rnd.IntN(2)*(len(s.tenants)-1)], s.rnd.IntN(3) > 0
+	s.note("%d mounts work", len(busy))
+	s.share(busy)
+	for _, t := range busy {
+		working.Go(func() { t.work(steps) })
+	}
+	others.Go(func() { s.manage(ctx) })
+	others.Go(func() { s.watch(ctx) })
+	if faults {
+		others.Go(func() { s.breakThings(ctx, rough) })
+	}
+	working.Wait()
+	cancel()
+	others.Wait()
+	if s.Failed() {
+		s.FailNow()
+	}
+	s.rest()
+}
