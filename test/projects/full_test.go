@@ -125,3 +125,10 @@ func TestMapping(t *testing.T) {
 	}
 	r.awaitUse("p", size, 2)
 }
+
+// Editors and rsync write a new file and rename it over the old one. That needs room for two files.
+func TestRenameOver(t *testing.T) {
+	r := newRig(t)
+	r.project("create", "p", "--quota", 2_000_000)
+	r.shell(0, "for i in 1 2 3; do head -c 1000000 /dev/urandom >p/new || exit; mv p/new p/file; done")
+}

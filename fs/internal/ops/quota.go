@@ -67,6 +67,14 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim,
 	return c, fitting(r, holes, c.Bytes), err
 }
 
+// expectRoom is like rooms.Rooms.ExpectRoom, for any project.
+func (q quotas) expectRoom(id lcfs.ProjectID) (released func()) {
+	if id == 0 || q.rooms == nil {
+		return func() {}
+	}
+	return q.rooms.ExpectRoom(id)
+}
+
 // holes returns the parts of r by which a write would grow the file's committed extents.
 func (q quotas) holes(ctx context.Context, f File, r lcfs.Range) (holes []lcfs.Range, err error) {
 	var stored []meta.Extent

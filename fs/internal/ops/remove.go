@@ -85,17 +85,17 @@ const (
 // program may have looked the name up before the rename, and must find the old file or the new one.
 type replaced struct {
 	mu       sync.Mutex
-	old, new []lcfs.Ino // guarded by mu
+	old, new []func() // each releases a file; guarded by mu
 }
 
-func (r *replaced) add(ino lcfs.Ino) {
+func (r *replaced) add(release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.new = append(r.new, ino)
+	r.new = append(r.new, release)
 }
 
-// next is called every second, and returns the files to release.
-func (r *replaced) next() (old []lcfs.Ino) {
+// next is called every second, and returns the releases that are due.
+func (r *replaced) next() (old []func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, r.old, r.new = r.old, r.new, nil
@@ -118,6 +118,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 		return err
 	}
 	var gone, replaced lcfs.Ino
+	var project lcfs.ProjectID
 	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
 		gone, replaced = 0, 0
 		n, old, err := Move(tx, from, name, to, newName, flags)
@@ -128,7 +129,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 			return nil
 		}
 		if gone = unused(tx, old); gone != 0 && old.Rec.IsFile() {
-			gone, replaced = 0, gone
+			gone, replaced, project = 0, gone, old.Rec.Project()
 			tx.Hold(old)
 		}
 		return nil
@@ -137,7 +138,11 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 		v.data.Forget(gone)
 	}
 	if err == nil && replaced != 0 {
-		v.replaced.add(replaced)
+		released := v.quotas.expectRoom(project)
+		v.replaced.add(func() {
+			v.letGo(replaced)
+			released()
+		})
 	}
 	return err
 }

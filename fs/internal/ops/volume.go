@@ -79,8 +79,8 @@ func (v *Volume) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 		v.returnIdle()
-		for _, ino := range v.replaced.next() {
-			v.letGo(ino)
+		for _, release := range v.replaced.next() {
+			release()
 		}
 	}
 }

@@ -81,6 +81,7 @@ func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) 
 	r, leave := rs.use(id)
 	defer leave()
 	q, waited := request{need: need, exact: true}, time.Duration(0)
+	expected, _ := rs.expectations(r)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
 		if err := rs.flush(ctx, r); err != nil {
 			return Claim{}, err
@@ -89,6 +90,7 @@ func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) 
 		if ok || err != nil {
 			return c, err
 		}
+		_, released := rs.expectations(r)
 		began := rs.master.Clock()
 		again, err := rs.master.MakeRoom(ctx, id)
 		if err == nil {
@@ -99,8 +101,29 @@ func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) 
 		}
 		// the other mounts have no time while this one flushes, or while no master leads
 		waited += min(rs.master.Clock()-began, longestRound)
-		q.freed, q.last = !again, waited >= patience
+		q.freed, q.last = !again && released >= expected, waited >= patience
 	}
+}
+
+// ExpectRoom says that the mount holds a removed file of a project for a moment longer, although no
+// program has the file open. Until the call of released, Take does not find the project full.
+func (rs *Rooms) ExpectRoom(id lcfs.ProjectID) (released func()) {
+	r, leave := rs.use(id)
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r.expected++
+	return func() {
+		defer leave()
+		rs.mu.Lock()
+		defer rs.mu.Unlock()
+		r.released++
+	}
+}
+
+func (rs *Rooms) expectations(r *room) (expected, released int) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return r.expected, r.released
 }
 
 // use returns the room of a project, which stays in rs.of until leave.

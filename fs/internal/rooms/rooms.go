@@ -67,6 +67,9 @@ type room struct {
 	step    lcfs.Amount
 	written map[lcfs.Ino]*growth
 
+	// the calls of ExpectRoom so far, and how many of their files are released
+	expected, released int
+
 	trusted   time.Duration // the spare room lasts until then
 	used      time.Duration // time of the last claim
 	users     int           // goroutines that have or await the turn, or will
