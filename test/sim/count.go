@@ -34,19 +34,15 @@ func (s *projects) rest() {
 	for _, p := range s.processes() {
 		p.up()
 	}
-	lost := map[*tenant]bool{}
-	for _, t := range s.tenants {
-		if t.mount.keeps() {
-			must(s.T, t.mount.volume.Sync(bg))
+	lost := map[*worker]bool{}
+	for _, w := range s.workers {
+		if w.mount.keeps() {
+			must(s.T, w.mount.volume.Sync(bg))
 			continue
 		}
 		time.Sleep(s.some(recovery)) // a mount that is back may commit its changes, or save them
-		t.mount.kill(false)
-		time.Sleep(recovery) // its process ends
-		var err error
-		t.mount, err = s.mountAt(t.ip)
-		must(s.T, err)
-		lost[t] = true
+		s.remount(w)
+		lost[w] = true
 	}
 	time.Sleep(max(10*time.Second, time.Until(s.steady)))
 	s.checkIdle()
@@ -54,6 +50,16 @@ func (s *projects) rest() {
 	s.checkTotals()
 	s.doubts = nil
 	s.note("all totals are right")
+}
+
+// remount kills a mount. The next one on its machine reports the death, which ends the session.
+func (s *projects) remount(w *worker) {
+	s.Helper()
+	w.mount.kill(false)
+	time.Sleep(recovery) // its process ends
+	var err error
+	w.mount, err = s.mountAt(w.ip)
+	must(s.T, err)
 }
 
 // checkIdle checks that no mount holds room.
@@ -67,14 +73,14 @@ func (s *projects) checkIdle() {
 
 // recount reads all files through the manager's mount, and makes them the model. The files of a
 // mount that has lost no change must be as in the old model.
-func (s *projects) recount(lost map[*tenant]bool) {
+func (s *projects) recount(lost map[*worker]bool) {
 	s.Helper()
 	old := s.documents
 	s.documents, s.folders = nil, nil
 	s.walk(lcfs.RootIno, nil)
 	order := func(a, b name) int { return cmp.Compare(a.name, b.name) }
 	for _, d := range old {
-		if lost[d.owner] {
+		if lost[d.owner.worker] {
 			continue
 		}
 		found := s.document(d.ino, d.in)
@@ -167,8 +173,8 @@ func (s *projects) checkTotals() {
 // end removes everything, waits until no project is left, and stops the cluster.
 func (s *projects) end() {
 	s.Helper()
-	for _, t := range s.tenants {
-		must(s.T, t.mount.volume.Close(bg))
+	for _, w := range s.workers {
+		must(s.T, w.mount.volume.Close(bg))
 	}
 	found, err := s.manager.Look(".")
 	must(s.T, err)

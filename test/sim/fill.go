@@ -138,10 +138,10 @@ func (s *projects) fillFiles() {
 	s.note("all mounts create %d files", quota)
 	f := s.newFilling(fs.ProjectChange{Files: &quota})
 	for i, t := range s.tenants {
-		must(s.T, t.Mkdir(path.Join(f.dirs[i%2], t.ip)))
+		must(s.T, t.Mkdir(path.Join(f.dirs[i%2], fmt.Sprint(i))))
 	}
 	got := f.together(s.rnd.IntN(2) == 0, func(i int, t *tenant) (int, error) {
-		if err := t.Mkdir(path.Join(f.dirs[i%2], t.ip, fmt.Sprint(t.rnd.Uint64()))); err != nil {
+		if err := t.Mkdir(path.Join(f.dirs[i%2], fmt.Sprint(i), fmt.Sprint(t.rnd.Uint64()))); err != nil {
 			return 0, err
 		}
 		return 1, nil
@@ -158,7 +158,7 @@ func (s *projects) fillBesideSilence() {
 	s.Helper()
 	quota := int64(100_000)
 	f := s.newFilling(fs.ProjectChange{Bytes: &quota})
-	silent, other := s.tenants[0].mount, s.tenants[1].mount
+	silent, other := s.workers[0].mount, s.workers[1].mount
 	slow := f.open(silent, path.Join(f.dirs[s.rnd.IntN(2)], "slow"), false)
 	fast := f.open(other, path.Join(f.dirs[0], "fast"), false)
 	slow.open.Quiet = false // a write to a quiet file may wait for its commit
@@ -196,4 +196,29 @@ func (s *projects) fillBesideSilence() {
 	_ = slow.Close() // it may report the loss again, and so may the first Sync
 	_ = silent.volume.Sync(bg)
 	f.end(lcfs.Amount{Bytes: quota, Files: 4})
+}
+
+// fillAndDie sets a quota while a mount holds spare room. The mount must stop at the quota. Then it
+// dies with dirty data, and its room must end with its session.
+func (s *projects) fillAndDie() {
+	s.Helper()
+	quota, w := int64(100_000), s.workers[0]
+	f := s.newFilling(fs.ProjectChange{})
+	file := f.open(w.mount, path.Join(f.dirs[s.rnd.IntN(2)], "file"), false)
+	_, err := file.writeSome(0, 1)
+	must(s.T, err)
+	must(s.T, file.Sync())
+	must(s.T, s.manager.volume.SetProject(bg, f.id, fs.ProjectChange{Bytes: &quota}))
+	if n, err := file.writeSome(1, 2*int(quota)); int64(n) != quota-1 {
+		s.Fatalf("after the quota was set, a mount has accepted %d bytes, with room for %d: %v", n, quota-1, err)
+	}
+	s.remount(w)
+	s.checkIdle()
+	content, err := s.manager.Look(f.dirs[0])
+	must(s.T, err)
+	want := lcfs.Amount{Files: 3}
+	for _, p := range content {
+		want.Bytes += stored(p)
+	}
+	f.end(want)
 }

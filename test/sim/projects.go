@@ -71,9 +71,10 @@ type doubt struct {
 	lcfs.Amount
 	in    *project
 	by    *mount
+	of    *tenant       // nil: the manager
 	ended time.Time     // zero: the call is under way
-	lasts time.Duration // for other mounts, after the call; the own mount must know at once
-	held  bool          // it lasts also for the own mount
+	lasts time.Duration // after the call, for other tenants
+	held  bool          // it lasts also for the own tenant
 }
 
 const (
@@ -128,14 +129,14 @@ func (s *projects) used(p *project) (sum lcfs.Amount) {
 	return sum
 }
 
-// mostUsed returns the greatest use that a call of a mount may have met since it began.
-func (s *projects) mostUsed(p *project, m *mount, began time.Time) lcfs.Amount {
+// mostUsed returns the greatest use that a call of a tenant may have met since it began.
+func (s *projects) mostUsed(p *project, t *tenant, began time.Time) lcfs.Amount {
 	sum, shaken := s.used(p), began.Before(s.steady)
 	if shaken && s.shaken.Before(began) {
 		began = s.shaken
 	}
 	for _, d := range s.doubts {
-		known := d.ended.Add(d.lasts).Before(began) || d.by == m && !d.held && !shaken
+		known := d.ended.Add(d.lasts).Before(began) || d.of == t && !d.held && !shaken
 		over := !d.ended.IsZero() && d.by.keeps() && known
 		if !over && d.in.within(p) {
 			sum = sum.Add(d.Amount)
@@ -145,20 +146,21 @@ func (s *projects) mostUsed(p *project, m *mount, began time.Time) lcfs.Amount {
 }
 
 // checkFull fails the test unless a quota around p may lack room for need.
-func (s *projects) checkFull(what string, p *project, need lcfs.Amount, m *mount, began time.Time) {
+func (s *projects) checkFull(what string, p *project, need lcfs.Amount, t *tenant, began time.Time) {
 	if time.Since(began) >= roomPatience && began.Before(s.steady) {
 		return
 	}
 	var around string
 	for ; p != nil; p = p.outer {
-		most := s.mostUsed(p, m, began)
+		most := s.mostUsed(p, t, began)
 		if p.changing || !p.changed.Before(began) || !p.quota.Sub(most).Max(lcfs.Amount{}).Covers(need) {
 			s.seen[what+" at the quota"]++
 			return
 		}
 		around += fmt.Sprintf("; %s uses at most %v of %v", p.id, most, p.quota)
 	}
-	s.Errorf("%s: %s finds no room for %v after %v%s", m.ip, what, need, time.Since(began), around)
+	s.note("this %s had room", what)
+	s.Errorf("%s finds no room for %v after %v%s", what, need, time.Since(began), around)
 }
 
 // wait runs f without the model's lock.
@@ -191,7 +193,13 @@ func newProjects(c *cluster, seed uint64, mounts int) *projects {
 	s.manager, err = c.mountAt("10.0.3.50")
 	must(c.T, err)
 	for i := range mounts {
-		s.tenants = append(s.tenants, newTenant(s, fmt.Sprintf("10.0.3.%d", i+1), seed))
+		w := &worker{ip: fmt.Sprintf("10.0.3.%d", i+1)}
+		w.mount, err = c.mountAt(w.ip)
+		must(c.T, err)
+		s.workers = append(s.workers, w)
+	}
+	for i, w := range slices.Concat(s.workers[:1], s.workers) { // two tenants share the first mount
+		s.tenants = append(s.tenants, &tenant{w, s, rand.New(rand.NewPCG(seed, uint64(100+i)))})
 	}
 	s.eventually("ready for projects", func() error { // all masters have to answer
 		if err := s.manager.volume.DeleteProject(bg, 1); lcfs.KindOf(err) != lcfs.NotFound {
@@ -252,7 +260,7 @@ func (s *projects) createProject() {
 		growth.Files = 0
 		s.all, s.folders = append(s.all, p), append(s.folders, &folder{ino: p.top, in: p})
 	case lcfs.Quota:
-		s.checkFull("project create", dir.in, lcfs.Amount{Files: 1}, s.manager, began)
+		s.checkFull("project create", dir.in, oneFile, nil, began)
 	case lcfs.Limit: // too deep
 	default:
 		s.Errorf("create a project: %v", err)
@@ -379,13 +387,13 @@ func (s *projects) breakThings(ctx context.Context, rough bool) {
 	}
 }
 
-// round lets some or all mounts work, and then counts.
+// round lets one mount or all mounts work, and then counts.
 func (s *projects) round(steps int, faults bool) {
 	s.Helper()
 	ctx, cancel := context.WithCancel(bg)
 	var working, others sync.WaitGroup
-	busy, rough := s.tenants[:1+s.rnd.IntN(2)*(len(s.tenants)-1)], s.rnd.IntN(3) > 0
-	s.note("%d mounts work", len(busy))
+	busy, rough := s.tenants[:2+s.rnd.IntN(2)*(len(s.tenants)-2)], s.rnd.IntN(3) > 0
+	s.note("%d tenants work", len(busy))
 	s.share(busy)
 	for _, t := range busy {
 		working.Go(func() { t.work(steps) })

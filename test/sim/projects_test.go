@@ -27,11 +27,12 @@ func simulateProjects(t *testing.T, seed uint64) {
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 		s := newProjects(c, seed, 3)
 		for i := range 4 {
-			s.round(200, i > 0)
+			s.round(150, i > 0)
 		}
 		s.fillBytes()
 		s.fillFiles()
 		s.fillBesideSilence()
+		s.fillAndDie()
 		s.end()
 		t.Logf("%v of virtual time: %v", time.Since(s.began).Round(time.Second), s.seen)
 	})

@@ -19,20 +19,11 @@ import (
 // longestFile bounds the offsets at which tenants write, in bytes.
 const longestFile = 40 << 10
 
-// tenant is a program that works in projects, in a mount of its own. Its methods hold the model's
-// lock.
+// tenant is a program that works in projects. Its methods hold the model's lock.
 type tenant struct {
-	*worker
-	s *projects
-}
-
-func newTenant(s *projects, ip string, seed uint64) *tenant {
-	w := &worker{ip: ip, rnd: rand.New(rand.NewPCG(seed, uint64(100+len(s.workers))))}
-	s.workers = append(s.workers, w)
-	var err error
-	w.mount, err = s.mountAt(ip)
-	must(s.T, err)
-	return &tenant{w, s}
+	*worker // for its mount, which it may share with another tenant
+	s       *projects
+	rnd     *rand.Rand
 }
 
 // work makes random calls. It ends early if its mount may have lost changes, and a call fails.
@@ -96,7 +87,7 @@ func (t *tenant) call(what string, d *document, f func(context.Context, *fs.File
 // grow makes a call that adds at most so much to a project. call adds the real growth to the model.
 // If it leaves a part undone, it returns how much that part needs at least.
 func (t *tenant) grow(what string, in *project, most lcfs.Amount, call func() (lacking lcfs.Amount, err error)) error {
-	growth, began := &doubt{Amount: most, in: in, by: t.mount}, time.Now()
+	growth, began := &doubt{Amount: most, in: in, by: t.mount, of: t}, time.Now()
 	t.s.doubts = append(t.s.doubts, growth)
 	lacking, err := call()
 	if err != nil && lcfs.KindOf(err) != lcfs.Quota {
@@ -108,14 +99,14 @@ func (t *tenant) grow(what string, in *project, most lcfs.Amount, call func() (l
 		return err
 	}
 	if t.mount.keeps() {
-		t.s.checkFull(what, in, lacking, t.mount, began)
+		t.s.checkFull(what, in, lacking, t, began)
 	}
 	return nil
 }
 
 // shrunk notes that the model has lost use, which the masters may still count.
 func (t *tenant) shrunk(in *project, by lcfs.Amount) *doubt {
-	d := &doubt{Amount: by, in: in, by: t.mount, ended: time.Now(), lasts: journalDelay}
+	d := &doubt{Amount: by, in: in, by: t.mount, of: t, ended: time.Now(), lasts: journalDelay}
 	t.s.doubts = append(t.s.doubts, d)
 	return d
 }
