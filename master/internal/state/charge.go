@@ -85,6 +85,7 @@ func (k *charger) assign(n *meta.Change) *Result {
 	switch _, creator := k.reservation(sent.ID, k.volume.sid); {
 	case known && sent.Top == 0:
 		if creator && n.IsDir() && n.Nlink > 0 {
+			k.passOn(id)
 			return k.claim(sent, n.Ino, k.ruling(id))
 		}
 	case known && dir.V == 0: // a file without a name, in a directory that is gone
@@ -111,6 +112,17 @@ func (k *charger) claim(p Project, top lcfs.Ino, outer lcfs.ProjectID) *Result {
 	k.putProject(&p)
 	k.del(reservationKey(p.ID, k.volume.sid))
 	return nil
+}
+
+// passOn moves the room for one file from the session's reservation in a deleted project to the
+// ruling one: the mount reserves under the directory's number, but a new top counts there.
+func (k *charger) passOn(id lcfs.ProjectID) {
+	one, outer := lcfs.Amount{Files: 1}, k.ruling(id)
+	if from, _ := k.reservation(id, k.volume.sid); outer != id && from.Held.Files > 0 {
+		to, _ := k.reservation(outer, k.volume.sid)
+		k.hold(from, from.Held.Sub(one))
+		k.hold(to, to.Held.Add(one))
+	}
 }
 
 // crosses reports whether a name of n in dir would cross a border. The name of a project's top

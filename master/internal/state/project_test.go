@@ -352,7 +352,7 @@ func (w *tenants) claim(s *tenant) {
 	want := anyKind
 	if by == s && len(w.now.around(outer)) == lcfs.MaxProjectDepth {
 		want = lcfs.Limit
-	} else if by == s && w.room(outer, &lcfs.SessionID{}).Files > 0 {
+	} else if held := w.now.held(w.now.number(dir), s.sid); by == s && w.room(outer, &s.sid).Max(held).Files > 0 {
 		want = 0
 	}
 	r := w.send("claim", by, want, &Commit{Rows: c.Append(nil)})
@@ -541,6 +541,27 @@ func TestProjectFreedInSteps(t *testing.T) {
 		t.Errorf("after the first step: %s", describeProject(p))
 	}
 	w.empty()
+}
+
+// TestProjectInDeletedProject: room that is reserved in a deleted project fits a new top directory.
+func TestProjectInDeletedProject(t *testing.T) {
+	w := newTenants(t, 1, map[string]int{})
+	defer w.m.Close()
+	dir, s := lcfs.RootIno, w.sessions[0]
+	for id := lcfs.ProjectID(1); id <= 3; id++ {
+		if id == 3 {
+			one := lcfs.Amount{Files: 1}
+			w.send("delete", s, 0, &DeleteProject{2})
+			w.send("set", s, 0, &SetProject{ID: 1, Parts: PartFiles, Quota: lcfs.Amount{Files: 3}})
+			w.send("reserve", s, 0, &ReserveRoom{Project: 2, Need: one, Want: one})
+		}
+		c := &meta.Commit{}
+		w.send("number", s, 0, &CreateProject{ID: id})
+		top := w.add(c, s, dir, meta.TypeDir, id)
+		w.name(c, dir, top)
+		w.send("claim", s, 0, &Commit{Rows: c.Append(nil)})
+		dir = top
+	}
 }
 
 // TestProjectFormat: the first project raises the version of the row S, and not before.
