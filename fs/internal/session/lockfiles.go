@@ -44,11 +44,13 @@ func (r *lockFiles) inherit(sid lcfs.SessionID) {
 
 // report creates the file of sid if needed, and lists the dead sessions.
 func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
+	if r.sid != sid {
+		r.close(true) // first, as it removes an empty directory
+	}
 	if r.dir == "" || os.MkdirAll(r.dir, 0o700) != nil || !private(r.dir) {
 		return nil
 	}
-	if r.own == nil || r.sid != sid {
-		r.close(true)
+	if r.own == nil {
 		r.sid, r.own = sid, r.create(sid)
 		if r.own != nil && r.holder != nil {
 			_ = r.holder.Keep(handover.Session, int(r.own.Fd()))

@@ -2,8 +2,10 @@ package session
 
 import (
 	"bytes"
+	"path/filepath"
 	"testing"
 
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -49,4 +51,19 @@ func TestLockFiles(t *testing.T) {
 		third.abandon()
 		fourth.abandon()
 	})
+}
+
+// The only session of a machine ends, and the process dies in its next session.
+func TestLockFileOfNextSession(t *testing.T) {
+	dir, next := filepath.Join(t.TempDir(), "sessions"), lcfs.NewSessionID()
+	dying, later := lockFiles{dir: dir}, lockFiles{dir: dir}
+	dying.report(lcfs.NewSessionID())
+	dying.report(next)
+	dying.close(false)
+	dead := later.report(lcfs.NewSessionID())
+	later.release()
+	later.close(true)
+	if len(dead) != 1 || !bytes.Equal(dead[0], next[:]) {
+		t.Errorf("reported as dead: %x, want %s", dead, next)
+	}
 }
