@@ -79,7 +79,8 @@ func TestAnswersAreLost(t *testing.T) {
 	f := newMount(t, m)
 	f.connect(&wire.Hello{})
 	f.deaf = true
-	f.format()
+	owner := f.format()
+	f.with(owner, &wire.Hello{Projects: true})
 	one, two := newServer(t, m, "cs-1", 1), newServer(t, m, "cs-2", 1)
 	waitFor(t, "both servers to be told", func() bool { return len(f.servers.Load().GetServers()) == 2 })
 	ino := f.newRange()
@@ -87,15 +88,19 @@ func TestAnswersAreLost(t *testing.T) {
 	write(t, f, ino, "synced", one, two)
 	write(t, f, ino+1, "redo")
 	f.do(commit(create(root, ino+2, "from an old record")))
+	project, _ := projectMount{f, owner}.project(lcfs.RootIno, 10)
+	f.must(reserveFiles(project, 0, 1))
+	f.must(deleteProjectCommand(project))
 	stop()
 	f.addr = nextLeader(t, masters).Addr()
-	f.connect(&wire.Hello{})
+	f.with(owner, &wire.Hello{Projects: true})
 	seen := map[string]bool{}
 	for _, was := range f.did {
 		again := f.repeat(was.command)
 		a, b := again.GetResult(), was.answer.GetResult()
-		if again.Kind != was.answer.Kind || a.V != b.V || a.First != b.First || was.command.GetOpenChunk() != nil &&
-			a.Rows.Chunks[0].Id != b.Rows.Chunks[0].Id {
+		if again.Kind != was.answer.Kind || a.V != b.V || a.First != b.First ||
+			!proto.Equal(a.Reservation, b.Reservation) ||
+			was.command.GetOpenChunk() != nil && a.Rows.Chunks[0].Id != b.Rows.Chunks[0].Id {
 			t.Errorf("%T: %v, at first %v", was.command.Body, again, was.answer)
 		}
 		seen[fmt.Sprintf("%T", was.command.Body)] = true
