@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 
 	"lcfs/internal/handover"
@@ -68,9 +69,12 @@ func (m *mount) expectNoLeaks(files int) {
 	})
 }
 
+// idleRequests counts two buffers for each of the eight spare requests, and for each reader.
+var idleRequests = 2 * (8 + max(2, runtime.GOMAXPROCS(0)))
+
 // idleRecords is how many records of each kind a mount without files may have.
 var idleRecords = map[handover.Kind]int{
-	handover.Mount: 1, handover.SessionOf: 1, handover.Keyring: 1, handover.Request: 16,
+	handover.Mount: 1, handover.SessionOf: 1, handover.Keyring: 1, handover.Request: idleRequests,
 	handover.Suspect: 0, handover.Handle: 0, handover.LockOwner: 0, handover.File: 0, handover.Buffer: 0,
 	handover.Cut: 0, handover.Change: 0, handover.Command: 0, handover.Promise: 0, handover.Loss: 0,
 }
