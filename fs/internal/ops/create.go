@@ -67,26 +67,35 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller,
 	finish func(*metadata.Tx, *metadata.Node) error) error {
 	return v.names.Change(ctx, func(tx *metadata.Tx) error {
-		dir, n, err := tx.Resolve(parent, name)
+		n, err := newNamed(tx, parent, name, mode, rdev, who)
 		if err != nil {
 			return err
 		}
-		if n != nil {
-			return &lcfs.Error{Op: "create", Kind: lcfs.Exist, Ino: parent}
-		}
-		if err := vacant(dir, name); err != nil {
-			return err
-		}
-		if n, err = newInode(tx, dir, mode, rdev, who); err != nil {
-			return err
-		}
-		if err := tx.Link(dir, name, n); err != nil {
-			return err
-		}
-		Touch(tx, dir, n.Rec.Btime)
 		completes(ctx, tx, n)
 		return finish(tx, n)
 	})
+}
+
+// newNamed creates an inode under a name that is free.
+func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (*metadata.Node, error) {
+	dir, n, err := tx.Resolve(parent, name)
+	if err != nil {
+		return nil, err
+	}
+	if n != nil {
+		return nil, &lcfs.Error{Op: "create", Kind: lcfs.Exist, Ino: parent}
+	}
+	if err := vacant(dir, name); err != nil {
+		return nil, err
+	}
+	if n, err = newInode(tx, dir, mode, rdev, who); err != nil {
+		return nil, err
+	}
+	if err := tx.Link(dir, name, n); err != nil {
+		return nil, err
+	}
+	Touch(tx, dir, n.Rec.Btime)
+	return n, nil
 }
 
 // newInode creates an inode without a name. It applies the set-group-ID bit and the default access

@@ -17,24 +17,10 @@ func CreateTop(ctx context.Context, v *Volume, parent lcfs.Ino, name string, mod
 		if tx.Session() != session {
 			return lcfs.Errorf("create project", lcfs.Fenced, "the mount's session has ended meanwhile")
 		}
-		dir, n, err := tx.Resolve(parent, name)
-		if err != nil {
-			return err
+		n, err := newNamed(tx, parent, name, meta.TypeDir|mode&modeBits, 0, who)
+		if err == nil {
+			tx.Edit(n).Quota = lcfs.Ino(id)
 		}
-		if n != nil {
-			return &lcfs.Error{Op: "create", Kind: lcfs.Exist, Ino: parent}
-		}
-		if err := vacant(dir, name); err != nil {
-			return err
-		}
-		if n, err = newInode(tx, dir, meta.TypeDir|mode&modeBits, 0, who); err != nil {
-			return err
-		}
-		tx.Edit(n).Quota = lcfs.Ino(id)
-		if err := tx.Link(dir, name, n); err != nil {
-			return err
-		}
-		Touch(tx, dir, n.Rec.Btime)
-		return nil
+		return err
 	})
 }
