@@ -2,13 +2,19 @@ package machine
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
 )
@@ -17,6 +23,7 @@ import (
 type Config struct {
 	Names    []string // host names
 	Packages []string // Debian packages besides the essential ones and systemd
+	Prepare  string   // a bash script that changes each machine's files before its first boot
 }
 
 // Machine is one machine in the test's network.
@@ -55,6 +62,7 @@ func Start(t testing.TB, config Config) []*Machine {
 	}
 	connect(t, all)
 	for _, m := range all {
+		m.prepare(t, config.Prepare)
 		m.boot(t)
 	}
 	for _, m := range all {
@@ -62,6 +70,16 @@ func Start(t testing.TB, config Config) []*Machine {
 	}
 	t.Logf("with the machines, %v", time.Since(started).Round(time.Millisecond))
 	return all
+}
+
+// prepare runs a script on the files of a machine that is off.
+func (m *Machine) prepare(t testing.TB, script string) {
+	t.Helper()
+	cmd := exec.Command("nsenter", "--target", fmt.Sprint(m.frame), "--mount", "--net", "--uts",
+		"/bin/bash", "-ec", "PATH=/usr/sbin:/usr/bin; "+script)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("prepare %s: %v\n%s", m.Name, err, out)
+	}
 }
 
 // waitForBoot fails the test unless all units of the machine start.
@@ -148,6 +166,34 @@ func (m *Machine) Run(t testing.TB, script string) string {
 	}
 	t.Logf("%s# %s\n%s%sin %v", m.Name, script, out, said.String(), time.Since(started).Round(time.Millisecond))
 	return strings.TrimSpace(string(out))
+}
+
+// Dial connects to an address as a program on the machine does. It fits http.Transport.DialContext.
+// The host of the address is an IP address.
+func (m *Machine) Dial(ctx context.Context, network, address string) (conn net.Conn, err error) {
+	space, err := os.Open(fmt.Sprintf("/proc/%d/ns/net", m.frame))
+	if err != nil {
+		return nil, err
+	}
+	defer space.Close()
+	if _, err := netip.ParseAddrPort(address); err != nil {
+		return nil, err // for a name, net would dial in other threads, which are in the host's network
+	}
+	home, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return nil, err
+	}
+	defer home.Close()
+	runtime.LockOSThread()
+	if err = unix.Setns(int(space.Fd()), unix.CLONE_NEWNET); err == nil {
+		conn, err = new(net.Dialer).DialContext(ctx, network, address)
+	}
+	// The thread must not end with its goroutine: it may be the parent of a machine (Pdeathsig).
+	if err := unix.Setns(int(home.Fd()), unix.CLONE_NEWNET); err != nil {
+		panic(err)
+	}
+	runtime.UnlockOSThread()
+	return conn, err
 }
 
 // WriteFile puts a file on the machine.
