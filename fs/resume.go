@@ -93,12 +93,15 @@ func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err
 }
 
 // share creates the memory for the next process, or returns nil if there will be none.
-func share(holder handover.Holder) (*handover.Memory, error) {
-	if holder == nil {
+func share(cfg Config) (*handover.Memory, error) {
+	if cfg.Holder == nil {
 		return nil, nil
 	}
 	shared := handover.New()
-	if err := shared.Share(holder); err != nil {
+	if cfg.NoSnapshots {
+		shared.RequireNewest()
+	}
+	if err := shared.Share(cfg.Holder); err != nil {
 		shared.Close()
 		return nil, lcfs.E("open volume", lcfs.IO, err)
 	}

@@ -21,6 +21,13 @@ type (
 // each snapshot's name to the time it was taken.
 const SnapshotTimes = snapshotfs.Times
 
+// ErrNoSnapshots is the error of all calls that would open a snapshot of a volume with
+// Config.NoSnapshots. Its Kind is Unsupported.
+var ErrNoSnapshots = snapshotfs.ErrOff
+
+// ShowsSnapshots reports whether the volume was opened without Config.NoSnapshots.
+func (in *inspector) ShowsSnapshots() bool { return !in.past.Off() }
+
 // Snapshots lists the snapshots, oldest first.
 func (in *inspector) Snapshots(ctx context.Context) ([]SnapshotInfo, error) { return in.past.All(ctx) }
 

@@ -44,6 +44,7 @@ type Config struct {
 	Host        string         // this machine's name, for `lcfs status`
 	Zone        string         // this machine's zone: replicas there are read first
 	ReadOnly    bool           // neither programs nor background work change the volume
+	NoSnapshots bool           // nothing leads into a snapshot; see ErrNoSnapshots
 	MemoryLimit int64          // bytes for data not written yet and for caches; 0 = 256 MiB
 	Network     client.Network // zero = TCP
 	// a clock that runs even while the machine is suspended; nil = the kernel's
@@ -114,7 +115,7 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
 		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "the creation of the volume has not finished")
 	}
-	shared, err := share(cfg.Holder)
+	shared, err := share(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +206,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
 		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
 	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,
-		Log: v.cfg.Log})
+		Off: v.cfg.NoSnapshots, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
 			Fragmented: fragmented},

@@ -39,6 +39,9 @@ the unfinished copy stays until the next 'lcfs clone' to NEW removes it.`,
 func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	what := "clone " + src
 	from, into, err := within(src, dst)
+	if abs, _ := filepath.Abs(src); errors.Is(err, os.ErrNotExist) && strings.Contains(abs, "/.snapshots/") {
+		err = orNoSnapshots(ctx, what, src, fail(what, err, "'ls' of .snapshots shows the snapshots; a mount with --snapshots=off has none"))
+	}
 	if err != nil {
 		return fail(what, err, "")
 	}

@@ -33,6 +33,7 @@ type mountOptions struct {
 	memory     string
 	limit      int64 // memory, parsed into bytes; 0 = no limit
 	replicas   int
+	snapshots  string // on or off; see parseSnapshots
 	show       daemon.Showing
 	wait       time.Duration // how long to wait for masters that do not answer
 	pprof      string
@@ -75,6 +76,9 @@ starts a cluster of its own, and the next mount finds the same files. With --mas
 cluster, which this machine must have joined once with --join. On a machine that has joined a cluster, a mount creates a
 cluster of its own only if --data-dir is given.
 
+With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
+still takes snapshots, and other mounts show them.
+
 A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
 programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
 way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a
@@ -83,6 +87,7 @@ cluster of its own is only named, as its data cannot go back to an older version
   lcfs mount --data-dir ~/private ~/files
   lcfs mount --join - /mnt/team
   lcfs mount --master host-a:9400,host-b:9400 /mnt/team
+  lcfs mount --snapshots=off /mnt/export
   lcfs mount --replace /mnt/team`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if o.replace || o.all {
@@ -138,6 +143,9 @@ func (o *mountOptions) start(cmd *cobra.Command, point string) error {
 }
 
 func (o *mountOptions) run(cmd *cobra.Command, point string) (err error) {
+	if err := o.parseSnapshots(cmd); err != nil {
+		return err
+	}
 	if o.remount {
 		return o.change(cmd, point)
 	}

@@ -23,6 +23,7 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	f.IntVar(&o.replicas, "replicas", lcfs.DefaultReplicas,
 		"copies of each chunk, for a new cluster of the mount's own")
 	f.BoolVar(&o.show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
+	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
 	f.BoolVar(&o.show.Others, "allow-other", isRoot(), "let other users in, with the permissions that files give them")
 	f.DurationVar(&o.wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
 	f.BoolVar(&o.show.Debug, "debug-fuse", false, "log each request of the kernel")
@@ -46,6 +47,18 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	f.VarP(&tableOptions{o, cmd}, "options", "o",
 		"options as in /etc/fstab: ro, noexec, … and these flags as KEY=VALUE")
 }
+
+// parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting such as
+// ".snap" is meant for that command.
+func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
+	o.show.NoSnapshots = o.snapshots == "off"
+	if isSwitch(o.snapshots) || !onCommandLine(cmd, "snapshots") && strings.HasPrefix(o.snapshots, ".") {
+		return nil
+	}
+	return misused(cmd, "--snapshots cannot be %q: want on or off", o.snapshots)
+}
+
+func isSwitch(value string) bool { return value == "on" || value == "off" }
 
 // tableOptions is the value of -o: options in the syntax of /etc/fstab.
 type tableOptions struct {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lcfs/cmd/lcfs/internal/daemon"
+	"lcfs/fs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -44,11 +45,22 @@ func notServed(path string, q daemon.Request, err error) error {
 	return fail("find "+path, err, "")
 }
 
+// orNoSnapshots replaces the error of a command that needs snapshots, if path lies in a mount with
+// --snapshots=off. Only the user who has mounted it can find that out.
+func orNoSnapshots(ctx context.Context, what, path string, err error) error {
+	if p, q, e := daemon.Serving(ctx, path); e == nil && p.HidesSnapshots(q.Mount) {
+		return fail(what, fs.ErrNoSnapshots, "")
+	}
+	return err
+}
+
 // attach asks the process that runs on the data directory to mount at o.point, too. done is false
 // if there is no such process. If the process is ending, attach waits for it.
 func (o *mountOptions) attach(ctx context.Context) (done bool, err error) {
 	call, q := "mount", daemon.Request{Mount: o.point}
-	if o.show.ReadOnly || o.show.Source != "" || len(o.show.Kernel) > 0 {
+	if o.show.NoSnapshots {
+		call, q.Show = "mount-without-snapshots", &o.show
+	} else if o.show.ReadOnly || o.show.Source != "" || len(o.show.Kernel) > 0 {
 		call, q.Show = "mount-as", &o.show
 	}
 	for told := false; ; {
@@ -57,6 +69,10 @@ func (o *mountOptions) attach(ctx context.Context) (done bool, err error) {
 			return false, nil
 		}
 		err := post(ctx, owner, call, q, nil)
+		if errors.Is(err, daemon.ErrOlder) {
+			return true, fail("mount at "+o.point, daemon.ErrOlder,
+				"unmount the other mounts of "+o.dataDir+" first, or upgrade them with 'lcfs mount --replace'")
+		}
 		if lcfs.KindOf(err) != lcfs.Busy && !errors.Is(err, daemon.ErrNoAnswer) {
 			return true, fail("mount at "+o.point, err, "")
 		}

@@ -23,6 +23,10 @@ func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 	if q.Path != "" {
 		return fail(what, fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 	}
+	if _, given := o.given["snapshots"]; given && o.show.NoSnapshots != p.HidesSnapshots(q.Mount) {
+		return fail(what, errors.New("a remount cannot turn its snapshots "+o.snapshots), "unmount it, then mount it again")
+	}
+	delete(o.given, "snapshots")
 	options := o.show.Kernel
 	if o.show.ReadOnly {
 		options = append(options, "ro")

@@ -123,14 +123,18 @@ func upgradeCommand(point string) string {
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
-func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File) (version string, err error) {
+func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, noSnapshots bool) (version string, err error) {
 	var settings json.RawMessage
 	if err := o.link.Process().ReadNote(settingsNote, &settings); err != nil {
 		return "", err
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
-	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), "mount", "--"+probeFlag, "--", o.point)
+	args := []string{"mount", "--" + probeFlag}
+	if noSnapshots { // an older release refuses the flag, and would refuse the mount's memory later
+		args = append(args, "--snapshots=off")
+	}
+	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", o.point)...)
 	var said bytes.Buffer
 	probe.Args[0], probe.Dir, probe.Stdin, probe.Stderr = os.Args[0], "/", bytes.NewReader(settings), &said
 	out, err := probe.Output()

@@ -55,6 +55,9 @@ files first, open .snapshots in the directory that they are or were in.`,
 			if r.from == "" {
 				return misused(cmd, "--from is missing: it names the snapshot or the time")
 			}
+			if isSwitch(r.dir) && !onCommandLine(cmd, "snapshots") { // the setting of lcfs mount
+				r.dir = cmd.Flags().Lookup("snapshots").DefValue
+			}
 			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
 			r.interactive = term.IsTerminal(int(os.Stdin.Fd()))
 			return r.run(cmd.Context(), args)
@@ -82,6 +85,7 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 			return notMounted(path)
 		}
 		if err != nil {
+			err = orNoSnapshots(ctx, "bring back "+path, path, err)
 			return fail("bring back "+path, err, "'ls' of "+r.dir+" in a directory shows the snapshots that have it")
 		}
 		if len(all) == 0 {
@@ -157,7 +161,7 @@ func (r *restoreFiles) snapshot(mount string) (string, error) {
 	}
 	if err != nil {
 		return "", &failure{what: "find " + r.dir + " in " + mount, why: withoutPath(err).Error(), status: exitFailure,
-			remedy: "'lcfs snapshot schedule' says which name it has: give that with --snapshots"}
+			remedy: "use a mount without --snapshots=off; if 'lcfs snapshot schedule' shows another name, give that with --snapshots"}
 	}
 	name, err := snapshotAt(taken, r.from, r.now)
 	if err != nil && len(taken) > 0 {

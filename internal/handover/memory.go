@@ -18,7 +18,10 @@ import (
 
 // layout numbers the format of the memory and of all records. Raise it if an earlier release would
 // misread or miss anything, and go on reading the earlier formats.
-const layout = 1
+const layout = 2
+
+// plainLayout is the layout of a new Memory. Layout 2 has the same records; see RequireNewest.
+const plainLayout = 1
 
 // The file is a header and any number of segments. A segment is a row of slabs. A slab is a head
 // and a row of slots of one size. A slot is a head and the body of a record. All sizes but that of
@@ -90,9 +93,13 @@ func New() *Memory {
 		m.file, m.header = nil, make([]byte, headSize)
 		word(m.header, partialWord).Store(1)
 	}
-	word(m.header, layoutWord).Store(layout)
+	word(m.header, layoutWord).Store(plainLayout)
 	return m
 }
+
+// RequireNewest makes releases with an earlier layout refuse the Memory. It is for a mount with a
+// setting that they would ignore.
+func (m *Memory) RequireNewest() { word(m.header, layoutWord).Store(layout) }
 
 func (m *Memory) create() error {
 	fd, err := unix.MemfdCreate("lcfs", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
@@ -139,7 +146,7 @@ func (m *Memory) read() error {
 	if m.header, err = m.attach(0, headerSize); err != nil {
 		return err
 	}
-	if n := word(m.header, layoutWord).Load(); n != layout {
+	if n := word(m.header, layoutWord).Load(); n == 0 || n > layout {
 		return fmt.Errorf("it has layout %d, and this release of lcfs reads only up to %d", n, layout)
 	}
 	if word(m.header, partialWord).Load() != 0 {

@@ -127,7 +127,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	r.begin()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
-	status := fs.status(op, handler(h.Opcode, r.ino())(fs, r))
+	status := fs.status(op, fs.handler(h.Opcode, r.ino())(fs, r))
 	r.count(h.Opcode, status)
 	if fs.fault != nil {
 		_ = fs.fault.At("fuse.answer." + op)

@@ -70,11 +70,15 @@ func nothing(*filesystem, *request) error { return nil }
 
 func readOnly(*filesystem, *request) error { return unix.EROFS }
 
+func stale(*filesystem, *request) error { return unix.ESTALE }
+
 // handler returns the handler of an operation on a node.
-func handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
+func (t *trees) handler(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	switch {
 	case !snapshotfs.Is(node):
 		return operations[opcode].do
+	case t.past.Off(): // the node comes from a file handle of another mount
+		return stale
 	case int(opcode) < len(inPast) && inPast[opcode] != nil:
 		return inPast[opcode]
 	}
@@ -125,7 +129,7 @@ func (fs *filesystem) forget(r *request) {
 // snapshots answers the lookup of the hidden name under which a directory shows its snapshots. ok
 // is false for all other names.
 func (fs *filesystem) snapshots(r *request, name string) (ok bool, err error) {
-	if !fs.past.Hidden(r.call, name) {
+	if fs.past.Off() || !fs.past.Hidden(r.call, name) {
 		return false, nil
 	}
 	a, err := fs.past.GetAttr(r.call, snapshotfs.List(r.ino()))
@@ -133,18 +137,22 @@ func (fs *filesystem) snapshots(r *request, name string) (ok bool, err error) {
 }
 
 // vacant refuses to give a file the hidden name of the snapshots. The kernel usually refuses that
-// itself.
+// itself. A mount without snapshots refuses the name too, because the file would hide or imitate
+// the snapshots in other mounts. EEXIST would contradict its lookups.
 func (fs *filesystem) vacant(r *request, name string) error {
-	if fs.past.Hidden(r.call, name) {
-		return unix.EEXIST
+	switch {
+	case !fs.past.Hidden(r.call, name):
+		return nil
+	case fs.past.Off():
+		return unix.EPERM
 	}
-	return nil
+	return unix.EEXIST
 }
 
 // gone adjusts the error of a request that removes or renames a name. No directory stores the
 // hidden name of the snapshots, so the operation does not find it; the right answer is EROFS.
 func (fs *filesystem) gone(r *request, name string, err error) error {
-	if lcfs.KindOf(err) == lcfs.NotFound && fs.past.Hidden(r.call, name) {
+	if lcfs.KindOf(err) == lcfs.NotFound && !fs.past.Off() && fs.past.Hidden(r.call, name) {
 		return unix.EROFS
 	}
 	return err
@@ -195,11 +203,12 @@ func (fs *filesystem) getlkPast(r *request) error {
 }
 
 func (fs *filesystem) create(r *request) error {
-	if fs.vacant(r, name[fuse.CreateIn](r)) == nil {
+	err := fs.vacant(r, name[fuse.CreateIn](r))
+	if err == nil {
 		return fs.files.create(r)
 	}
-	if args[fuse.CreateIn](r).Flags&unix.O_EXCL != 0 {
-		return unix.EEXIST
+	if err != unix.EEXIST || args[fuse.CreateIn](r).Flags&unix.O_EXCL != 0 {
+		return err
 	}
 	return unix.ESTALE // the kernel looks the name up again
 }

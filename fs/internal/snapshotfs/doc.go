@@ -12,6 +12,8 @@
 // The bytes of files lie in ordinary chunks, and are read through the mount's one filedata.Data and
 // its cache.
 //
+// With Config.Off, Find opens no snapshot, and package fusefs gives the kernel no node of the Tree.
+//
 // A snapshot may lack a project. The masters then serve the record and the attributes of its top
 // directory, and refuse all other rows with Kind AccessDenied.
 //

@@ -33,8 +33,13 @@ type Config struct {
 	Ring   *keys.Ring // the volume's present keys
 	Root   lcfs.FID   // fid that the root directory must have
 	Gaps   string     // directory in which the gaps outlive the process; "" = none
+	Off    bool       // no snapshot can be opened; their list and the hidden name are still known
 	Log    *slog.Logger
 }
+
+// ErrOff is the error of Find with Config.Off.
+var ErrOff = lcfs.Errorf("find snapshot", lcfs.Unsupported,
+	"the mount has --snapshots=off; use a mount of the volume without that option")
 
 // Snapshots finds and opens the snapshots of a volume. Snapshots is safe for concurrent use.
 type Snapshots struct {
@@ -64,6 +69,9 @@ func New(cfg Config) *Snapshots {
 
 // Join sets the Data through which files are read. That Data calls Extents to locate the bytes.
 func (s *Snapshots) Join(d *filedata.Data) { s.data = d }
+
+// Off returns Config.Off.
+func (s *Snapshots) Off() bool { return s.cfg.Off }
 
 // All lists the snapshots, oldest first.
 func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
@@ -95,6 +103,9 @@ func (s *Snapshots) times(ctx context.Context) ([]byte, error) {
 
 // Find returns the snapshot with this name. Kind NotFound: there is no such snapshot.
 func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
+	if s.cfg.Off {
+		return nil, ErrOff
+	}
 	is := func(i *Info) bool { return i.Name == name }
 	said, err := s.known.get(ctx, listAge)
 	if err == nil && said.find(is) == nil { // it may have been taken a moment ago

@@ -45,6 +45,9 @@ func NewTree(all *Snapshots, now Present, shared *handover.Memory) *Tree {
 // Hidden reports whether name is the hidden name under which directories show their snapshots.
 func (t *Tree) Hidden(ctx context.Context, name string) bool { return t.all.Hidden(ctx, name) }
 
+// Off returns Config.Off. The caller must then give the kernel no node of this tree.
+func (t *Tree) Off() bool { return t.all.Off() }
+
 // viewed is a snapshot as one view shows it.
 type viewed struct {
 	*Snapshot

@@ -265,9 +265,15 @@ func (c *Client) WaitIfEnding(ctx context.Context) {
 }
 
 // OnlyReads reports whether the process created the mount at point as read-only.
-func (c *Client) OnlyReads(point string) bool {
+func (c *Client) OnlyReads(point string) bool { return c.among(c.ReadOnly, point) }
+
+// HidesSnapshots reports whether the mount at point has Showing.NoSnapshots.
+func (c *Client) HidesSnapshots(point string) bool { return c.among(c.NoSnapshots, point) }
+
+// among reports whether the mount at point has one of the devices.
+func (c *Client) among(devices []string, point string) bool {
 	for i, at := range c.Mounts {
-		if at == point && i < len(c.Devices) && slices.Contains(c.ReadOnly, c.Devices[i]) {
+		if at == point && i < len(c.Devices) && slices.Contains(devices, c.Devices[i]) {
 			return true
 		}
 	}

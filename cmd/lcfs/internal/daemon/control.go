@@ -34,7 +34,9 @@ type State struct {
 	Devices []string `json:"devices"` // of the mounts, as in /proc/self/mountinfo
 	// ReadOnly lists the devices of the mounts that were created as read-only.
 	ReadOnly []string `json:"read_only,omitempty"`
-	Ending   bool     `json:"ending"`
+	// NoSnapshots lists the devices of the mounts with Showing.NoSnapshots.
+	NoSnapshots []string `json:"no_snapshots,omitempty"`
+	Ending      bool     `json:"ending"`
 	// Given is Config.Given. Older processes do not send it.
 	Given map[string]string `json:"given,omitempty"`
 	// IdentityDir and Masters let a command reach the cluster. Older processes send neither.
@@ -94,14 +96,14 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 			answer(w, result, err)
 		})
 	}
-	on("mount", func(ctx context.Context, q Request) (any, error) { return nil, s.attach(ctx, q, s.cfg.Show) })
-	// a call of its own, because older processes would ignore q.Show in "mount"
-	on("mount-as", func(ctx context.Context, q Request) (any, error) {
-		if q.Show == nil {
-			return nil, lcfs.Errorf("mount", lcfs.Invalid, "the request has no mount options")
-		}
-		return nil, s.attach(ctx, q, *q.Show)
+	on("mount", func(ctx context.Context, q Request) (any, error) {
+		how := s.cfg.Show
+		how.NoSnapshots = false
+		return nil, s.attach(ctx, q, how)
 	})
+	// calls of their own, because older processes would ignore q.Show, or its NoSnapshots
+	on("mount-as", s.attachAs)
+	on("mount-without-snapshots", s.attachAs)
 	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q) })
@@ -247,6 +249,9 @@ func (s *Server) state() State {
 			is.Volume = m.volume.ID().String()
 			if m.volume.OnlyReads() {
 				is.ReadOnly = append(is.ReadOnly, m.kernel.Device())
+			}
+			if !m.volume.ShowsSnapshots() {
+				is.NoSnapshots = append(is.NoSnapshots, m.kernel.Device())
 			}
 		}
 	}

@@ -28,6 +28,14 @@ type mount struct {
 	err    error         // valid once gone is closed
 }
 
+// attachAs calls attach with the options of the request.
+func (s *Server) attachAs(ctx context.Context, q Request) (any, error) {
+	if q.Show == nil {
+		return nil, lcfs.Errorf("mount", lcfs.Invalid, "the request has no mount options")
+	}
+	return nil, s.attach(ctx, q, *q.Show)
+}
+
 // attach adds a mount at the request of another process.
 func (s *Server) attach(ctx context.Context, q Request, how Showing) error {
 	point := q.Mount
@@ -88,7 +96,7 @@ func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how
 	if err := shelf.KeepNote(mountNote, d); err != nil {
 		return nil, s.failed(ctx, Hold, point, err)
 	}
-	volume, err := s.open(ctx, shelf, point, how.ReadOnly)
+	volume, err := s.open(ctx, shelf, point, how)
 	if err != nil {
 		return nil, s.failed(ctx, OpenVolume, point, err)
 	}
@@ -107,26 +115,26 @@ func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how
 }
 
 // volumeConfig returns the settings of the volume behind one mount.
-func (s *Server) volumeConfig(point string, readOnly bool) fs.Config {
+func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	cfg := s.cfg.Volume
-	cfg.Masters, cfg.Name, cfg.ReadOnly = s.Masters(), point, readOnly
+	cfg.Masters, cfg.Name, cfg.ReadOnly, cfg.NoSnapshots = s.Masters(), point, how.ReadOnly, how.NoSnapshots
 	cfg.Remains = filepath.Join(sessionsDir(), cfg.Identity.CID.String())
 	return cfg
 }
 
 // open opens the volume, and creates it first if the cluster is new.
-func (s *Server) open(ctx context.Context, shelf holder.Shelf, point string, readOnly bool) (*fs.Volume, error) {
+func (s *Server) open(ctx context.Context, shelf holder.Shelf, point string, how Showing) (*fs.Volume, error) {
 	const limit = time.Minute // the other mounts may have died together with all masters
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	cfg := s.volumeConfig(point, readOnly)
+	cfg := s.volumeConfig(point, how)
 	held := cfg
 	held.Holder = shelf
 	volume, err := fs.Open(ctx, held)
-	if err == nil && volume.OnlyReads() && !readOnly {
+	if err == nil && volume.OnlyReads() && !how.ReadOnly {
 		s.cfg.OnlyReads()
 	}
-	if lcfs.KindOf(err) != lcfs.NotFound || readOnly {
+	if lcfs.KindOf(err) != lcfs.NotFound || how.ReadOnly {
 		return volume, err
 	}
 	if err := fs.Format(ctx, cfg, s.cfg.SaveKeys); err != nil {

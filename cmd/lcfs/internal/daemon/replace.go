@@ -96,7 +96,7 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	}
 	defer binary.Close()
 	r := Replacement{ID: q.ID, From: s.cfg.Version}
-	if r.To, err = s.cfg.Probe(ctx, binary); err != nil {
+	if r.To, err = s.cfg.Probe(ctx, binary, len(s.state().NoSnapshots) > 0); err != nil {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
 	}
 	s.persist(ctx)

@@ -165,7 +165,7 @@ func (s *Server) resumeMount(shelf holder.Shelf, d *description) (*mount, error)
 		return nil, err
 	}
 	why, point := d.count(s.cfg.Holder.Greeting.Takeover), string(d.Point)
-	cfg := s.volumeConfig(point, d.Show.ReadOnly)
+	cfg := s.volumeConfig(point, d.Show)
 	cfg.Holder = shelf
 	volume, kernel, err := fs.Resume(cfg, why)
 	if err != nil {

@@ -55,7 +55,8 @@ type Config struct {
 	Holder  *holder.Link // keeps the mounts for this process's successor
 	Version string       // of this program
 	// Probe checks that a binary could take this process's place, and returns its version.
-	Probe func(ctx context.Context, binary *os.File) (version string, err error)
+	// noSnapshots says that a mount has Showing.NoSnapshots.
+	Probe func(ctx context.Context, binary *os.File, noSnapshots bool) (version string, err error)
 
 	// Explain turns a failure into the error that a person sees, in this process or in another.
 	Explain func(context.Context, Failure) error
@@ -65,6 +66,8 @@ type Config struct {
 type Showing struct {
 	fs.MountOptions
 	ReadOnly bool `json:"read_only,omitempty"` // write nothing, not even for maintenance
+	// NoSnapshots is fs.Config.NoSnapshots. Older processes ignore it, so they must never get it.
+	NoSnapshots bool `json:"no_snapshots,omitempty"`
 }
 
 // Server is the process behind one or more mounts. life.go decides when it accepts mounts and when
