@@ -70,7 +70,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 		verifyCommand(), dashboardCommand(),
 		clusterCommand(), masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(),
 		setCommand(), eventsCommand(),
-		drainCommand(), serverCommand(), snapshotCommand(), projectCommand(),
+		drainCommand(), serverCommand(), snapshotCommand(), projectCommand(), csiCommand(),
 		authorityCommand(), backupCommand(), restoreCommand(), cloneCommand(), restoreFilesCommand(),
 		manualCommand(), versionCommand())
 	arrange(c)

@@ -43,7 +43,9 @@ var soleImporters = map[string][]string{
 	"go.etcd.io/bbolt":          {"master/internal/state/boltstore"},
 	"github.com/hashicorp/serf": {"pkg/member"},
 	"filippo.io/age":            {"pkg/keys"},
-	"google.golang.org/grpc":    {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session"},
+	"google.golang.org/grpc": {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session",
+		"cmd/lcfs/internal/csi"},
+	"github.com/container-storage-interface/spec": {"cmd/lcfs/internal/csi"},
 }
 
 // pkg is what the rules need of a package; Imports are those of its sources, not of its tests.

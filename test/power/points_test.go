@@ -59,6 +59,9 @@ var shardPoints = []string{"store.version", "store.place", "store.replace"}
 // convertPoints are passed by 'lcfs project create'; test/person kills that command there.
 var convertPoints = []string{"convert.created", "convert.filled", "convert.exchanged"}
 
+// csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.
+var csiPoints = []string{"csi.drafted", "csi.filled", "csi.published", "csi.trashed"}
+
 // few is how many points a test tries: all for a long one.
 func few() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
@@ -91,7 +94,7 @@ func TestAllPoints(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints)
+	listed := slices.Concat(lonePoints, takeoverPoints, shardPoints, convertPoints, csiPoints)
 	for _, p := range points {
 		listed = append(listed, p.name)
 	}

@@ -174,7 +174,8 @@ func patienceFor(path string) time.Duration {
 // waits until its holder has another worker, or has ended.
 func connect(ctx context.Context, path string) (*Client, error) {
 	c := &Client{path: path, http: &http.Client{Transport: &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
+		DisableKeepAlives: true, // a Client has no Close, and the CSI driver makes one for each request
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dialControl(ctx, path) }}}}
 	err := c.call(ctx, http.MethodGet, "", nil, &c.State)
 	if errors.Is(err, ErrNoAnswer) { // the process may have died after it accepted the connection
 		err = c.call(ctx, http.MethodGet, "", nil, &c.State)

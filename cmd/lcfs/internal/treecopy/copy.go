@@ -1,6 +1,7 @@
 package treecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -62,6 +63,21 @@ func (c *Copier) Copy(ctx context.Context, from *Dir, name string, to *Dir, as s
 	return c.copy(ctx, place{dir: from, name: name, Stat_t: st}, to, as, true)
 }
 
+// Clone copies the content and the attributes of the directory from/name into the empty directory
+// to, as a Copier with Exact does. It stops at the first failure.
+func Clone(ctx context.Context, from *Dir, name string, to *Dir) error {
+	st, err := from.existing(name)
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	c := NewCopier(stop)
+	c.Exact = true
+	err = c.fill(ctx, place{dir: from, name: name, Stat_t: st, exact: true}, to, true)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
 // place is a file to copy.
 type place struct {
 	dir  *Dir
@@ -99,7 +115,7 @@ func (c *Copier) tree(ctx context.Context, from place, to *Dir, as string, top b
 	}
 	defer made.Close()
 	if err = c.fill(ctx, from, made, top); errors.Is(err, ErrLacking) {
-		_ = unix.Unlinkat(int(to.f.Fd()), as, unix.AT_REMOVEDIR) // it would pass for a copy
+		_ = unix.Unlinkat(to.Fd(), as, unix.AT_REMOVEDIR) // it would pass for a copy
 	}
 	return err
 }
@@ -192,12 +208,12 @@ func (c *Copier) moved(from, to string) {
 // link gives a copy another name. The copy's directory may be closed by now, so link uses the path,
 // and then checks the inode number.
 func (c *Copier) link(f *first, to *Dir, as string) error {
-	err := unix.Linkat(unix.AT_FDCWD, f.path, int(to.f.Fd()), as, 0)
+	err := unix.Linkat(unix.AT_FDCWD, f.path, to.Fd(), as, 0)
 	if err != nil {
 		return err
 	}
 	if st, err := to.stat(as); err != nil || st == nil || st.Ino != f.ino {
-		_ = unix.Unlinkat(int(to.f.Fd()), as, 0)
+		_ = unix.Unlinkat(to.Fd(), as, 0)
 		return unix.ESTALE
 	}
 	return nil
@@ -205,7 +221,7 @@ func (c *Copier) link(f *first, to *Dir, as string) error {
 
 // single copies a file of any type other than a directory.
 func (c *Copier) single(from place, to *Dir, as string, top bool) error {
-	dir := int(to.f.Fd())
+	dir := to.Fd()
 	switch from.Mode & unix.S_IFMT {
 	case unix.S_IFREG:
 		return c.file(from, to, as, top)
@@ -256,7 +272,7 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 		}
 		if err != nil {
 			if !unnamed {
-				_ = unix.Unlinkat(int(to.f.Fd()), as, 0) // half a file is worse than none
+				_ = unix.Unlinkat(to.Fd(), as, 0) // half a file is worse than none
 			}
 			return to.fail("copy to", as, err)
 		}
@@ -267,7 +283,7 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 	}
 	err = dress(from, dst)
 	if unnamed {
-		if e := unix.Linkat(unix.AT_FDCWD, self(dst), int(to.f.Fd()), as, unix.AT_SYMLINK_FOLLOW); e != nil {
+		if e := unix.Linkat(unix.AT_FDCWD, self(dst), to.Fd(), as, unix.AT_SYMLINK_FOLLOW); e != nil {
 			return to.fail("make", as, e)
 		}
 	}
@@ -281,11 +297,11 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 // the caller links it.
 func (c *Copier) begin(to *Dir, as string, mode uint32) (f *os.File, unnamed bool, err error) {
 	if c.Whole {
-		f, err = to.open(".", unix.O_WRONLY|unix.O_TMPFILE, mode)
+		f, err = to.OpenFile(".", unix.O_WRONLY|unix.O_TMPFILE, mode)
 		if err == nil || !errors.Is(err, unix.EOPNOTSUPP) { // kernels before 6.2 lack O_TMPFILE here
 			return f, true, err
 		}
 	}
-	f, err = to.open(as, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, mode)
+	f, err = to.OpenFile(as, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL, mode)
 	return f, false, err
 }

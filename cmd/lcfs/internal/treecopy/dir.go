@@ -32,9 +32,15 @@ func Open(path string) (*Dir, error) {
 // Close closes the directory.
 func (d *Dir) Close() { _ = d.f.Close() }
 
+// Fd returns the descriptor, which is valid until Close.
+func (d *Dir) Fd() int { return int(d.f.Fd()) }
+
+// Sync makes the directory's names durable.
+func (d *Dir) Sync() error { return d.f.Sync() }
+
 // Dir opens a subdirectory of d. It does not follow a symbolic link.
 func (d *Dir) Dir(name string) (*Dir, error) {
-	f, err := d.open(name, unix.O_RDONLY|unix.O_DIRECTORY, 0)
+	f, err := d.OpenFile(name, unix.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -52,10 +58,10 @@ func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
 
 func (d *Dir) path(name string) string { return filepath.Join(d.Path, name) }
 
-// open opens name in d. It does not follow a symbolic link.
-func (d *Dir) open(name string, flags int, mode uint32) (*os.File, error) {
+// OpenFile opens name in d. It does not follow a symbolic link.
+func (d *Dir) OpenFile(name string, flags int, mode uint32) (*os.File, error) {
 	for {
-		fd, err := unix.Openat(int(d.f.Fd()), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
+		fd, err := unix.Openat(d.Fd(), name, flags|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 		if err == nil {
 			return os.NewFile(uintptr(fd), d.path(name)), nil
 		}
@@ -80,9 +86,9 @@ func lacks(path string, err error) bool {
 // errSwapped means that another process gave the name to another file in the meantime.
 var errSwapped = errors.New("it was replaced by another file meanwhile")
 
-// openAs is like open, but fails unless the file is the inode that is describes.
+// openAs is like OpenFile, but fails unless the file is the inode that is describes.
 func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) {
-	f, err := d.open(name, flags|unix.O_NONBLOCK, 0) // opening a pipe would wait for a writer
+	f, err := d.OpenFile(name, flags|unix.O_NONBLOCK, 0) // opening a pipe would wait for a writer
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +106,7 @@ func (d *Dir) openAs(name string, is *unix.Stat_t, flags int) (*os.File, error) 
 // newDir creates a directory and opens it. If another process swaps the directory in between,
 // newDir accepts the substitute only if it is empty and belongs to this user.
 func (d *Dir) newDir(name string) (*Dir, error) {
-	if err := unix.Mkdirat(int(d.f.Fd()), name, 0o700); err != nil {
+	if err := unix.Mkdirat(d.Fd(), name, 0o700); err != nil {
 		return nil, d.fail("make", name, err)
 	}
 	made, err := d.Dir(name)
@@ -108,7 +114,7 @@ func (d *Dir) newDir(name string) (*Dir, error) {
 		return nil, err
 	}
 	var st unix.Stat_t
-	err = unix.Fstat(int(made.f.Fd()), &st)
+	err = unix.Fstat(made.Fd(), &st)
 	if in, _ := made.f.Readdirnames(1); err == nil && (len(in) > 0 || int(st.Uid) != os.Geteuid()) {
 		err = errSwapped
 	}
@@ -122,7 +128,7 @@ func (d *Dir) newDir(name string) (*Dir, error) {
 // made opens a link or device that this process has just created, in order to set its attributes.
 // The file must have the type and device number of like.
 func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
-	f, err := d.open(name, unix.O_PATH, 0)
+	f, err := d.OpenFile(name, unix.O_PATH, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -142,6 +148,16 @@ func (d *Dir) made(name string, like *unix.Stat_t) (*os.File, error) {
 // names lists the directory. It works only once for each Dir.
 func (d *Dir) names() ([]string, error) { return d.f.Readdirnames(-1) }
 
+// Names lists the directory as it is now.
+func (d *Dir) Names() ([]string, error) {
+	again, err := d.Dir(".")
+	if err != nil {
+		return nil, err
+	}
+	defer again.Close()
+	return again.names()
+}
+
 // with lists the names that contain mark, and caches the list. Callers must always pass the same
 // mark, and must not also call names.
 func (d *Dir) with(mark string) []string {
@@ -156,7 +172,7 @@ func (d *Dir) with(mark string) []string {
 // stat returns the attributes of name, or nil if name does not exist.
 func (d *Dir) stat(name string) (*unix.Stat_t, error) {
 	var st unix.Stat_t
-	err := unix.Fstatat(int(d.f.Fd()), name, &st, unix.AT_SYMLINK_NOFOLLOW)
+	err := unix.Fstatat(d.Fd(), name, &st, unix.AT_SYMLINK_NOFOLLOW)
 	if errors.Is(err, unix.ENOENT) {
 		return nil, nil
 	}
@@ -186,19 +202,19 @@ func (d *Dir) Remove(name string) error {
 		}
 		flags = unix.AT_REMOVEDIR
 	}
-	return d.fail("remove", name, unix.Unlinkat(int(d.f.Fd()), name, flags))
+	return d.fail("remove", name, unix.Unlinkat(d.Fd(), name, flags))
 }
 
 // empty removes the content of a subdirectory of d, even if its mode forbids writing.
 func (d *Dir) empty(name string) error {
-	f, err := d.open(name, unix.O_PATH|unix.O_DIRECTORY, 0)
+	f, err := d.OpenFile(name, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
 	found := &Dir{f: f, Path: d.path(name)}
 	defer found.Close()
 	var here, there unix.Stat_t
-	err = errors.Join(unix.Fstat(int(d.f.Fd()), &here), unix.Fstat(int(f.Fd()), &there))
+	err = errors.Join(unix.Fstat(d.Fd(), &here), unix.Fstat(int(f.Fd()), &there))
 	if err == nil && here.Dev != there.Dev {
 		err = errors.New("it is another filesystem")
 	}

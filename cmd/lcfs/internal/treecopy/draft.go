@@ -31,7 +31,7 @@ const (
 // same name, Draft waits for that process, and calls waiting once. The error is unix.EEXIST if as
 // exists.
 func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, error) {
-	n := &Draft{dir: d, as: as, mark: "." + shortened(as) + ".unfinished"}
+	n := &Draft{dir: d, as: as, mark: "." + shortened(as) + markSuffix}
 	if rest, err := d.stat(n.mark); err != nil || rest == nil {
 		if err := n.vacant(); err != nil {
 			return nil, err
@@ -51,9 +51,20 @@ func (d *Dir) Draft(ctx context.Context, as string, waiting func()) (*Draft, err
 		n.end()
 		return nil, err
 	}
-	n.Name = n.mark + "-" + rand.Text()
+	n.Name = n.newName()
 	return n, nil
 }
+
+const markSuffix = ".unfinished"
+
+// DraftFor reports whether name is the mark of a draft, and returns the draft's final name.
+func DraftFor(name string) (as string, ok bool) {
+	as, marked := strings.CutSuffix(name, markSuffix)
+	as, hidden := strings.CutPrefix(as, ".")
+	return as, marked && hidden
+}
+
+func (n *Draft) newName() string { return n.mark + "-" + rand.Text() }
 
 func (n *Draft) vacant() error {
 	is, err := n.dir.stat(n.as)
@@ -68,10 +79,10 @@ func (n *Draft) vacant() error {
 func (n *Draft) take(ctx context.Context, waiting func()) (first bool, err error) {
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(lockEvery) {
 		first = true
-		n.lock, err = n.dir.open(n.mark, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL, 0o600)
+		n.lock, err = n.dir.OpenFile(n.mark, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL, 0o600)
 		if errors.Is(err, unix.EEXIST) {
 			first = false
-			n.lock, err = n.dir.open(n.mark, unix.O_RDWR|unix.O_NONBLOCK, 0)
+			n.lock, err = n.dir.OpenFile(n.mark, unix.O_RDWR|unix.O_NONBLOCK, 0)
 			if errors.Is(err, unix.ENOENT) {
 				continue // its owner has just ended
 			}
@@ -104,30 +115,37 @@ func (n *Draft) holds() bool {
 
 // removeOld removes the leftovers of interrupted drafts.
 func (n *Draft) removeOld() error {
-	dir, err := n.dir.Dir(".") // a new Dir, because names works only once
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	names, err := dir.names()
+	names, err := n.dir.Names()
 	for _, name := range names {
-		if strings.HasPrefix(name, n.mark+"-") && err == nil {
-			err = dir.Remove(name)
+		if !strings.HasPrefix(name, n.mark+"-") || err != nil {
+			continue
+		}
+		// A process on a machine that was cut off has lost its lock, but may live. Under another
+		// name, it cannot publish its draft while the files vanish.
+		doomed := n.newName()
+		if err = unix.Renameat(n.dir.Fd(), name, n.dir.Fd(), doomed); err == nil {
+			err = n.dir.Remove(doomed)
+		} else if errors.Is(err, unix.ENOENT) {
+			err = nil
+		} else {
+			err = n.dir.fail("remove", name, err)
 		}
 	}
 	return err
 }
 
-// end removes the mark and releases the lock.
+// end removes the mark, unless it is another process's by now, and releases the lock.
 func (n *Draft) end() {
-	_ = unix.Unlinkat(int(n.dir.f.Fd()), n.mark, 0)
+	if n.holds() {
+		_ = unix.Unlinkat(n.dir.Fd(), n.mark, 0)
+	}
 	n.lock.Close()
 }
 
 // Publish gives the draft its final name. The error is unix.EEXIST if that name has been taken
 // meanwhile. After any error the caller must call Discard.
 func (n *Draft) Publish() error {
-	dir := int(n.dir.f.Fd())
+	dir := n.dir.Fd()
 	err := unix.Renameat2(dir, n.Name, dir, n.as, unix.RENAME_NOREPLACE)
 	if err == nil {
 		n.end()

@@ -82,7 +82,7 @@ func (s *Swap) Fill(ctx context.Context, c *Copier, ino uint64) error {
 // Exchange gives the copy the directory's name, and the directory the name Hidden.
 func (s *Swap) Exchange() error {
 	d := s.draft.dir
-	fd := int(d.f.Fd())
+	fd := d.Fd()
 	return d.fail("replace", s.draft.as, unix.Renameat2(fd, s.Hidden, fd, s.draft.as, unix.RENAME_EXCHANGE))
 }
 
@@ -99,7 +99,7 @@ func (s *Swap) Clear() (kept string, err error) {
 	if n, _ := s.draft.lock.ReadAt(note, 0); string(note[:n]) == string(want) {
 		return "", d.Remove(s.Hidden)
 	}
-	fd := int(d.f.Fd())
+	fd := d.Fd()
 	if unix.Unlinkat(fd, s.Hidden, unix.AT_REMOVEDIR) == nil {
 		return "", nil
 	}

@@ -1,0 +1,227 @@
+package csi
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"time"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"lcfs/cmd/lcfs/internal/treecopy"
+)
+
+const (
+	maxJobs    = 1024
+	maxCopies  = 4 // each has a temporary snapshot, and the masters limit those
+	sweepEvery = time.Minute
+)
+
+// controller is the service that makes and deletes entries.
+type controller struct {
+	spec.UnimplementedControllerServer
+	Config
+	store  store
+	life   context.Context // of the jobs, which outlast their requests
+	copies chan struct{}   // has an element for each copy in progress
+	wake   chan struct{}   // tells the sweeper that the trash has grown
+
+	expanding claims // by volume
+
+	mu   sync.Mutex
+	jobs map[jobKey]*job
+}
+
+type jobKey struct {
+	in folder
+	id string
+}
+
+// job makes an entry. A failed job stays until a request has got its error, or the sweeper comes.
+type job struct {
+	done  chan struct{}
+	err   error
+	ended time.Time // zero while the job runs; guarded by controller.mu
+}
+
+func newController(life context.Context, c Config, s store) *controller {
+	return &controller{Config: c, store: s, life: life, copies: make(chan struct{}, maxCopies),
+		wake: make(chan struct{}, 1), jobs: map[jobKey]*job{}}
+}
+
+func (c *controller) ControllerGetCapabilities(context.Context,
+	*spec.ControllerGetCapabilitiesRequest) (*spec.ControllerGetCapabilitiesResponse, error) {
+	answer := &spec.ControllerGetCapabilitiesResponse{}
+	for _, t := range []spec.ControllerServiceCapability_RPC_Type{
+		spec.ControllerServiceCapability_RPC_CREATE_DELETE_VOLUME,
+		spec.ControllerServiceCapability_RPC_LIST_VOLUMES,
+		spec.ControllerServiceCapability_RPC_GET_CAPACITY,
+		spec.ControllerServiceCapability_RPC_CREATE_DELETE_SNAPSHOT,
+		spec.ControllerServiceCapability_RPC_LIST_SNAPSHOTS,
+		spec.ControllerServiceCapability_RPC_CLONE_VOLUME,
+		spec.ControllerServiceCapability_RPC_EXPAND_VOLUME,
+		spec.ControllerServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER,
+	} {
+		answer.Capabilities = append(answer.Capabilities, &spec.ControllerServiceCapability{
+			Type: &spec.ControllerServiceCapability_Rpc{Rpc: &spec.ControllerServiceCapability_RPC{Type: t}}})
+	}
+	return answer, nil
+}
+
+// ensure returns the entry of the order's name, and makes it if there is none. The caller checks
+// that the entry fits the order.
+func (c *controller) ensure(ctx context.Context, o order) (entry, error) {
+	key := jobKey{o.in, idOf(o.Name)}
+	j, err := c.joinJob(key, o)
+	if err != nil {
+		return entry{}, err
+	}
+	select {
+	case <-ctx.Done():
+		return entry{}, ctx.Err()
+	case <-j.done:
+	}
+	if j.err != nil {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if c.jobs[key] == j {
+			delete(c.jobs, key)
+		}
+		return entry{}, j.err
+	}
+	e, err := c.store.load(key.in, key.id)
+	if isForeign(err) {
+		return e, status.Error(codes.AlreadyExists, err.Error())
+	}
+	return e, askAgain(err)
+}
+
+// askAgain marks an error after which the entry may exist. The code tells the caller to repeat its
+// request even if it no longer wants the entry, so that it can delete it.
+func askAgain(err error) error {
+	if err == nil {
+		return nil
+	}
+	return status.Error(codes.Unavailable, err.Error())
+}
+
+// joinJob returns the job for a key, and starts it if there is none.
+func (c *controller) joinJob(key jobKey, o order) (*job, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j := c.jobs[key]; j != nil {
+		return j, nil
+	}
+	if len(c.jobs) >= maxJobs {
+		return nil, status.Errorf(codes.Unavailable, "%d volumes and snapshots are in the making; ask again", maxJobs)
+	}
+	j := &job{done: make(chan struct{})}
+	c.jobs[key] = j
+	go func() {
+		defer close(j.done)
+		j.err = c.build(c.life, o)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if j.ended = time.Now(); j.err == nil {
+			delete(c.jobs, key)
+		}
+	}()
+	return j, nil
+}
+
+// remove deletes an entry. The sweeper removes its files.
+func (c *controller) remove(in folder, id string) error {
+	if id == "" {
+		return lacks(in.noun() + "_id")
+	}
+	c.mu.Lock()
+	j := c.jobs[jobKey{in, id}]
+	running := j != nil && j.ended.IsZero()
+	c.mu.Unlock()
+	if running {
+		return status.Errorf(codes.Aborted, "the %s %s is still in the making; ask again", in.noun(), id)
+	}
+	found, err := c.store.discard(in, id)
+	if found {
+		_ = c.Fault.At("csi.trashed")
+		c.Log.Info(in.noun()+" deleted", "id", id)
+		select {
+		case c.wake <- struct{}{}:
+		default:
+		}
+	}
+	return err
+}
+
+// sweep removes the trash, the drafts of dead drivers, and failed jobs that no request came for.
+func (c *controller) sweep(ctx context.Context) {
+	for {
+		c.forgetJobs()
+		for _, f := range []folder{trash, volumes, snapshots} {
+			if err := c.sweepFolder(ctx, f); err != nil && ctx.Err() == nil {
+				c.Log.Warn("leftovers stay until the next try", "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.wake:
+		case <-time.After(sweepEvery):
+		}
+	}
+}
+
+func (c *controller) forgetJobs() {
+	const keepFor = 10 * time.Minute // the longest pause of Kubernetes between two tries is 5 minutes
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, j := range c.jobs {
+		if !j.ended.IsZero() && time.Since(j.ended) > keepFor {
+			delete(c.jobs, key)
+		}
+	}
+}
+
+func (c *controller) sweepFolder(ctx context.Context, f folder) error {
+	d, err := c.store.open(string(f))
+	if errors.Is(err, unix.ENOENT) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer d.Close()
+	names, err := d.Names()
+	for _, name := range names {
+		if id, isDraft := treecopy.DraftFor(name); f != trash && isDraft && validID(id) {
+			err = errors.Join(err, c.removeDraft(ctx, d, id))
+		} else if f == trash && trashedName.MatchString(name) {
+			// another controller may remove the same files
+			if failed := d.Remove(name); !errors.Is(failed, os.ErrNotExist) && !errors.Is(failed, unix.ESTALE) {
+				err = errors.Join(err, failed)
+			}
+		}
+	}
+	return err
+}
+
+// removeDraft removes the draft of an entry, unless its maker still has the lock.
+func (c *controller) removeDraft(ctx context.Context, in *treecopy.Dir, id string) error {
+	brief, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	draft, err := in.Draft(brief, id, nil) // removes the leftovers
+	if errors.Is(err, unix.EEXIST) || errors.Is(err, context.DeadlineExceeded) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if p, err := c.store.findProcess(ctx); err == nil {
+		if tag, err := tagOf(in, id); err == nil {
+			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
+		}
+	}
+	return draft.Discard()
+}

@@ -1,0 +1,37 @@
+// Package csi is the driver for the Container Storage Interface. It offers projects in one
+// directory of a mount as volumes. Another process runs that mount, and the kernel keeps the bind
+// mounts, so programs never depend on the driver's process. See docs/adr/0015.
+//
+// In this package, "volume" and "snapshot" have the meaning that they have in CSI.
+//
+//	DIR/volumes/ID/data         a volume: a project with a quota
+//	DIR/volumes/ID/record.json  says that this driver made the entry, and from what
+//	DIR/.clones/ID/…            a snapshot, in the same form; no node publishes it
+//	DIR/.trash/…                deleted entries, until the controller has removed them
+//
+// # Invariants
+//
+//   - The directory is the only state. One rename creates an entry, complete and durable, and one
+//     rename deletes it. The driver may die between any two system calls, and several may run.
+//   - The driver changes, copies and publishes only entries whose record names it. It unmounts only
+//     bind mounts of the volume that the request names.
+//   - Every request first checks that DIR lies in an lcfs mount. Without that check, a missing
+//     mount would look like a deleted volume, or put plaintext on the node's disk.
+//   - Other machines can write to DIR, so the driver follows no symbolic link below it.
+//   - A copy shows its source at one moment, because it is read from a temporary snapshot.
+//
+// # Failures
+//
+//   - The driver dies during a copy: the draft stays, with an unlocked lock file. The repeated
+//     request or the sweeper removes it.
+//   - A request times out: its job goes on, and the repeated request waits for that job.
+//   - Two controllers make the same entry: the draft's lock holds on all mounts, so one waits.
+//   - The mount dies as a whole: its bind mounts stay dead until they are published again.
+//
+// # Goroutines and locks
+//
+// Serve runs the gRPC server. The controller adds a sweeper, and a goroutine for each job. All end
+// with the context of Serve, which does not wait for them: a call into a mount without masters
+// cannot be interrupted, and the driver may die at any time. The one lock, controller.mu, guards
+// the table of jobs.
+package csi

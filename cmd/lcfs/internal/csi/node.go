@@ -1,0 +1,189 @@
+package csi
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"lcfs/cmd/lcfs/internal/treecopy"
+)
+
+// node is the service that publishes volumes on this machine. Its state is the kernel's mount
+// table.
+type node struct {
+	spec.UnimplementedNodeServer
+	id    string
+	store store
+	log   *slog.Logger
+
+	targets claims // by path
+	writers claims // by volume, for the access mode with a single writer
+	reading claims // by path; keeps a mount that hangs from using up maxCalls
+}
+
+func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
+	return &spec.NodeGetInfoResponse{NodeId: n.id}, nil
+}
+
+func (n *node) NodeGetCapabilities(context.Context,
+	*spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
+	answer := &spec.NodeGetCapabilitiesResponse{}
+	for _, t := range []spec.NodeServiceCapability_RPC_Type{spec.NodeServiceCapability_RPC_GET_VOLUME_STATS,
+		spec.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER} {
+		answer.Capabilities = append(answer.Capabilities, &spec.NodeServiceCapability{
+			Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: t}}})
+	}
+	return answer, nil
+}
+
+func (n *node) NodePublishVolume(ctx context.Context,
+	r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
+	if err := checkTarget(r.VolumeId, r.TargetPath); err != nil {
+		return nil, err
+	}
+	attributes, err := parseCapability(r.VolumeCapability)
+	if err != nil {
+		return nil, err
+	}
+	if r.Readonly {
+		attributes |= unix.MOUNT_ATTR_RDONLY
+	}
+	release, err := n.targets.claim(r.TargetPath)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	alone := r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
+	if alone {
+		release, err := n.writers.claim(r.VolumeId)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+	}
+	if _, err := n.store.load(volumes, r.VolumeId); err != nil {
+		return nil, err
+	}
+	data, err := n.store.open(string(volumes), r.VolumeId, dataName)
+	if err != nil {
+		return nil, err
+	}
+	defer data.Close()
+	if err := ctx.Err(); err != nil { // the mount was slow, and the caller may no longer want the volume
+		return nil, err
+	}
+	return &spec.NodePublishVolumeResponse{}, n.publish(data, r.VolumeId, r.TargetPath, attributes, alone)
+}
+
+func (n *node) publish(data *treecopy.Dir, id, path string, attributes uint64, alone bool) error {
+	st, err := stat(data)
+	if err != nil {
+		return err
+	}
+	t, err := findTarget(path)
+	if err != nil {
+		return err
+	}
+	if t.mount != nil && showsVolume(t.mount, id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
+		n.log.Warn("the mount or the volume is new, so the volume is published anew; restart its containers", "id", id)
+		if err := t.unmount(unix.MNT_DETACH); err != nil {
+			return err
+		}
+		return n.publish(data, id, path, attributes, alone)
+	}
+	if t.mount != nil {
+		return checkPublished(t, data, id, attributes)
+	}
+	if other := t.otherTarget(id); alone && other != "" {
+		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", id, other)
+	}
+	if err := t.bind(data, attributes); err != nil {
+		return err
+	}
+	n.log.Info("volume published", "id", id, "target", path)
+	return nil
+}
+
+// checkPublished returns an error unless the mount at a target is the one that bind would make.
+func checkPublished(t target, data *treecopy.Dir, id string, attributes uint64) error {
+	if !showsVolume(t.mount, id) {
+		return status.Errorf(codes.AlreadyExists, "something other than the volume %s is mounted at %s", id, t.path)
+	}
+	inherited, err := attributesAround(data)
+	if err == nil && attributesOf(t.mount) != attributes|inherited {
+		err = status.Errorf(codes.AlreadyExists, "the volume %s is published at %s with other options: %s", id, t.path,
+			t.mount.Options)
+	}
+	return err
+}
+
+// NodeUnpublishVolume needs no answer from the mount, which may hang or be gone.
+func (n *node) NodeUnpublishVolume(_ context.Context,
+	r *spec.NodeUnpublishVolumeRequest) (*spec.NodeUnpublishVolumeResponse, error) {
+	if err := checkTarget(r.VolumeId, r.TargetPath); err != nil {
+		return nil, err
+	}
+	release, err := n.targets.claim(r.TargetPath)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	for {
+		switch t, err := findTarget(r.TargetPath); {
+		case errors.Is(err, os.ErrNotExist):
+			return &spec.NodeUnpublishVolumeResponse{}, nil
+		case err != nil:
+			return nil, err
+		case t.mount == nil:
+			if err := unix.Rmdir(t.path); err != nil && err != unix.ENOENT {
+				return nil, pathError("remove", t.path, err)
+			}
+			return &spec.NodeUnpublishVolumeResponse{}, nil
+		case !showsVolume(t.mount, r.VolumeId):
+			return nil, status.Errorf(codes.FailedPrecondition, "the mount at %s is not the volume %.200q, and stays",
+				t.path, r.VolumeId)
+		default:
+			if err := t.unmount(0); err != nil {
+				return nil, err
+			}
+			n.log.Info("volume unpublished", "id", r.VolumeId, "target", r.TargetPath)
+		}
+	}
+}
+
+// NodeGetVolumeStats returns the figures of df, which are those of the volume's project.
+func (n *node) NodeGetVolumeStats(_ context.Context,
+	r *spec.NodeGetVolumeStatsRequest) (*spec.NodeGetVolumeStatsResponse, error) {
+	if r.VolumeId == "" {
+		return nil, lacks("volume_id")
+	} else if r.VolumePath == "" {
+		return nil, lacks("volume_path")
+	}
+	t, err := findTarget(r.VolumePath)
+	if errors.Is(err, os.ErrNotExist) || err == nil && (t.mount == nil || !showsVolume(t.mount, r.VolumeId)) {
+		return nil, status.Errorf(codes.NotFound, "the volume %.200q is not published at %.4096q", r.VolumeId, r.VolumePath)
+	} else if err != nil {
+		return nil, err
+	}
+	release, err := n.reading.claim(t.path)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	var st unix.Statfs_t
+	if err := unix.Statfs(t.path, &st); err != nil {
+		return nil, pathError("statfs", t.path, err)
+	}
+	return &spec.NodeGetVolumeStatsResponse{Usage: []*spec.VolumeUsage{
+		{Unit: spec.VolumeUsage_BYTES, Total: bytesOf(&st, st.Blocks), Available: bytesOf(&st, st.Bavail),
+			Used: bytesOf(&st, st.Blocks-st.Bfree)},
+		{Unit: spec.VolumeUsage_INODES, Total: int64(st.Files), Available: int64(st.Ffree),
+			Used: int64(st.Files - st.Ffree)},
+	}}, nil
+}

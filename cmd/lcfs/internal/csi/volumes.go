@@ -1,0 +1,197 @@
+package csi
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"lcfs/fs"
+	"lcfs/pkg/lcfs"
+)
+
+func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
+	o, err := c.parseOrder(r)
+	if err != nil {
+		return nil, err
+	}
+	e, err := c.ensure(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	projects, err := c.listProjects(ctx)
+	if err != nil {
+		return nil, askAgain(err)
+	}
+	quota := projects[e.top].Bytes.Limit
+	if !o.size.accepts(quota) || !reflect.DeepEqual(e.Rules, o.Rules) || e.FromVolume != o.FromVolume ||
+		e.FromSnapshot != o.FromSnapshot {
+		return nil, status.Errorf(codes.AlreadyExists, "the volume %s exists with another size, source or parameters", e.id)
+	}
+	return &spec.CreateVolumeResponse{Volume: volumeOf(e, quota)}, nil
+}
+
+func (c *controller) parseOrder(r *spec.CreateVolumeRequest) (o order, err error) {
+	source := r.GetVolumeContentSource()
+	o = order{in: volumes, record: record{Name: r.Name, FromVolume: source.GetVolume().GetVolumeId(),
+		FromSnapshot: source.GetSnapshot().GetSnapshotId()}}
+	switch err := cmp.Or(checkName(r.Name), checkCapabilities(r.VolumeCapabilities)); {
+	case err != nil:
+		return o, err
+	case len(r.VolumeCapabilities) == 0:
+		return o, lacks("volume_capabilities")
+	case source != nil && o.FromVolume == "" && o.FromSnapshot == "":
+		return o, lacks("the id of the source")
+	case len(r.MutableParameters) > 0:
+		return o, invalid("the driver has no mutable parameters")
+	}
+	if o.Rules, err = c.parseRules(r.Parameters); err != nil {
+		return o, err
+	}
+	o.size, err = parseSize(r.CapacityRange)
+	return o, err
+}
+
+func (c *controller) parseRules(parameters map[string]string) (fs.ProjectChange, error) {
+	rules, err := c.ParseRules(ownParameters(parameters))
+	if err != nil {
+		return rules, invalid("%v", err)
+	}
+	return rules, nil
+}
+
+func (c *controller) listProjects(ctx context.Context) (map[lcfs.Ino]fs.Project, error) {
+	p, err := c.store.findProcess(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return p.listProjects(ctx)
+}
+
+func volumeOf(e entry, quota int64) *spec.Volume {
+	v := &spec.Volume{VolumeId: e.id, CapacityBytes: quota}
+	if e.FromSnapshot != "" {
+		v.ContentSource = &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Snapshot{
+			Snapshot: &spec.VolumeContentSource_SnapshotSource{SnapshotId: e.FromSnapshot}}}
+	} else if e.FromVolume != "" {
+		v.ContentSource = &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Volume{
+			Volume: &spec.VolumeContentSource_VolumeSource{VolumeId: e.FromVolume}}}
+	}
+	return v
+}
+
+func (c *controller) DeleteVolume(_ context.Context, r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
+	return &spec.DeleteVolumeResponse{}, c.remove(volumes, r.VolumeId)
+}
+
+// ControllerExpandVolume raises the quota, and never lowers it: a request may come late.
+func (c *controller) ControllerExpandVolume(ctx context.Context,
+	r *spec.ControllerExpandVolumeRequest) (*spec.ControllerExpandVolumeResponse, error) {
+	size, err := parseSize(r.CapacityRange)
+	switch {
+	case r.VolumeId == "":
+		return nil, lacks("volume_id")
+	case err != nil:
+		return nil, err
+	case size == sizeRange{}:
+		return nil, lacks("capacity_range")
+	case r.VolumeCapability != nil:
+		if _, err := parseCapability(r.VolumeCapability); err != nil {
+			return nil, err
+		}
+	}
+	release, err := c.expanding.claim(r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	quota, err := c.expand(context.WithoutCancel(ctx), r.VolumeId, size) // the claim lasts until the outcome is known
+	return &spec.ControllerExpandVolumeResponse{CapacityBytes: quota}, err
+}
+
+func (c *controller) expand(ctx context.Context, id string, size sizeRange) (quota int64, err error) {
+	e, err := c.store.load(volumes, id)
+	if err != nil {
+		return 0, err
+	}
+	p, err := c.store.findProcess(ctx)
+	if err != nil {
+		return 0, err
+	}
+	projects, err := p.listProjects(ctx)
+	if err != nil {
+		return 0, err
+	}
+	project, ok := projects[e.top]
+	if !ok {
+		return 0, status.Errorf(codes.FailedPrecondition, "the volume %s is no project any more, and has no quota; "+
+			"run 'lcfs project create' on its directory %s/%s/%s", id, volumes, id, dataName)
+	}
+	if quota = cmp.Or(size.least, size.most); project.Bytes.Limit >= quota {
+		return project.Bytes.Limit, nil
+	}
+	if err = p.setProject(ctx, project.ID, fs.ProjectChange{Bytes: &quota}); err == nil {
+		c.Log.Info("volume expanded", "id", id, "bytes", quota)
+	}
+	return quota, err
+}
+
+func (c *controller) ValidateVolumeCapabilities(_ context.Context,
+	r *spec.ValidateVolumeCapabilitiesRequest) (*spec.ValidateVolumeCapabilitiesResponse, error) {
+	if r.VolumeId == "" {
+		return nil, lacks("volume_id")
+	} else if len(r.VolumeCapabilities) == 0 {
+		return nil, lacks("volume_capabilities")
+	}
+	e, err := c.store.load(volumes, r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	rules, err := c.parseRules(r.Parameters)
+	if err == nil && (rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules) || len(r.MutableParameters) > 0) {
+		err = invalid("the volume was made with other parameters")
+	}
+	if err = cmp.Or(err, checkCapabilities(r.VolumeCapabilities)); err != nil {
+		return &spec.ValidateVolumeCapabilitiesResponse{Message: status.Convert(err).Message()}, nil
+	}
+	return &spec.ValidateVolumeCapabilitiesResponse{Confirmed: &spec.ValidateVolumeCapabilitiesResponse_Confirmed{
+		VolumeContext: r.VolumeContext, VolumeCapabilities: r.VolumeCapabilities, Parameters: r.Parameters}}, nil
+}
+
+func (c *controller) ListVolumes(ctx context.Context, r *spec.ListVolumesRequest) (*spec.ListVolumesResponse, error) {
+	page, next, err := c.store.list(volumes, r.StartingToken, r.MaxEntries, func(entry) bool { return true })
+	answer := &spec.ListVolumesResponse{NextToken: next}
+	if len(page) == 0 {
+		return answer, err
+	}
+	projects, err := c.listProjects(ctx)
+	for _, e := range page {
+		answer.Entries = append(answer.Entries,
+			&spec.ListVolumesResponse_Entry{Volume: volumeOf(e, projects[e.top].Bytes.Limit)})
+	}
+	return answer, err
+}
+
+// GetCapacity returns the free space that df shows for the driver's directory. A quota reserves
+// none of it.
+func (c *controller) GetCapacity(_ context.Context, r *spec.GetCapacityRequest) (*spec.GetCapacityResponse, error) {
+	for _, capability := range r.VolumeCapabilities {
+		if capability.GetBlock() != nil {
+			return &spec.GetCapacityResponse{}, nil
+		}
+	}
+	d, _, err := c.store.openNearest()
+	if err != nil {
+		return nil, err
+	}
+	defer d.Close()
+	var st unix.Statfs_t
+	err = pathError("statfs", d.Path, unix.Fstatfs(d.Fd(), &st))
+	return &spec.GetCapacityResponse{AvailableCapacity: bytesOf(&st, st.Bavail)}, err
+}
+
+func bytesOf(st *unix.Statfs_t, blocks uint64) int64 { return int64(blocks * uint64(st.Frsize)) }
