@@ -39,7 +39,8 @@ func (c *controller) DeleteSnapshot(_ context.Context,
 	return &spec.DeleteSnapshotResponse{}, c.remove(snapshots, r.SnapshotId)
 }
 
-func (c *controller) ListSnapshots(_ context.Context, r *spec.ListSnapshotsRequest) (*spec.ListSnapshotsResponse, error) {
+func (c *controller) ListSnapshots(_ context.Context,
+	r *spec.ListSnapshotsRequest) (*spec.ListSnapshotsResponse, error) {
 	wanted := func(e entry) bool { return r.SourceVolumeId == "" || e.FromVolume == r.SourceVolumeId }
 	answer := &spec.ListSnapshotsResponse{}
 	var page []entry

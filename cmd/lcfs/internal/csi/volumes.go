@@ -14,7 +14,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
+func (c *controller) CreateVolume(ctx context.Context,
+	r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
 	o, err := c.parseOrder(r)
 	if err != nil {
 		return nil, err
@@ -152,7 +153,8 @@ func (c *controller) ValidateVolumeCapabilities(_ context.Context,
 		return nil, err
 	}
 	rules, err := c.parseRules(r.Parameters)
-	if err == nil && (rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules) || len(r.MutableParameters) > 0) {
+	differs := rules != fs.ProjectChange{} && !reflect.DeepEqual(rules, e.Rules)
+	if err == nil && (differs || len(r.MutableParameters) > 0) {
 		err = invalid("the volume was made with other parameters")
 	}
 	if err = cmp.Or(err, checkCapabilities(r.VolumeCapabilities)); err != nil {

@@ -136,7 +136,7 @@ func (n *Draft) removeOld() error {
 
 // end removes the mark, unless it is another process's by now, and releases the lock.
 func (n *Draft) end() {
-	if n.holds() {
+	if unix.Flock(int(n.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil && n.holds() {
 		_ = unix.Unlinkat(n.dir.Fd(), n.mark, 0)
 	}
 	n.lock.Close()

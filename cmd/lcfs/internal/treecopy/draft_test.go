@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -67,4 +68,42 @@ func TestDraft(t *testing.T) {
 	}
 	must(t, late.Discard())
 	names("new", "other")
+}
+
+// TestDraftWithLostLock: the maker of a draft lives on after it has lost its lock, as on a machine
+// that was cut off. It can neither publish the files that its successor is removing, nor remove the
+// successor's mark.
+func TestDraftWithLostLock(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	old, err := d.Draft(t.Context(), "new", nil)
+	must(t, err)
+	must(t, os.Mkdir(filepath.Join(dir, old.Name), 0o755))
+	const files = 300
+	for i := range files {
+		must(t, os.WriteFile(filepath.Join(dir, old.Name, strconv.Itoa(i)), nil, 0o600))
+	}
+	inside, err := d.Dir(old.Name)
+	must(t, err)
+	defer inside.Close()
+	must(t, unix.Flock(int(old.lock.Fd()), unix.LOCK_UN))
+
+	published := make(chan error, 1)
+	go func() {
+		for t.Context().Err() == nil {
+			if left, _ := inside.Names(); len(left) < files {
+				break
+			}
+		}
+		published <- old.Publish()
+	}()
+	next, err := d.Draft(t.Context(), "new", nil)
+	must(t, err)
+	if <-published == nil {
+		t.Fatal("a draft was published while its files were being removed")
+	}
+	must(t, old.Discard())
+	if !next.holds() {
+		t.Error("the old maker has removed its successor's mark")
+	}
 }
