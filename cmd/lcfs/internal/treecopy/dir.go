@@ -188,8 +188,8 @@ func (d *Dir) existing(name string) (*unix.Stat_t, error) {
 	return st, err
 }
 
-// Remove removes name from d, recursively. A missing name is no error. If another filesystem is
-// mounted inside, Remove leaves its files and fails.
+// Remove removes name from d, recursively. A missing name is no error. If something is mounted
+// inside, Remove leaves its files and fails.
 func (d *Dir) Remove(name string) error {
 	st, err := d.stat(name)
 	if err != nil || st == nil {
@@ -218,6 +218,9 @@ func (d *Dir) empty(name string) error {
 	if err == nil && here.Dev != there.Dev {
 		err = errors.New("it is another filesystem")
 	}
+	if err == nil && isMountRoot(f) {
+		err = errors.New("it is a bind mount")
+	}
 	if err == nil && there.Mode&0o700 != 0o700 {
 		err = unix.Chmod(self(f), 0o700)
 	}
@@ -234,8 +237,18 @@ func (d *Dir) empty(name string) error {
 		if err == nil {
 			err = dir.Remove(name)
 		}
+		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
+			err = nil // another process removes the same tree; a name that stays makes the rmdir fail
+		}
 	}
 	return err
+}
+
+// isMountRoot reports whether f is the top of a mount. Linux before 5.8 does not say.
+func isMountRoot(f *os.File) bool {
+	var st unix.Statx_t
+	err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &st)
+	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
 // at returns a path to name in d that stays valid if d is renamed, for system calls that take no
