@@ -151,8 +151,11 @@ func (c *controller) copySource(ctx context.Context, p *process, in, draft *tree
 		return err
 	}
 	o.Created = time.Now().UTC()
-	err = c.copyFrom(ctx, past, draft, o)
-	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted.
+	if err = c.copyFrom(ctx, past, draft, o); err == nil {
+		err = p.sync(ctx)
+	}
+	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
+	// session has then lasted, too: a sync of another job may have taken the report of a loss.
 	if lost := p.dropTemporary(context.WithoutCancel(ctx), tag); lost != nil {
 		return askAgain(fmt.Errorf("the temporary snapshot may have ended during the copy: %w", lost))
 	} else if err != nil {

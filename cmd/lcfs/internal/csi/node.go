@@ -98,7 +98,7 @@ func (n *node) publish(data *treecopy.Dir, id, path string, attributes uint64, a
 		return n.publish(data, id, path, attributes, alone)
 	}
 	if t.mount != nil {
-		return checkPublished(t, data, id, attributes)
+		return checkPublished(t, data, st.Ino, id, attributes)
 	}
 	if other := t.otherTarget(id); alone && other != "" {
 		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", id, other)
@@ -111,9 +111,15 @@ func (n *node) publish(data *treecopy.Dir, id, path string, attributes uint64, a
 }
 
 // checkPublished returns an error unless the mount at a target is the one that bind would make.
-func checkPublished(t target, data *treecopy.Dir, id string, attributes uint64) error {
+func checkPublished(t target, data *treecopy.Dir, ino uint64, id string, attributes uint64) error {
 	if !showsVolume(t.mount, id) {
 		return status.Errorf(codes.AlreadyExists, "something other than the volume %s is mounted at %s", id, t.path)
+	}
+	var shown unix.Statx_t
+	if err := unix.Statx(unix.AT_FDCWD, t.path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO, &shown); err != nil {
+		return pathError("stat", t.path, err)
+	} else if shown.Ino != ino {
+		return status.Errorf(codes.AlreadyExists, "%s shows another volume with the id %s, perhaps a deleted one", t.path, id)
 	}
 	inherited, err := attributesAround(data)
 	if err == nil && attributesOf(t.mount) != attributes|inherited {

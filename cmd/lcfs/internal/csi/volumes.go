@@ -134,6 +134,8 @@ func (c *controller) expand(ctx context.Context, id string, size sizeRange) (quo
 	}
 	if quota = cmp.Or(size.least, size.most); project.Bytes.Limit >= quota {
 		return project.Bytes.Limit, nil
+	} else if project.Bytes.Limit == 0 { // an operator has removed the quota
+		return quota, nil
 	}
 	if err = p.setProject(ctx, project.ID, fs.ProjectChange{Bytes: &quota}); err == nil {
 		c.Log.Info("volume expanded", "id", id, "bytes", quota)
