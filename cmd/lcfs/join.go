@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,6 +23,45 @@ func joinFlag(cmd *cobra.Command, to *string, role lcfs.Role) {
 	cmd.Flags().StringVar(to, "join", "",
 		fmt.Sprintf(
 			"token of role %s: '-' reads it from standard input, @FILE from a file; other users can read a token on the command line", role))
+}
+
+// ifNewFlag lets a container or a service have the same command line for all its starts.
+func ifNewFlag(cmd *cobra.Command, to *bool, flags string) {
+	cmd.Flags().BoolVar(to, "if-new", false,
+		"ignore "+flags+" after the first start, so that every start can have the same command")
+}
+
+// skipJoin turns a mount with --join and --if-new into a mount of the cluster, if this machine has
+// joined it before. The token says which cluster is meant. Its file may be gone by now; then the
+// mount takes the only cluster that the machine has joined.
+func (o *mountOptions) skipJoin(ctx context.Context) error {
+	if !o.ifNew || o.join == "" {
+		return nil
+	}
+	var dir string
+	text, err := readToken(ctx, o.join)
+	if err == nil {
+		t, _ := pki.ParseToken(text) // readToken has checked it
+		o.join, dir = text, filepath.Join(o.stateDir, t.CID.String())
+	} else if all := members(o.stateDir); len(all) == 1 && len(joinedElsewhere(o.stateDir)) == 1 && ctx.Err() == nil {
+		dir = all[0]
+	} else {
+		return err
+	}
+	if _, is := enrolled(dir); !is {
+		return err
+	}
+	m, err := loadMember(dir)
+	if err != nil {
+		return err
+	}
+	if o.join, o.memberDir = "", dir; len(o.masters) == 0 {
+		o.masters = m.masters
+	}
+	if len(o.masters) == 0 {
+		return fail("mount at "+o.point, errors.New("this machine knows no master of its cluster"), "give --master HOST")
+	}
+	return nil
 }
 
 // readToken reads the token that the argument names: '-' means standard input, '@FILE' a file, and

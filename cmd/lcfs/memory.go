@@ -13,16 +13,33 @@ import (
 // collected in time. A quarter is left for the page cache and the kernel's own memory. GOMEMLIMIT
 // and --memory-limit take precedence.
 func limitMemory() {
-	if os.Getenv("GOMEMLIMIT") != "" {
-		return
-	}
-	groups, err := os.ReadFile("/proc/self/cgroup")
-	if err != nil {
-		return
-	}
-	if limit := groupLimit("/sys/fs/cgroup", string(groups)); limit < math.MaxInt64 {
+	if limit := processLimit(); limit < math.MaxInt64 {
 		debug.SetMemoryLimit(limit / 4 * 3)
 	}
+}
+
+// processLimit returns the memory limit of this process's control groups. It returns math.MaxInt64
+// if there is none, or if GOMEMLIMIT takes precedence.
+func processLimit() int64 {
+	groups, err := os.ReadFile("/proc/self/cgroup")
+	if err != nil || os.Getenv("GOMEMLIMIT") != "" {
+		return math.MaxInt64
+	}
+	return groupLimit("/sys/fs/cgroup", string(groups))
+}
+
+const (
+	leastMemory   = 64 << 20  // for --memory-limit
+	defaultMemory = 512 << 20 // the --memory-limit that gives fs.Config.MemoryLimit its default
+)
+
+// smallLimit returns the --memory-limit for a mount whose control group is too small for the
+// default caches, and otherwise 0.
+func smallLimit(group int64) int64 {
+	if limit := group / 4 * 3; limit < defaultMemory {
+		return max(limit, leastMemory)
+	}
+	return 0
 }
 
 // limitHeap sets Go's memory limit for the worker of a mount. limit is --memory-limit, or 0. Dirty

@@ -29,6 +29,7 @@ type mountOptions struct {
 	stateDir   string
 	masters    []string
 	join       string
+	ifNew      bool // join only if this machine has not joined yet
 	zone       string
 	memory     string
 	limit      int64 // memory, parsed into bytes; 0 = no limit
@@ -176,6 +177,9 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 	if o.limit, err = memoryLimit(o.memory); err != nil {
 		return misused(cmd, "--memory-limit cannot be %q: want at least 64M, such as 512M or 2G", o.memory)
 	}
+	if o.limit == 0 {
+		o.limit = smallLimit(processLimit())
+	}
 	if o.replicas < 1 || o.replicas > lcfs.MaxReplicas {
 		return misused(cmd, "--replicas cannot be %d: want 1 to %d", o.replicas, lcfs.MaxReplicas)
 	}
@@ -185,7 +189,8 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 	}
 	if !isRoot() {
 		if _, err := exec.LookPath("fusermount3"); err != nil {
-			return fail("mount at "+o.point, errors.New("fusermount3 is missing"), "install the package fuse3")
+			return fail("mount at "+o.point, errors.New("fusermount3 is missing"),
+				"install the package fuse3; in a container, mount as root: --user 0")
 		}
 		if err := unix.Access(o.point, unix.W_OK); err != nil {
 			return fail("mount at "+o.point, err, "choose a directory that is yours")
@@ -195,6 +200,9 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	liftLimits(cmd.ErrOrStderr())
+	if err := o.skipJoin(cmd.Context()); err != nil {
+		return err
+	}
 	if err := o.useMachineCluster(cmd); err != nil {
 		return err
 	}
@@ -341,7 +349,7 @@ func memoryLimit(s string) (int64, error) {
 	if shift == 0 {
 		n, err = strconv.ParseInt(number, 10, 64)
 	}
-	if n <<= shift; err == nil && n < 64<<20 {
+	if n <<= shift; err == nil && n < leastMemory {
 		err = strconv.ErrRange
 	}
 	return n, err

@@ -18,6 +18,7 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	stateDirFlag(cmd, &o.stateDir)
 	mastersFlag(cmd, &o.masters)
 	joinFlag(cmd, &o.join, lcfs.RoleClient)
+	ifNewFlag(cmd, &o.ifNew, "--join")
 	f.StringVar(&o.zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
 	f.IntVar(&o.replicas, "replicas", lcfs.DefaultReplicas,

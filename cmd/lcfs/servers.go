@@ -21,7 +21,7 @@ import (
 
 func masterCommand() *cobra.Command {
 	c := master.Default()
-	var first bool
+	var first, ifNew bool
 	var join, id string
 	hand := handover{used: master.Exists}
 	cmd := &cobra.Command{
@@ -54,6 +54,9 @@ restore' recreates it from a backup.`,
 				return err
 			}
 			c.ID = lcfs.ServerID(id)
+			if ifNew && master.Exists(c.Dir) {
+				first, join = false, ""
+			}
 			begun := first || join != ""
 			if err := hand.makeWay(begun, c.Dir); err != nil {
 				return err
@@ -72,6 +75,7 @@ restore' recreates it from a backup.`,
 	f := cmd.Flags()
 	f.BoolVar(&first, "init", false, "make a new cluster")
 	joinFlag(cmd, &join, lcfs.RoleMaster)
+	ifNewFlag(cmd, &ifNew, "--init and --join")
 	hand.flag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --init or --join; empty: the masters choose one")
 	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "data directory")
@@ -159,6 +163,7 @@ func notJoined(err error, elsewhere string) error {
 func chunkserverCommand() *cobra.Command {
 	c := chunkserver.Default()
 	var join, id string
+	var ifNew bool
 	hand := handover{used: chunkserver.Exists, known: chunkserver.RanAs}
 	cmd := &cobra.Command{
 		Use:   "chunkserver",
@@ -187,22 +192,16 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 					return err
 				}
 			}
+			if ifNew && len(c.Disks) > 0 && chunkserver.Exists(c.Disks[0]) && !chunkserver.Ended(c.Disks[0]) {
+				join = ""
+			}
 			if err := hand.makeWay(join != "", c.Disks...); err != nil {
 				return err
 			}
 			if join != "" {
-				token, err := readToken(ctx, join)
-				if err != nil {
-					return err
-				}
-				if !chunkserver.Exists(c.Disks[0]) {
-					if err := beginChunkserver(c).ready("join the cluster"); err != nil {
-						return err
-					}
-				}
 				c.ID = lcfs.ServerID(id)
-				if err := chunkserver.Join(ctx, c, token); err != nil {
-					return notJoined(err, "choose an empty directory with --disk, or leave out --join")
+				if err := newChunkserver(ctx, c, join); err != nil {
+					return err
 				}
 			}
 			if hand.to != "" {
@@ -213,6 +212,7 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 	}
 	f := cmd.Flags()
 	joinFlag(cmd, &join, lcfs.RoleChunkserver)
+	ifNewFlag(cmd, &ifNew, "--join")
 	hand.flag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --join; empty: the masters choose one")
 	f.StringSliceVar(&c.Disks, "disk", []string{defaultDataDir() + "/chunkserver"},
@@ -224,6 +224,20 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: the replicas of a chunk go to different zones")
 	f.Var(addresses{&c.Masters}, "master", "HOST:PORT of the masters, if they have moved")
 	return cmd
+}
+
+// newChunkserver creates the data of a chunkserver, or renews its expired certificate.
+func newChunkserver(ctx context.Context, c chunkserver.Config, join string) error {
+	token, err := readToken(ctx, join)
+	if err != nil {
+		return err
+	}
+	if !chunkserver.Exists(c.Disks[0]) {
+		if err := beginChunkserver(c).ready("join the cluster"); err != nil {
+			return err
+		}
+	}
+	return notJoined(chunkserver.Join(ctx, c, token), "choose an empty directory with --disk, or leave out --join")
 }
 
 func runChunkserver(ctx context.Context, c chunkserver.Config) error {

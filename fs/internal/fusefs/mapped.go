@@ -68,7 +68,7 @@ func (s *syncer) writeBack(ctx context.Context) error {
 	}
 	s.handles.mu.RUnlock()
 	for batch := range slices.Chunk(paths, syncBatch) {
-		cmd := exec.CommandContext(ctx, "sync", append([]string{"--"}, batch...)...)
+		cmd := syncCommand(ctx, batch)
 		err := cmd.Run()
 		if cmd.Process != nil {
 			s.processes.Delete(uint32(cmd.Process.Pid))
@@ -79,6 +79,41 @@ func (s *syncer) writeBack(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// syncName is the name under which this program does nothing but sync the files in its arguments.
+const syncName = "lcfs-sync-mapped-files"
+
+// syncCommand prepares a process that syncs files: sync(1), or this program where that is missing,
+// as in a container image with nothing else.
+func syncCommand(ctx context.Context, paths []string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "sync", append([]string{"--"}, paths...)...)
+	if cmd.Err != nil {
+		cmd = exec.CommandContext(ctx, "/proc/self/exe", paths...)
+		cmd.Args[0] = syncName
+	}
+	return cmd
+}
+
+// init does the work of a process from syncCommand. Every program that can mount gets it this way,
+// and Go runs init on the first thread, whose id writeBack knows.
+func init() {
+	if len(os.Args) == 0 || os.Args[0] != syncName {
+		return
+	}
+	for _, path := range os.Args[1:] {
+		fd, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK, 0)
+		for err == unix.EINTR {
+			fd, err = unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK, 0)
+		}
+		if err != nil { // the file was closed meanwhile
+			continue
+		}
+		for unix.Fsync(fd) == unix.EINTR {
+		}
+		unix.Close(fd)
+	}
+	os.Exit(0)
 }
 
 // mayKeep reports whether the kernel may keep its pages of a file that is being opened. If not, the

@@ -49,9 +49,7 @@ func (h *holder) start(ctx context.Context) *worker {
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
-		if state, err := s.process.Wait(); err == nil {
-			s.status = state.Sys().(syscall.WaitStatus)
-		}
+		s.status = wait(s.process)
 		// A child of the worker may still have the other end. Messages that were sent stay
 		// readable.
 		_ = s.socket.CloseWrite()
@@ -59,6 +57,23 @@ func (h *holder) start(ctx context.Context) *worker {
 	}()
 	go h.attend(s, func() { <-exited })
 	return s
+}
+
+// wait returns the status of a worker once it has ended. The first process of a container inherits
+// the container's orphans, such as the children of a killed worker, so there wait reaps those, too.
+func wait(p *os.Process) (status syscall.WaitStatus) {
+	if os.Getpid() != 1 {
+		if state, err := p.Wait(); err == nil {
+			status = state.Sys().(syscall.WaitStatus)
+		}
+		return status
+	}
+	for {
+		pid, err := syscall.Wait4(-1, &status, 0, nil)
+		if pid == p.Pid || err != nil && err != syscall.EINTR {
+			return status // the garbage collector releases p
+		}
+	}
 }
 
 func (h *holder) spawn(s *worker) error {
