@@ -68,12 +68,12 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 		// the second run covers rows that other mounts sealed before they had the new key
 		return err
 	}
-	taken, err := v.past.All(ctx)
-	if err != nil {
+	taken, err := v.session.Snapshots(ctx)
+	if err != nil && lcfs.KindOf(err) != lcfs.Unsupported {
 		return err
 	}
-	next := uint64(1) // the first snapshot that is free of the old keys
-	for _, s := range taken {
+	next := taken.GetNewest() + 1            // the first snapshot that is free of the old keys
+	for _, s := range taken.GetSnapshots() { // older masters do not name the newest
 		next = max(next, s.Number+1)
 	}
 	err = v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {

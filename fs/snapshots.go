@@ -2,6 +2,7 @@ package fs
 
 import (
 	"context"
+	"strings"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
@@ -44,6 +45,59 @@ func (in *inspector) Snapshot(ctx context.Context, name string) (*Snapshot, erro
 		}
 	}
 	return in.past.Find(ctx, name)
+}
+
+const maxTag = 128 // bytes in the tag of a temporary snapshot
+
+// TakeTemporarySnapshot takes a snapshot that only this mount sees, after all mounts have flushed.
+// It returns a relative path that leads into the snapshot from every directory. The snapshot is in
+// no list. It ends with the session, after a day, when disks run full, or when the same tag is used
+// again. The masters learn only a keyed hash of the tag. Error kinds:
+//   - NotPermitted: this member may manage no projects, or the mount is read-only.
+//   - Invalid: the tag is empty, or longer than 128 bytes.
+//   - Limit: the session or the volume has too many temporary snapshots.
+//   - Unsupported: the mount shows no snapshots, or the leader runs an older release.
+func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string, error) {
+	const op = "take a temporary snapshot"
+	if err := checkTag(op, tag); err != nil {
+		return "", err
+	}
+	if v.cfg.ReadOnly {
+		return "", lcfs.Errorf(op, lcfs.NotPermitted, "this mount is read-only; use a mount that may write")
+	}
+	name, err := v.session.TakeTemporary(ctx, v.cfg.Keys.HashTag(tag))
+	if lcfs.KindOf(err) == lcfs.Unsupported {
+		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release; upgrade all masters")
+	} else if err != nil {
+		return "", err
+	}
+	dir, err := v.past.Dir(ctx) // the cached list has the new snapshot from now on
+	if err != nil {
+		return "", err
+	}
+	// The path must not lead to files of the present, or to another snapshot.
+	if !strings.HasPrefix(name, "-") || strings.Contains(name, "/") || !isName(dir) {
+		return "", lcfs.Errorf(op, lcfs.Corrupt, "the masters answer with the name %q in %q", name, dir)
+	}
+	return dir + "/" + name, nil
+}
+
+func isName(s string) bool { return s != "" && s != "." && s != ".." && !strings.Contains(s, "/") }
+
+// DropTemporarySnapshot drops the snapshot with this tag. Success means that the snapshot has
+// existed until now. Kind NotFound: it may have gone while it was read.
+func (v *Volume) DropTemporarySnapshot(ctx context.Context, tag string) error {
+	if err := checkTag("drop a temporary snapshot", tag); err != nil {
+		return err
+	}
+	return v.session.DropTemporary(ctx, v.cfg.Keys.HashTag(tag))
+}
+
+func checkTag(op, tag string) error {
+	if tag == "" || len(tag) > maxTag {
+		return lcfs.Errorf(op, lcfs.Invalid, "the tag must have 1 to %d bytes", maxTag)
+	}
+	return nil
 }
 
 // allFiles finds the extents of files, both in the present volume and in snapshots.

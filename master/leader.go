@@ -107,7 +107,7 @@ func (l *leader) createParts() (err error) {
 func (l *leader) startParts() {
 	l.servers.Start(l.replicas)
 	l.replicas.Start(l.mounts, l.snapshots)
-	l.mounts.Start()
+	l.mounts.Start(l.snapshots)
 	l.snapshots.Start()
 	l.reporter.Start()
 	events.New(events.Config{Term: l.term, Cluster: report.NewObserver(l.reporter)}).Start()

@@ -115,7 +115,8 @@ func snapshotList() *cobra.Command {
 		Use: "list", Short: "List the snapshots, the oldest first",
 		Long: `Lists the snapshots, the oldest first, with the space that each one costs: the bytes of files that
 were deleted or overwritten between that snapshot and the next. Bytes that older snapshots also hold are freed only
-when those snapshots are deleted, too.`,
+when those snapshots are deleted, too. The table ends with the temporary snapshots, from which the CSI driver copies;
+--json omits them.`,
 		Example: "  lcfs snapshot list\n  lcfs snapshot list --json", Args: exactly(0, "no arguments"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := patient(cmd.Context())
@@ -135,6 +136,9 @@ when those snapshots are deleted, too.`,
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(list)
 			}
+			for _, s := range r.Snapshots.Temporary { // not in JSON: scripts take its last for the newest
+				list = append(list, snapshotOf(s))
+			}
 			return printSnapshots(cmd.OutOrStdout(), list, time.Now())
 		},
 	}
@@ -149,6 +153,8 @@ func printSnapshots(w io.Writer, list []snapshot, now time.Time) error {
 		stays := "stays until it is deleted"
 		if s.Scheduled {
 			stays = ""
+		} else if strings.HasPrefix(s.Name, "-") {
+			stays = "temporary: goes by itself"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", plain(s.Name), age(now.Sub(s.Taken)), size(uint64(s.Bytes)), stays)
 	}

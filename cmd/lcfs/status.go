@@ -150,8 +150,12 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printCopies(w)
 	s.printCoding(w)
 	s.printSpace(w)
-	if s.Snapshots.Total > 0 {
-		fmt.Fprintf(w, "snapshots: %d, with %s that no file has any more\n", s.Snapshots.Total,
+	if s.Snapshots.Total+s.Snapshots.Temporary > 0 {
+		count := fmt.Sprint(s.Snapshots.Total)
+		if s.Snapshots.Temporary > 0 {
+			count += fmt.Sprintf(" and %d temporary", s.Snapshots.Temporary)
+		}
+		fmt.Fprintf(w, "snapshots: %s, with %s that no file has any more\n", count,
 			size(uint64(s.Snapshots.Bytes)))
 	}
 	s.printProjects(w)

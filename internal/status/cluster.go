@@ -165,6 +165,8 @@ type Snapshots struct {
 	// Yielded counts the snapshots that this leader deleted early because disks were full. It is 0
 	// a day after the last deletion.
 	Yielded int `json:"yielded"`
+	// Temporary counts the snapshots that belong to a session. Bytes includes them; Total does not.
+	Temporary int `json:"temporary,omitempty"`
 }
 
 // KeyRenewal is the progress of sealing all metadata with a new key of the volume. It exists while

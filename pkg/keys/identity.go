@@ -3,7 +3,10 @@ package keys
 import (
 	"bufio"
 	"crypto/ed25519"
+	"crypto/hmac"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -52,6 +55,14 @@ func (id *Identity) Recipient() string { return id.slot.Recipient().String() }
 // MemberKey returns the public half of this member's signing key, as 64 hex digits.
 func (id *Identity) MemberKey() string {
 	return hex.EncodeToString(id.member.Public().(ed25519.PublicKey))
+}
+
+// HashTag returns a number for a text that the masters must not learn. The number depends only on
+// the text and on this identity's secret.
+func (id *Identity) HashTag(tag string) uint64 {
+	mac := hmac.New(sha256.New, id.member.Seed())
+	mac.Write([]byte(labelTag + tag))
+	return binary.BigEndian.Uint64(mac.Sum(nil))
 }
 
 // HasRoot reports whether the identity holds the volume's root key, which is needed to add slots.

@@ -19,6 +19,7 @@ import (
 const (
 	labelVolume  = "lcfs/v1/vid"     // SHA-256: the volume id
 	labelKeyring = "lcfs/v1/keyring" // Ed25519: a keyring
+	labelTag     = "lcfs/v1/tag"     // HMAC-SHA-256: the tag of a temporary snapshot
 )
 
 // Params are the parameters of a volume, fixed when it is formatted.

@@ -74,7 +74,7 @@ func (x SetLock_What) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SetLock_What.Descriptor instead.
 func (SetLock_What) EnumDescriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70, 0}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71, 0}
 }
 
 type EnrolRequest struct {
@@ -598,6 +598,8 @@ type Up struct {
 	//	*Up_ListProjects
 	//	*Up_FindRuling
 	//	*Up_MakeRoom
+	//	*Up_TakeTemporary
+	//	*Up_DropTemporary
 	Body          isUp_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -834,6 +836,24 @@ func (x *Up) GetMakeRoom() *MakeRoom {
 	return nil
 }
 
+func (x *Up) GetTakeTemporary() *Temporary {
+	if x != nil {
+		if x, ok := x.Body.(*Up_TakeTemporary); ok {
+			return x.TakeTemporary
+		}
+	}
+	return nil
+}
+
+func (x *Up) GetDropTemporary() *Temporary {
+	if x != nil {
+		if x, ok := x.Body.(*Up_DropTemporary); ok {
+			return x.DropTemporary
+		}
+	}
+	return nil
+}
+
 type isUp_Body interface {
 	isUp_Body()
 }
@@ -918,6 +938,14 @@ type Up_MakeRoom struct {
 	MakeRoom *MakeRoom `protobuf:"bytes,32,opt,name=make_room,json=makeRoom,proto3,oneof"`
 }
 
+type Up_TakeTemporary struct {
+	TakeTemporary *Temporary `protobuf:"bytes,33,opt,name=take_temporary,json=takeTemporary,proto3,oneof"`
+}
+
+type Up_DropTemporary struct {
+	DropTemporary *Temporary `protobuf:"bytes,34,opt,name=drop_temporary,json=dropTemporary,proto3,oneof"` // Down.kind: NotFound
+}
+
 func (*Up_Hello) isUp_Body() {}
 
 func (*Up_KeepAlive) isUp_Body() {}
@@ -958,6 +986,10 @@ func (*Up_FindRuling) isUp_Body() {}
 
 func (*Up_MakeRoom) isUp_Body() {}
 
+func (*Up_TakeTemporary) isUp_Body() {}
+
+func (*Up_DropTemporary) isUp_Body() {}
+
 type Down struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Id       uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the Up that this answers; 0 = unasked
@@ -986,6 +1018,7 @@ type Down struct {
 	//	*Down_Ruling
 	//	*Down_RoomMade
 	//	*Down_RecallRoom
+	//	*Down_Temporary
 	//	*Down_Lock
 	//	*Down_RecallLocks
 	Body          isDown_Body `protobuf_oneof:"body"`
@@ -1236,6 +1269,15 @@ func (x *Down) GetRecallRoom() *RecallRoom {
 	return nil
 }
 
+func (x *Down) GetTemporary() string {
+	if x != nil {
+		if x, ok := x.Body.(*Down_Temporary); ok {
+			return x.Temporary
+		}
+	}
+	return ""
+}
+
 func (x *Down) GetLock() *Lock {
 	if x != nil {
 		if x, ok := x.Body.(*Down_Lock); ok {
@@ -1334,6 +1376,10 @@ type Down_RecallRoom struct {
 	RecallRoom *RecallRoom `protobuf:"bytes,33,opt,name=recall_room,json=recallRoom,proto3,oneof"` // unasked
 }
 
+type Down_Temporary struct {
+	Temporary string `protobuf:"bytes,34,opt,name=temporary,proto3,oneof"` // the name of a new temporary snapshot; empty after drop_temporary
+}
+
 type Down_Lock struct {
 	Lock *Lock `protobuf:"bytes,20,opt,name=lock,proto3,oneof"` // answers SetLock with TEST: a conflicting lock, if there is one
 }
@@ -1379,6 +1425,8 @@ func (*Down_Ruling) isDown_Body() {}
 func (*Down_RoomMade) isDown_Body() {}
 
 func (*Down_RecallRoom) isDown_Body() {}
+
+func (*Down_Temporary) isDown_Body() {}
 
 func (*Down_Lock) isDown_Body() {}
 
@@ -4807,7 +4855,9 @@ func (x *ChangesReply) GetNext() []byte {
 type Snapshots struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshots     []*Snapshot            `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // the oldest first
-	Dir           string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`
+	Dir           string                 `protobuf:"bytes,2,opt,name=dir,proto3" json:"dir,omitempty"`             // name under which every directory shows the snapshots
+	Temporary     []*Snapshot            `protobuf:"bytes,3,rep,name=temporary,proto3" json:"temporary,omitempty"` // a mount gets only those of its session
+	Newest        uint64                 `protobuf:"varint,4,opt,name=newest,proto3" json:"newest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4856,6 +4906,66 @@ func (x *Snapshots) GetDir() string {
 	return ""
 }
 
+func (x *Snapshots) GetTemporary() []*Snapshot {
+	if x != nil {
+		return x.Temporary
+	}
+	return nil
+}
+
+func (x *Snapshots) GetNewest() uint64 {
+	if x != nil {
+		return x.Newest
+	}
+	return 0
+}
+
+// Temporary names a temporary snapshot of the session. Taking one replaces the one with the same
+// tag. The leader answers these requests in order.
+type Temporary struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tag           uint64                 `protobuf:"fixed64,1,opt,name=tag,proto3" json:"tag,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Temporary) Reset() {
+	*x = Temporary{}
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Temporary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Temporary) ProtoMessage() {}
+
+func (x *Temporary) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Temporary.ProtoReflect.Descriptor instead.
+func (*Temporary) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *Temporary) GetTag() uint64 {
+	if x != nil {
+		return x.Tag
+	}
+	return 0
+}
+
 type Snapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // rises
@@ -4869,7 +4979,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4881,7 +4991,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[59]
+	mi := &file_pkg_wire_control_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4894,7 +5004,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{59}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Snapshot) GetNumber() uint64 {
@@ -4943,7 +5053,7 @@ type GetRedo struct {
 
 func (x *GetRedo) Reset() {
 	*x = GetRedo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5065,7 @@ func (x *GetRedo) String() string {
 func (*GetRedo) ProtoMessage() {}
 
 func (x *GetRedo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[60]
+	mi := &file_pkg_wire_control_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5078,7 @@ func (x *GetRedo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRedo.ProtoReflect.Descriptor instead.
 func (*GetRedo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{60}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *GetRedo) GetChunk() uint64 {
@@ -5001,7 +5111,7 @@ type Redo struct {
 
 func (x *Redo) Reset() {
 	*x = Redo{}
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5013,7 +5123,7 @@ func (x *Redo) String() string {
 func (*Redo) ProtoMessage() {}
 
 func (x *Redo) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[61]
+	mi := &file_pkg_wire_control_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5026,7 +5136,7 @@ func (x *Redo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redo.ProtoReflect.Descriptor instead.
 func (*Redo) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{61}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Redo) GetData() []byte {
@@ -5053,7 +5163,7 @@ type Servers struct {
 
 func (x *Servers) Reset() {
 	*x = Servers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5065,7 +5175,7 @@ func (x *Servers) String() string {
 func (*Servers) ProtoMessage() {}
 
 func (x *Servers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[62]
+	mi := &file_pkg_wire_control_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5078,7 +5188,7 @@ func (x *Servers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Servers.ProtoReflect.Descriptor instead.
 func (*Servers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{62}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Servers) GetServers() []*Server {
@@ -5121,7 +5231,7 @@ type KnownServers struct {
 
 func (x *KnownServers) Reset() {
 	*x = KnownServers{}
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5133,7 +5243,7 @@ func (x *KnownServers) String() string {
 func (*KnownServers) ProtoMessage() {}
 
 func (x *KnownServers) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[63]
+	mi := &file_pkg_wire_control_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5146,7 +5256,7 @@ func (x *KnownServers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownServers.ProtoReflect.Descriptor instead.
 func (*KnownServers) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{63}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *KnownServers) GetList() []byte {
@@ -5175,7 +5285,7 @@ type ServersChange struct {
 
 func (x *ServersChange) Reset() {
 	*x = ServersChange{}
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5187,7 +5297,7 @@ func (x *ServersChange) String() string {
 func (*ServersChange) ProtoMessage() {}
 
 func (x *ServersChange) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[64]
+	mi := &file_pkg_wire_control_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5200,7 +5310,7 @@ func (x *ServersChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServersChange.ProtoReflect.Descriptor instead.
 func (*ServersChange) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{64}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ServersChange) GetWhole() bool {
@@ -5245,7 +5355,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5257,7 +5367,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[65]
+	mi := &file_pkg_wire_control_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5270,7 +5380,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{65}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Server) GetId() string {
@@ -5328,7 +5438,7 @@ type Grant struct {
 
 func (x *Grant) Reset() {
 	*x = Grant{}
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5340,7 +5450,7 @@ func (x *Grant) String() string {
 func (*Grant) ProtoMessage() {}
 
 func (x *Grant) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[66]
+	mi := &file_pkg_wire_control_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5353,7 +5463,7 @@ func (x *Grant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Grant.ProtoReflect.Descriptor instead.
 func (*Grant) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{66}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Grant) GetNumber() uint64 {
@@ -5387,7 +5497,7 @@ type Recall struct {
 
 func (x *Recall) Reset() {
 	*x = Recall{}
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5399,7 +5509,7 @@ func (x *Recall) String() string {
 func (*Recall) ProtoMessage() {}
 
 func (x *Recall) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[67]
+	mi := &file_pkg_wire_control_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5412,7 +5522,7 @@ func (x *Recall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recall.ProtoReflect.Descriptor instead.
 func (*Recall) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{67}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Recall) GetNumber() uint64 {
@@ -5441,7 +5551,7 @@ type Returned struct {
 
 func (x *Returned) Reset() {
 	*x = Returned{}
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5453,7 +5563,7 @@ func (x *Returned) String() string {
 func (*Returned) ProtoMessage() {}
 
 func (x *Returned) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[68]
+	mi := &file_pkg_wire_control_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5466,7 +5576,7 @@ func (x *Returned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Returned.ProtoReflect.Descriptor instead.
 func (*Returned) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{68}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Returned) GetNumber() uint64 {
@@ -5507,7 +5617,7 @@ type Lock struct {
 
 func (x *Lock) Reset() {
 	*x = Lock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5519,7 +5629,7 @@ func (x *Lock) String() string {
 func (*Lock) ProtoMessage() {}
 
 func (x *Lock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[69]
+	mi := &file_pkg_wire_control_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5532,7 +5642,7 @@ func (x *Lock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lock.ProtoReflect.Descriptor instead.
 func (*Lock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{69}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Lock) GetIno() uint64 {
@@ -5596,7 +5706,7 @@ type SetLock struct {
 
 func (x *SetLock) Reset() {
 	*x = SetLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5608,7 +5718,7 @@ func (x *SetLock) String() string {
 func (*SetLock) ProtoMessage() {}
 
 func (x *SetLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[70]
+	mi := &file_pkg_wire_control_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5621,7 +5731,7 @@ func (x *SetLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLock.ProtoReflect.Descriptor instead.
 func (*SetLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{70}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetLock) GetWhat() SetLock_What {
@@ -5654,7 +5764,7 @@ type CancelLock struct {
 
 func (x *CancelLock) Reset() {
 	*x = CancelLock{}
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5666,7 +5776,7 @@ func (x *CancelLock) String() string {
 func (*CancelLock) ProtoMessage() {}
 
 func (x *CancelLock) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[71]
+	mi := &file_pkg_wire_control_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5679,7 +5789,7 @@ func (x *CancelLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelLock.ProtoReflect.Descriptor instead.
 func (*CancelLock) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{71}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CancelLock) GetNumber() uint64 {
@@ -5702,7 +5812,7 @@ type LockLease struct {
 
 func (x *LockLease) Reset() {
 	*x = LockLease{}
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5714,7 +5824,7 @@ func (x *LockLease) String() string {
 func (*LockLease) ProtoMessage() {}
 
 func (x *LockLease) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[72]
+	mi := &file_pkg_wire_control_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5727,7 +5837,7 @@ func (x *LockLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockLease.ProtoReflect.Descriptor instead.
 func (*LockLease) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{72}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *LockLease) GetIno() uint64 {
@@ -5772,7 +5882,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5784,7 +5894,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[73]
+	mi := &file_pkg_wire_control_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5797,7 +5907,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{73}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Report) GetId() uint64 {
@@ -5960,7 +6070,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5972,7 +6082,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[74]
+	mi := &file_pkg_wire_control_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5985,7 +6095,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{74}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Attach) GetBoot() uint64 {
@@ -6103,7 +6213,7 @@ type Inventory struct {
 
 func (x *Inventory) Reset() {
 	*x = Inventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6115,7 +6225,7 @@ func (x *Inventory) String() string {
 func (*Inventory) ProtoMessage() {}
 
 func (x *Inventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[75]
+	mi := &file_pkg_wire_control_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6128,7 +6238,7 @@ func (x *Inventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inventory.ProtoReflect.Descriptor instead.
 func (*Inventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{75}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Inventory) GetReplicas() []*Held {
@@ -6159,7 +6269,7 @@ type HeldRanges struct {
 
 func (x *HeldRanges) Reset() {
 	*x = HeldRanges{}
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6171,7 +6281,7 @@ func (x *HeldRanges) String() string {
 func (*HeldRanges) ProtoMessage() {}
 
 func (x *HeldRanges) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[76]
+	mi := &file_pkg_wire_control_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6184,7 +6294,7 @@ func (x *HeldRanges) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldRanges.ProtoReflect.Descriptor instead.
 func (*HeldRanges) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{76}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HeldRanges) GetRanges() []uint64 {
@@ -6231,7 +6341,7 @@ type Held struct {
 
 func (x *Held) Reset() {
 	*x = Held{}
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6243,7 +6353,7 @@ func (x *Held) String() string {
 func (*Held) ProtoMessage() {}
 
 func (x *Held) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[77]
+	mi := &file_pkg_wire_control_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6256,7 +6366,7 @@ func (x *Held) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Held.ProtoReflect.Descriptor instead.
 func (*Held) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{77}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Held) GetChunk() uint64 {
@@ -6332,7 +6442,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6344,7 +6454,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[78]
+	mi := &file_pkg_wire_control_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6357,7 +6467,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{78}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Usage) GetCapacity() uint64 {
@@ -6434,7 +6544,7 @@ type SickDisk struct {
 
 func (x *SickDisk) Reset() {
 	*x = SickDisk{}
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6446,7 +6556,7 @@ func (x *SickDisk) String() string {
 func (*SickDisk) ProtoMessage() {}
 
 func (x *SickDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[79]
+	mi := &file_pkg_wire_control_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6459,7 +6569,7 @@ func (x *SickDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SickDisk.ProtoReflect.Descriptor instead.
 func (*SickDisk) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{79}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *SickDisk) GetDir() string {
@@ -6496,7 +6606,7 @@ type Finalized struct {
 
 func (x *Finalized) Reset() {
 	*x = Finalized{}
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6508,7 +6618,7 @@ func (x *Finalized) String() string {
 func (*Finalized) ProtoMessage() {}
 
 func (x *Finalized) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[80]
+	mi := &file_pkg_wire_control_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6521,7 +6631,7 @@ func (x *Finalized) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalized.ProtoReflect.Descriptor instead.
 func (*Finalized) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{80}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Finalized) GetChunk() uint64 {
@@ -6569,7 +6679,7 @@ type Erased struct {
 
 func (x *Erased) Reset() {
 	*x = Erased{}
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6581,7 +6691,7 @@ func (x *Erased) String() string {
 func (*Erased) ProtoMessage() {}
 
 func (x *Erased) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[81]
+	mi := &file_pkg_wire_control_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6594,7 +6704,7 @@ func (x *Erased) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erased.ProtoReflect.Descriptor instead.
 func (*Erased) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{81}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Erased) GetChunk() uint64 {
@@ -6623,7 +6733,7 @@ type Damaged struct {
 
 func (x *Damaged) Reset() {
 	*x = Damaged{}
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6635,7 +6745,7 @@ func (x *Damaged) String() string {
 func (*Damaged) ProtoMessage() {}
 
 func (x *Damaged) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[82]
+	mi := &file_pkg_wire_control_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6648,7 +6758,7 @@ func (x *Damaged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damaged.ProtoReflect.Descriptor instead.
 func (*Damaged) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{82}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Damaged) GetChunk() uint64 {
@@ -6698,7 +6808,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6710,7 +6820,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[83]
+	mi := &file_pkg_wire_control_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6723,7 +6833,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{83}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Order) GetId() uint64 {
@@ -6927,7 +7037,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6939,7 +7049,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[84]
+	mi := &file_pkg_wire_control_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6952,7 +7062,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{84}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Attached) GetNow() int64 {
@@ -7000,7 +7110,7 @@ type GetInventory struct {
 
 func (x *GetInventory) Reset() {
 	*x = GetInventory{}
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7122,7 @@ func (x *GetInventory) String() string {
 func (*GetInventory) ProtoMessage() {}
 
 func (x *GetInventory) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[85]
+	mi := &file_pkg_wire_control_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7135,7 @@ func (x *GetInventory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInventory.ProtoReflect.Descriptor instead.
 func (*GetInventory) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{85}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *GetInventory) GetRanges() []uint64 {
@@ -7048,7 +7158,7 @@ type Keys struct {
 
 func (x *Keys) Reset() {
 	*x = Keys{}
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7060,7 +7170,7 @@ func (x *Keys) String() string {
 func (*Keys) ProtoMessage() {}
 
 func (x *Keys) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[86]
+	mi := &file_pkg_wire_control_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7073,7 +7183,7 @@ func (x *Keys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keys.ProtoReflect.Descriptor instead.
 func (*Keys) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{86}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Keys) GetNow() int64 {
@@ -7107,7 +7217,7 @@ type HourKey struct {
 
 func (x *HourKey) Reset() {
 	*x = HourKey{}
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7119,7 +7229,7 @@ func (x *HourKey) String() string {
 func (*HourKey) ProtoMessage() {}
 
 func (x *HourKey) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[87]
+	mi := &file_pkg_wire_control_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7132,7 +7242,7 @@ func (x *HourKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HourKey.ProtoReflect.Descriptor instead.
 func (*HourKey) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{87}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *HourKey) GetHour() int64 {
@@ -7164,7 +7274,7 @@ type Finalize struct {
 
 func (x *Finalize) Reset() {
 	*x = Finalize{}
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7176,7 +7286,7 @@ func (x *Finalize) String() string {
 func (*Finalize) ProtoMessage() {}
 
 func (x *Finalize) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[88]
+	mi := &file_pkg_wire_control_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7189,7 +7299,7 @@ func (x *Finalize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finalize.ProtoReflect.Descriptor instead.
 func (*Finalize) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{88}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Finalize) GetChunk() uint64 {
@@ -7252,7 +7362,7 @@ type Erase struct {
 
 func (x *Erase) Reset() {
 	*x = Erase{}
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7264,7 +7374,7 @@ func (x *Erase) String() string {
 func (*Erase) ProtoMessage() {}
 
 func (x *Erase) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[89]
+	mi := &file_pkg_wire_control_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7277,7 +7387,7 @@ func (x *Erase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erase.ProtoReflect.Descriptor instead.
 func (*Erase) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{89}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Erase) GetChunk() uint64 {
@@ -7313,7 +7423,7 @@ type Quarantine struct {
 
 func (x *Quarantine) Reset() {
 	*x = Quarantine{}
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7325,7 +7435,7 @@ func (x *Quarantine) String() string {
 func (*Quarantine) ProtoMessage() {}
 
 func (x *Quarantine) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[90]
+	mi := &file_pkg_wire_control_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7338,7 +7448,7 @@ func (x *Quarantine) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Quarantine.ProtoReflect.Descriptor instead.
 func (*Quarantine) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{90}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Quarantine) GetChunk() uint64 {
@@ -7365,7 +7475,7 @@ type Distrust struct {
 
 func (x *Distrust) Reset() {
 	*x = Distrust{}
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7377,7 +7487,7 @@ func (x *Distrust) String() string {
 func (*Distrust) ProtoMessage() {}
 
 func (x *Distrust) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[91]
+	mi := &file_pkg_wire_control_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7390,7 +7500,7 @@ func (x *Distrust) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Distrust.ProtoReflect.Descriptor instead.
 func (*Distrust) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{91}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
 }
 
 // Copy makes a replica of a closed chunk from other replicas and from the remains of an earlier
@@ -7412,7 +7522,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7424,7 +7534,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[92]
+	mi := &file_pkg_wire_control_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7437,7 +7547,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{92}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Copy) GetChunk() uint64 {
@@ -7511,7 +7621,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7523,7 +7633,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[93]
+	mi := &file_pkg_wire_control_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7536,7 +7646,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{93}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
 }
 
 type ListSnapshotsReply struct {
@@ -7549,7 +7659,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7561,7 +7671,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[94]
+	mi := &file_pkg_wire_control_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7574,7 +7684,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{94}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() *Snapshots {
@@ -7600,7 +7710,7 @@ type TakeSnapshotRequest struct {
 
 func (x *TakeSnapshotRequest) Reset() {
 	*x = TakeSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7612,7 +7722,7 @@ func (x *TakeSnapshotRequest) String() string {
 func (*TakeSnapshotRequest) ProtoMessage() {}
 
 func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[95]
+	mi := &file_pkg_wire_control_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7625,7 +7735,7 @@ func (x *TakeSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{95}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TakeSnapshotRequest) GetName() string {
@@ -7646,7 +7756,7 @@ type TakeSnapshotReply struct {
 
 func (x *TakeSnapshotReply) Reset() {
 	*x = TakeSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7658,7 +7768,7 @@ func (x *TakeSnapshotReply) String() string {
 func (*TakeSnapshotReply) ProtoMessage() {}
 
 func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[96]
+	mi := &file_pkg_wire_control_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7671,7 +7781,7 @@ func (x *TakeSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeSnapshotReply.ProtoReflect.Descriptor instead.
 func (*TakeSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{96}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *TakeSnapshotReply) GetSnapshot() *Snapshot {
@@ -7697,7 +7807,7 @@ type DeleteSnapshotRequest struct {
 
 func (x *DeleteSnapshotRequest) Reset() {
 	*x = DeleteSnapshotRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7709,7 +7819,7 @@ func (x *DeleteSnapshotRequest) String() string {
 func (*DeleteSnapshotRequest) ProtoMessage() {}
 
 func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[97]
+	mi := &file_pkg_wire_control_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7722,7 +7832,7 @@ func (x *DeleteSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{97}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *DeleteSnapshotRequest) GetName() string {
@@ -7740,7 +7850,7 @@ type DeleteSnapshotReply struct {
 
 func (x *DeleteSnapshotReply) Reset() {
 	*x = DeleteSnapshotReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7752,7 +7862,7 @@ func (x *DeleteSnapshotReply) String() string {
 func (*DeleteSnapshotReply) ProtoMessage() {}
 
 func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[98]
+	mi := &file_pkg_wire_control_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7765,7 +7875,7 @@ func (x *DeleteSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSnapshotReply.ProtoReflect.Descriptor instead.
 func (*DeleteSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{98}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
 }
 
 type ScheduleSnapshotsRequest struct {
@@ -7777,7 +7887,7 @@ type ScheduleSnapshotsRequest struct {
 
 func (x *ScheduleSnapshotsRequest) Reset() {
 	*x = ScheduleSnapshotsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7789,7 +7899,7 @@ func (x *ScheduleSnapshotsRequest) String() string {
 func (*ScheduleSnapshotsRequest) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[99]
+	mi := &file_pkg_wire_control_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7802,7 +7912,7 @@ func (x *ScheduleSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{99}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ScheduleSnapshotsRequest) GetValues() map[string]string {
@@ -7820,7 +7930,7 @@ type ScheduleSnapshotsReply struct {
 
 func (x *ScheduleSnapshotsReply) Reset() {
 	*x = ScheduleSnapshotsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7832,7 +7942,7 @@ func (x *ScheduleSnapshotsReply) String() string {
 func (*ScheduleSnapshotsReply) ProtoMessage() {}
 
 func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[100]
+	mi := &file_pkg_wire_control_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7845,7 +7955,7 @@ func (x *ScheduleSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ScheduleSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{100}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
 }
 
 type UnderstandsRequest struct {
@@ -7857,7 +7967,7 @@ type UnderstandsRequest struct {
 
 func (x *UnderstandsRequest) Reset() {
 	*x = UnderstandsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7869,7 +7979,7 @@ func (x *UnderstandsRequest) String() string {
 func (*UnderstandsRequest) ProtoMessage() {}
 
 func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[101]
+	mi := &file_pkg_wire_control_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7882,7 +7992,7 @@ func (x *UnderstandsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsRequest.ProtoReflect.Descriptor instead.
 func (*UnderstandsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{101}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *UnderstandsRequest) GetSearches() bool {
@@ -7910,7 +8020,7 @@ type UnderstandsReply struct {
 
 func (x *UnderstandsReply) Reset() {
 	*x = UnderstandsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7922,7 +8032,7 @@ func (x *UnderstandsReply) String() string {
 func (*UnderstandsReply) ProtoMessage() {}
 
 func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[102]
+	mi := &file_pkg_wire_control_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7935,7 +8045,7 @@ func (x *UnderstandsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnderstandsReply.ProtoReflect.Descriptor instead.
 func (*UnderstandsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{102}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *UnderstandsReply) GetNewest() uint32 {
@@ -8024,7 +8134,7 @@ type FindOriginalRequest struct {
 
 func (x *FindOriginalRequest) Reset() {
 	*x = FindOriginalRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8036,7 +8146,7 @@ func (x *FindOriginalRequest) String() string {
 func (*FindOriginalRequest) ProtoMessage() {}
 
 func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[103]
+	mi := &file_pkg_wire_control_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8049,7 +8159,7 @@ func (x *FindOriginalRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalRequest.ProtoReflect.Descriptor instead.
 func (*FindOriginalRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{103}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *FindOriginalRequest) GetId() string {
@@ -8106,7 +8216,7 @@ type FindOriginalReply struct {
 
 func (x *FindOriginalReply) Reset() {
 	*x = FindOriginalReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8118,7 +8228,7 @@ func (x *FindOriginalReply) String() string {
 func (*FindOriginalReply) ProtoMessage() {}
 
 func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[104]
+	mi := &file_pkg_wire_control_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8131,7 +8241,7 @@ func (x *FindOriginalReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FindOriginalReply.ProtoReflect.Descriptor instead.
 func (*FindOriginalReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{104}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *FindOriginalReply) GetAddr() string {
@@ -8164,7 +8274,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8176,7 +8286,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[105]
+	mi := &file_pkg_wire_control_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8189,7 +8299,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{105}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *StatusRequest) GetAlone() bool {
@@ -8208,7 +8318,7 @@ type StatusReply struct {
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8220,7 +8330,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[106]
+	mi := &file_pkg_wire_control_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8233,7 +8343,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{106}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *StatusReply) GetJson() []byte {
@@ -8255,7 +8365,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8267,7 +8377,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[107]
+	mi := &file_pkg_wire_control_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8280,7 +8390,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{107}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *CreateTokenRequest) GetRole() uint32 {
@@ -8314,7 +8424,7 @@ type CreateTokenReply struct {
 
 func (x *CreateTokenReply) Reset() {
 	*x = CreateTokenReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8326,7 +8436,7 @@ func (x *CreateTokenReply) String() string {
 func (*CreateTokenReply) ProtoMessage() {}
 
 func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[108]
+	mi := &file_pkg_wire_control_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8339,7 +8449,7 @@ func (x *CreateTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateTokenReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{108}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CreateTokenReply) GetToken() string {
@@ -8364,7 +8474,7 @@ type RevokeTokensRequest struct {
 
 func (x *RevokeTokensRequest) Reset() {
 	*x = RevokeTokensRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8376,7 +8486,7 @@ func (x *RevokeTokensRequest) String() string {
 func (*RevokeTokensRequest) ProtoMessage() {}
 
 func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[109]
+	mi := &file_pkg_wire_control_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8389,7 +8499,7 @@ func (x *RevokeTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensRequest.ProtoReflect.Descriptor instead.
 func (*RevokeTokensRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{109}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
 }
 
 type RevokeTokensReply struct {
@@ -8401,7 +8511,7 @@ type RevokeTokensReply struct {
 
 func (x *RevokeTokensReply) Reset() {
 	*x = RevokeTokensReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8413,7 +8523,7 @@ func (x *RevokeTokensReply) String() string {
 func (*RevokeTokensReply) ProtoMessage() {}
 
 func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[110]
+	mi := &file_pkg_wire_control_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8426,7 +8536,7 @@ func (x *RevokeTokensReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeTokensReply.ProtoReflect.Descriptor instead.
 func (*RevokeTokensReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{110}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *RevokeTokensReply) GetRevoked() uint32 {
@@ -8445,7 +8555,7 @@ type SetRequest struct {
 
 func (x *SetRequest) Reset() {
 	*x = SetRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8457,7 +8567,7 @@ func (x *SetRequest) String() string {
 func (*SetRequest) ProtoMessage() {}
 
 func (x *SetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[111]
+	mi := &file_pkg_wire_control_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8470,7 +8580,7 @@ func (x *SetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRequest.ProtoReflect.Descriptor instead.
 func (*SetRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{111}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *SetRequest) GetValues() map[string]string {
@@ -8489,7 +8599,7 @@ type SetReply struct {
 
 func (x *SetReply) Reset() {
 	*x = SetReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8501,7 +8611,7 @@ func (x *SetReply) String() string {
 func (*SetReply) ProtoMessage() {}
 
 func (x *SetReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[112]
+	mi := &file_pkg_wire_control_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8514,7 +8624,7 @@ func (x *SetReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetReply.ProtoReflect.Descriptor instead.
 func (*SetReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{112}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *SetReply) GetValues() map[string]string {
@@ -8532,7 +8642,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8544,7 +8654,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[113]
+	mi := &file_pkg_wire_control_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8557,7 +8667,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{113}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
 type BackupPart struct {
@@ -8569,7 +8679,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8581,7 +8691,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[114]
+	mi := &file_pkg_wire_control_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8594,7 +8704,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -8613,7 +8723,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8625,7 +8735,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[115]
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8638,7 +8748,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{115}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -8658,7 +8768,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8670,7 +8780,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8683,7 +8793,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -8710,7 +8820,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8722,7 +8832,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8735,7 +8845,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -8765,7 +8875,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +8887,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +8900,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -8833,7 +8943,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8845,7 +8955,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8858,7 +8968,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -8886,7 +8996,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8898,7 +9008,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8911,7 +9021,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -8936,7 +9046,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8948,7 +9058,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8961,7 +9071,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -8979,7 +9089,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8991,7 +9101,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9004,7 +9114,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -9063,7 +9173,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9075,7 +9185,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9088,7 +9198,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -9130,7 +9240,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9142,7 +9252,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9155,7 +9265,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -9192,7 +9302,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9204,7 +9314,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9217,7 +9327,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -9251,7 +9361,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9263,7 +9373,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9276,7 +9386,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -9307,7 +9417,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9319,7 +9429,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9332,7 +9442,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -9385,7 +9495,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9397,7 +9507,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9410,7 +9520,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -9428,7 +9538,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9440,7 +9550,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9453,7 +9563,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -9527,7 +9637,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\n" +
 	"RenewReply\x12 \n" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\x12\x0e\n" +
-	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x8b\b\n" +
+	"\x02ca\x18\x02 \x01(\fR\x02ca\"\x85\t\n" +
 	"\x02Up\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05after\x18\x1d \x01(\x04R\x05after\x12&\n" +
@@ -9555,8 +9665,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\rlist_projects\x18\x1e \x01(\v2\x15.lcfs.v1.ListProjectsH\x00R\flistProjects\x126\n" +
 	"\vfind_ruling\x18\x1f \x01(\v2\x13.lcfs.v1.FindRulingH\x00R\n" +
 	"findRuling\x120\n" +
-	"\tmake_room\x18  \x01(\v2\x11.lcfs.v1.MakeRoomH\x00R\bmakeRoomB\x06\n" +
-	"\x04body\"\xce\b\n" +
+	"\tmake_room\x18  \x01(\v2\x11.lcfs.v1.MakeRoomH\x00R\bmakeRoom\x12;\n" +
+	"\x0etake_temporary\x18! \x01(\v2\x12.lcfs.v1.TemporaryH\x00R\rtakeTemporary\x12;\n" +
+	"\x0edrop_temporary\x18\" \x01(\v2\x12.lcfs.v1.TemporaryH\x00R\rdropTemporaryB\x06\n" +
+	"\x04body\"\xee\b\n" +
 	"\x04Down\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x14\n" +
@@ -9583,7 +9695,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06ruling\x18\x1f \x01(\v2\x0f.lcfs.v1.RulingH\x00R\x06ruling\x120\n" +
 	"\troom_made\x18  \x01(\v2\x11.lcfs.v1.RoomMadeH\x00R\broomMade\x126\n" +
 	"\vrecall_room\x18! \x01(\v2\x13.lcfs.v1.RecallRoomH\x00R\n" +
-	"recallRoom\x12#\n" +
+	"recallRoom\x12\x1e\n" +
+	"\ttemporary\x18\" \x01(\tH\x00R\ttemporary\x12#\n" +
 	"\x04lock\x18\x14 \x01(\v2\r.lcfs.v1.LockH\x00R\x04lock\x127\n" +
 	"\frecall_locks\x18\x16 \x01(\v2\x12.lcfs.v1.LockLeaseH\x00R\vrecallLocksB\x06\n" +
 	"\x04body\"\xc7\x04\n" +
@@ -9852,10 +9965,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x03 \x01(\fR\x05after\":\n" +
 	"\fChangesReply\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\fR\x04next\"N\n" +
+	"\x04next\x18\x02 \x01(\fR\x04next\"\x97\x01\n" +
 	"\tSnapshots\x12/\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x11.lcfs.v1.SnapshotR\tsnapshots\x12\x10\n" +
-	"\x03dir\x18\x02 \x01(\tR\x03dir\"\x80\x01\n" +
+	"\x03dir\x18\x02 \x01(\tR\x03dir\x12/\n" +
+	"\ttemporary\x18\x03 \x03(\v2\x11.lcfs.v1.SnapshotR\ttemporary\x12\x16\n" +
+	"\x06newest\x18\x04 \x01(\x04R\x06newest\"\x1d\n" +
+	"\tTemporary\x12\x10\n" +
+	"\x03tag\x18\x01 \x01(\x06R\x03tag\"\x80\x01\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -10238,7 +10355,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 134)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 135)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -10300,81 +10417,82 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*Changes)(nil),                  // 57: lcfs.v1.Changes
 	(*ChangesReply)(nil),             // 58: lcfs.v1.ChangesReply
 	(*Snapshots)(nil),                // 59: lcfs.v1.Snapshots
-	(*Snapshot)(nil),                 // 60: lcfs.v1.Snapshot
-	(*GetRedo)(nil),                  // 61: lcfs.v1.GetRedo
-	(*Redo)(nil),                     // 62: lcfs.v1.Redo
-	(*Servers)(nil),                  // 63: lcfs.v1.Servers
-	(*KnownServers)(nil),             // 64: lcfs.v1.KnownServers
-	(*ServersChange)(nil),            // 65: lcfs.v1.ServersChange
-	(*Server)(nil),                   // 66: lcfs.v1.Server
-	(*Grant)(nil),                    // 67: lcfs.v1.Grant
-	(*Recall)(nil),                   // 68: lcfs.v1.Recall
-	(*Returned)(nil),                 // 69: lcfs.v1.Returned
-	(*Lock)(nil),                     // 70: lcfs.v1.Lock
-	(*SetLock)(nil),                  // 71: lcfs.v1.SetLock
-	(*CancelLock)(nil),               // 72: lcfs.v1.CancelLock
-	(*LockLease)(nil),                // 73: lcfs.v1.LockLease
-	(*Report)(nil),                   // 74: lcfs.v1.Report
-	(*Attach)(nil),                   // 75: lcfs.v1.Attach
-	(*Inventory)(nil),                // 76: lcfs.v1.Inventory
-	(*HeldRanges)(nil),               // 77: lcfs.v1.HeldRanges
-	(*Held)(nil),                     // 78: lcfs.v1.Held
-	(*Usage)(nil),                    // 79: lcfs.v1.Usage
-	(*SickDisk)(nil),                 // 80: lcfs.v1.SickDisk
-	(*Finalized)(nil),                // 81: lcfs.v1.Finalized
-	(*Erased)(nil),                   // 82: lcfs.v1.Erased
-	(*Damaged)(nil),                  // 83: lcfs.v1.Damaged
-	(*Order)(nil),                    // 84: lcfs.v1.Order
-	(*Attached)(nil),                 // 85: lcfs.v1.Attached
-	(*GetInventory)(nil),             // 86: lcfs.v1.GetInventory
-	(*Keys)(nil),                     // 87: lcfs.v1.Keys
-	(*HourKey)(nil),                  // 88: lcfs.v1.HourKey
-	(*Finalize)(nil),                 // 89: lcfs.v1.Finalize
-	(*Erase)(nil),                    // 90: lcfs.v1.Erase
-	(*Quarantine)(nil),               // 91: lcfs.v1.Quarantine
-	(*Distrust)(nil),                 // 92: lcfs.v1.Distrust
-	(*Copy)(nil),                     // 93: lcfs.v1.Copy
-	(*ListSnapshotsRequest)(nil),     // 94: lcfs.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),       // 95: lcfs.v1.ListSnapshotsReply
-	(*TakeSnapshotRequest)(nil),      // 96: lcfs.v1.TakeSnapshotRequest
-	(*TakeSnapshotReply)(nil),        // 97: lcfs.v1.TakeSnapshotReply
-	(*DeleteSnapshotRequest)(nil),    // 98: lcfs.v1.DeleteSnapshotRequest
-	(*DeleteSnapshotReply)(nil),      // 99: lcfs.v1.DeleteSnapshotReply
-	(*ScheduleSnapshotsRequest)(nil), // 100: lcfs.v1.ScheduleSnapshotsRequest
-	(*ScheduleSnapshotsReply)(nil),   // 101: lcfs.v1.ScheduleSnapshotsReply
-	(*UnderstandsRequest)(nil),       // 102: lcfs.v1.UnderstandsRequest
-	(*UnderstandsReply)(nil),         // 103: lcfs.v1.UnderstandsReply
-	(*FindOriginalRequest)(nil),      // 104: lcfs.v1.FindOriginalRequest
-	(*FindOriginalReply)(nil),        // 105: lcfs.v1.FindOriginalReply
-	(*StatusRequest)(nil),            // 106: lcfs.v1.StatusRequest
-	(*StatusReply)(nil),              // 107: lcfs.v1.StatusReply
-	(*CreateTokenRequest)(nil),       // 108: lcfs.v1.CreateTokenRequest
-	(*CreateTokenReply)(nil),         // 109: lcfs.v1.CreateTokenReply
-	(*RevokeTokensRequest)(nil),      // 110: lcfs.v1.RevokeTokensRequest
-	(*RevokeTokensReply)(nil),        // 111: lcfs.v1.RevokeTokensReply
-	(*SetRequest)(nil),               // 112: lcfs.v1.SetRequest
-	(*SetReply)(nil),                 // 113: lcfs.v1.SetReply
-	(*BackupRequest)(nil),            // 114: lcfs.v1.BackupRequest
-	(*BackupPart)(nil),               // 115: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 116: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 117: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 118: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 119: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 120: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 121: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 122: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 123: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 124: lcfs.v1.Tally
-	(*Operations)(nil),               // 125: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 126: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 127: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 128: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 129: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 130: lcfs.v1.DashboardReply
-	nil,                              // 131: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 132: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 133: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 134: lcfs.v1.SetReply.ValuesEntry
+	(*Temporary)(nil),                // 60: lcfs.v1.Temporary
+	(*Snapshot)(nil),                 // 61: lcfs.v1.Snapshot
+	(*GetRedo)(nil),                  // 62: lcfs.v1.GetRedo
+	(*Redo)(nil),                     // 63: lcfs.v1.Redo
+	(*Servers)(nil),                  // 64: lcfs.v1.Servers
+	(*KnownServers)(nil),             // 65: lcfs.v1.KnownServers
+	(*ServersChange)(nil),            // 66: lcfs.v1.ServersChange
+	(*Server)(nil),                   // 67: lcfs.v1.Server
+	(*Grant)(nil),                    // 68: lcfs.v1.Grant
+	(*Recall)(nil),                   // 69: lcfs.v1.Recall
+	(*Returned)(nil),                 // 70: lcfs.v1.Returned
+	(*Lock)(nil),                     // 71: lcfs.v1.Lock
+	(*SetLock)(nil),                  // 72: lcfs.v1.SetLock
+	(*CancelLock)(nil),               // 73: lcfs.v1.CancelLock
+	(*LockLease)(nil),                // 74: lcfs.v1.LockLease
+	(*Report)(nil),                   // 75: lcfs.v1.Report
+	(*Attach)(nil),                   // 76: lcfs.v1.Attach
+	(*Inventory)(nil),                // 77: lcfs.v1.Inventory
+	(*HeldRanges)(nil),               // 78: lcfs.v1.HeldRanges
+	(*Held)(nil),                     // 79: lcfs.v1.Held
+	(*Usage)(nil),                    // 80: lcfs.v1.Usage
+	(*SickDisk)(nil),                 // 81: lcfs.v1.SickDisk
+	(*Finalized)(nil),                // 82: lcfs.v1.Finalized
+	(*Erased)(nil),                   // 83: lcfs.v1.Erased
+	(*Damaged)(nil),                  // 84: lcfs.v1.Damaged
+	(*Order)(nil),                    // 85: lcfs.v1.Order
+	(*Attached)(nil),                 // 86: lcfs.v1.Attached
+	(*GetInventory)(nil),             // 87: lcfs.v1.GetInventory
+	(*Keys)(nil),                     // 88: lcfs.v1.Keys
+	(*HourKey)(nil),                  // 89: lcfs.v1.HourKey
+	(*Finalize)(nil),                 // 90: lcfs.v1.Finalize
+	(*Erase)(nil),                    // 91: lcfs.v1.Erase
+	(*Quarantine)(nil),               // 92: lcfs.v1.Quarantine
+	(*Distrust)(nil),                 // 93: lcfs.v1.Distrust
+	(*Copy)(nil),                     // 94: lcfs.v1.Copy
+	(*ListSnapshotsRequest)(nil),     // 95: lcfs.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),       // 96: lcfs.v1.ListSnapshotsReply
+	(*TakeSnapshotRequest)(nil),      // 97: lcfs.v1.TakeSnapshotRequest
+	(*TakeSnapshotReply)(nil),        // 98: lcfs.v1.TakeSnapshotReply
+	(*DeleteSnapshotRequest)(nil),    // 99: lcfs.v1.DeleteSnapshotRequest
+	(*DeleteSnapshotReply)(nil),      // 100: lcfs.v1.DeleteSnapshotReply
+	(*ScheduleSnapshotsRequest)(nil), // 101: lcfs.v1.ScheduleSnapshotsRequest
+	(*ScheduleSnapshotsReply)(nil),   // 102: lcfs.v1.ScheduleSnapshotsReply
+	(*UnderstandsRequest)(nil),       // 103: lcfs.v1.UnderstandsRequest
+	(*UnderstandsReply)(nil),         // 104: lcfs.v1.UnderstandsReply
+	(*FindOriginalRequest)(nil),      // 105: lcfs.v1.FindOriginalRequest
+	(*FindOriginalReply)(nil),        // 106: lcfs.v1.FindOriginalReply
+	(*StatusRequest)(nil),            // 107: lcfs.v1.StatusRequest
+	(*StatusReply)(nil),              // 108: lcfs.v1.StatusReply
+	(*CreateTokenRequest)(nil),       // 109: lcfs.v1.CreateTokenRequest
+	(*CreateTokenReply)(nil),         // 110: lcfs.v1.CreateTokenReply
+	(*RevokeTokensRequest)(nil),      // 111: lcfs.v1.RevokeTokensRequest
+	(*RevokeTokensReply)(nil),        // 112: lcfs.v1.RevokeTokensReply
+	(*SetRequest)(nil),               // 113: lcfs.v1.SetRequest
+	(*SetReply)(nil),                 // 114: lcfs.v1.SetReply
+	(*BackupRequest)(nil),            // 115: lcfs.v1.BackupRequest
+	(*BackupPart)(nil),               // 116: lcfs.v1.BackupPart
+	(*DrainRequest)(nil),             // 117: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 118: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 119: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 120: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 121: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 122: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 123: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 124: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 125: lcfs.v1.Tally
+	(*Operations)(nil),               // 126: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 127: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 128: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 129: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 130: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 131: lcfs.v1.DashboardReply
+	nil,                              // 132: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 133: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 134: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 135: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -10383,14 +10501,14 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	16,  // 3: lcfs.v1.Up.get:type_name -> lcfs.v1.Get
 	25,  // 4: lcfs.v1.Up.command:type_name -> lcfs.v1.Command
 	46,  // 5: lcfs.v1.Up.release:type_name -> lcfs.v1.Release
-	69,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
+	70,  // 6: lcfs.v1.Up.returned:type_name -> lcfs.v1.Returned
 	47,  // 7: lcfs.v1.Up.stat_fs:type_name -> lcfs.v1.StatFS
-	61,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
+	62,  // 8: lcfs.v1.Up.get_redo:type_name -> lcfs.v1.GetRedo
 	49,  // 9: lcfs.v1.Up.older:type_name -> lcfs.v1.Older
-	71,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
-	72,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
-	73,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
-	73,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
+	72,  // 10: lcfs.v1.Up.set_lock:type_name -> lcfs.v1.SetLock
+	73,  // 11: lcfs.v1.Up.cancel_lock:type_name -> lcfs.v1.CancelLock
+	74,  // 12: lcfs.v1.Up.lease_locks:type_name -> lcfs.v1.LockLease
+	74,  // 13: lcfs.v1.Up.return_locks:type_name -> lcfs.v1.LockLease
 	51,  // 14: lcfs.v1.Up.members:type_name -> lcfs.v1.Members
 	56,  // 15: lcfs.v1.Up.list_snapshots:type_name -> lcfs.v1.ListSnapshots
 	55,  // 16: lcfs.v1.Up.flushed:type_name -> lcfs.v1.Flushed
@@ -10398,148 +10516,151 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	43,  // 18: lcfs.v1.Up.list_projects:type_name -> lcfs.v1.ListProjects
 	41,  // 19: lcfs.v1.Up.find_ruling:type_name -> lcfs.v1.FindRuling
 	38,  // 20: lcfs.v1.Up.make_room:type_name -> lcfs.v1.MakeRoom
-	11,  // 21: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
-	12,  // 22: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
-	15,  // 23: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
-	20,  // 24: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
-	45,  // 25: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
-	48,  // 26: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
-	63,  // 27: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
-	67,  // 28: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
-	68,  // 29: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
-	62,  // 30: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
-	27,  // 31: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
-	50,  // 32: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
-	52,  // 33: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
-	59,  // 34: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
-	54,  // 35: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
-	58,  // 36: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
-	44,  // 37: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
-	42,  // 38: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
-	39,  // 39: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
-	40,  // 40: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
-	70,  // 41: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
-	73,  // 42: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
-	70,  // 43: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
-	64,  // 44: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 45: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	124, // 46: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
-	14,  // 47: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
-	17,  // 48: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
-	18,  // 49: lcfs.v1.Get.list:type_name -> lcfs.v1.List
-	19,  // 50: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
-	19,  // 51: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
-	21,  // 52: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
-	22,  // 53: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
-	24,  // 54: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
-	23,  // 55: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
-	26,  // 56: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
-	28,  // 57: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
-	29,  // 58: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
-	30,  // 59: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
-	31,  // 60: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
-	32,  // 61: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
-	33,  // 62: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
-	34,  // 63: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
-	36,  // 64: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
-	19,  // 65: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
-	35,  // 66: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
-	35,  // 67: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
-	35,  // 68: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
-	35,  // 69: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
-	20,  // 70: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
-	37,  // 71: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
-	53,  // 72: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
-	60,  // 73: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
-	66,  // 74: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
-	64,  // 75: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
-	66,  // 76: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
-	0,   // 77: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
-	70,  // 78: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
-	70,  // 79: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
-	75,  // 80: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
-	76,  // 81: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
-	79,  // 82: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
-	81,  // 83: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
-	82,  // 84: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
-	83,  // 85: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
-	77,  // 86: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
-	79,  // 87: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
-	64,  // 88: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
-	11,  // 89: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
-	78,  // 90: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
-	23,  // 91: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
-	80,  // 92: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
-	11,  // 93: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
-	85,  // 94: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
-	87,  // 95: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
-	89,  // 96: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
-	90,  // 97: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
-	63,  // 98: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
-	93,  // 99: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
-	91,  // 100: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
-	92,  // 101: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
-	86,  // 102: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
-	88,  // 103: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
-	24,  // 104: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
-	23,  // 105: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
-	59,  // 106: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	131, // 107: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	60,  // 108: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	132, // 109: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	133, // 110: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	134, // 111: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	125, // 112: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	128, // 113: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
-	1,   // 114: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
-	2,   // 115: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
-	6,   // 116: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
-	8,   // 117: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
-	74,  // 118: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
-	106, // 119: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
-	108, // 120: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
-	110, // 121: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
-	112, // 122: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
-	114, // 123: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	116, // 124: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	118, // 125: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	122, // 126: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	120, // 127: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	94,  // 128: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	96,  // 129: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	98,  // 130: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	100, // 131: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	129, // 132: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	102, // 133: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	104, // 134: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	126, // 135: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 136: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 137: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 138: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 139: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	84,  // 140: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	107, // 141: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	109, // 142: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	111, // 143: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	113, // 144: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	115, // 145: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	117, // 146: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	119, // 147: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	123, // 148: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	121, // 149: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	95,  // 150: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	97,  // 151: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	99,  // 152: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	101, // 153: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	130, // 154: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	103, // 155: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	105, // 156: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	127, // 157: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	136, // [136:158] is the sub-list for method output_type
-	114, // [114:136] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	60,  // 21: lcfs.v1.Up.take_temporary:type_name -> lcfs.v1.Temporary
+	60,  // 22: lcfs.v1.Up.drop_temporary:type_name -> lcfs.v1.Temporary
+	11,  // 23: lcfs.v1.Down.position:type_name -> lcfs.v1.LogPosition
+	12,  // 24: lcfs.v1.Down.welcome:type_name -> lcfs.v1.Welcome
+	15,  // 25: lcfs.v1.Down.alive:type_name -> lcfs.v1.Alive
+	20,  // 26: lcfs.v1.Down.rows:type_name -> lcfs.v1.Rows
+	45,  // 27: lcfs.v1.Down.result:type_name -> lcfs.v1.Result
+	48,  // 28: lcfs.v1.Down.stat_fs:type_name -> lcfs.v1.StatFSReply
+	64,  // 29: lcfs.v1.Down.servers:type_name -> lcfs.v1.Servers
+	68,  // 30: lcfs.v1.Down.grant:type_name -> lcfs.v1.Grant
+	69,  // 31: lcfs.v1.Down.recall:type_name -> lcfs.v1.Recall
+	63,  // 32: lcfs.v1.Down.redo:type_name -> lcfs.v1.Redo
+	27,  // 33: lcfs.v1.Down.compact:type_name -> lcfs.v1.Compact
+	50,  // 34: lcfs.v1.Down.older:type_name -> lcfs.v1.OlderReply
+	52,  // 35: lcfs.v1.Down.members:type_name -> lcfs.v1.MembersReply
+	59,  // 36: lcfs.v1.Down.snapshots:type_name -> lcfs.v1.Snapshots
+	54,  // 37: lcfs.v1.Down.flush:type_name -> lcfs.v1.Flush
+	58,  // 38: lcfs.v1.Down.changes:type_name -> lcfs.v1.ChangesReply
+	44,  // 39: lcfs.v1.Down.projects:type_name -> lcfs.v1.Projects
+	42,  // 40: lcfs.v1.Down.ruling:type_name -> lcfs.v1.Ruling
+	39,  // 41: lcfs.v1.Down.room_made:type_name -> lcfs.v1.RoomMade
+	40,  // 42: lcfs.v1.Down.recall_room:type_name -> lcfs.v1.RecallRoom
+	71,  // 43: lcfs.v1.Down.lock:type_name -> lcfs.v1.Lock
+	74,  // 44: lcfs.v1.Down.recall_locks:type_name -> lcfs.v1.LockLease
+	71,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
+	65,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
+	125, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
+	17,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
+	18,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
+	19,  // 52: lcfs.v1.Get.windows:type_name -> lcfs.v1.WindowRef
+	19,  // 53: lcfs.v1.Get.window_lists:type_name -> lcfs.v1.WindowRef
+	21,  // 54: lcfs.v1.Rows.extents:type_name -> lcfs.v1.FileRow
+	22,  // 55: lcfs.v1.Rows.chunks:type_name -> lcfs.v1.ChunkRow
+	24,  // 56: lcfs.v1.ChunkRow.replicas:type_name -> lcfs.v1.Replica
+	23,  // 57: lcfs.v1.ChunkRow.code:type_name -> lcfs.v1.Code
+	26,  // 58: lcfs.v1.Command.open_chunk:type_name -> lcfs.v1.OpenChunk
+	28,  // 59: lcfs.v1.Command.close_chunk:type_name -> lcfs.v1.CloseChunk
+	29,  // 60: lcfs.v1.Command.new_range:type_name -> lcfs.v1.NewRange
+	30,  // 61: lcfs.v1.Command.put_keyring:type_name -> lcfs.v1.PutKeyring
+	31,  // 62: lcfs.v1.Command.end_session:type_name -> lcfs.v1.EndSession
+	32,  // 63: lcfs.v1.Command.create_project:type_name -> lcfs.v1.CreateProject
+	33,  // 64: lcfs.v1.Command.set_project:type_name -> lcfs.v1.SetProject
+	34,  // 65: lcfs.v1.Command.delete_project:type_name -> lcfs.v1.DeleteProject
+	36,  // 66: lcfs.v1.Command.reserve_room:type_name -> lcfs.v1.ReserveRoom
+	19,  // 67: lcfs.v1.Compact.windows:type_name -> lcfs.v1.WindowRef
+	35,  // 68: lcfs.v1.ReserveRoom.keep:type_name -> lcfs.v1.Amount
+	35,  // 69: lcfs.v1.ReserveRoom.need:type_name -> lcfs.v1.Amount
+	35,  // 70: lcfs.v1.ReserveRoom.want:type_name -> lcfs.v1.Amount
+	35,  // 71: lcfs.v1.Reservation.held:type_name -> lcfs.v1.Amount
+	20,  // 72: lcfs.v1.Result.rows:type_name -> lcfs.v1.Rows
+	37,  // 73: lcfs.v1.Result.reservation:type_name -> lcfs.v1.Reservation
+	53,  // 74: lcfs.v1.MembersReply.places:type_name -> lcfs.v1.Place
+	61,  // 75: lcfs.v1.Snapshots.snapshots:type_name -> lcfs.v1.Snapshot
+	61,  // 76: lcfs.v1.Snapshots.temporary:type_name -> lcfs.v1.Snapshot
+	67,  // 77: lcfs.v1.Servers.servers:type_name -> lcfs.v1.Server
+	65,  // 78: lcfs.v1.Servers.known:type_name -> lcfs.v1.KnownServers
+	67,  // 79: lcfs.v1.ServersChange.servers:type_name -> lcfs.v1.Server
+	0,   // 80: lcfs.v1.SetLock.what:type_name -> lcfs.v1.SetLock.What
+	71,  // 81: lcfs.v1.SetLock.lock:type_name -> lcfs.v1.Lock
+	71,  // 82: lcfs.v1.LockLease.held:type_name -> lcfs.v1.Lock
+	76,  // 83: lcfs.v1.Report.attach:type_name -> lcfs.v1.Attach
+	77,  // 84: lcfs.v1.Report.inventory:type_name -> lcfs.v1.Inventory
+	80,  // 85: lcfs.v1.Report.usage:type_name -> lcfs.v1.Usage
+	82,  // 86: lcfs.v1.Report.finalized:type_name -> lcfs.v1.Finalized
+	83,  // 87: lcfs.v1.Report.erased:type_name -> lcfs.v1.Erased
+	84,  // 88: lcfs.v1.Report.damaged:type_name -> lcfs.v1.Damaged
+	78,  // 89: lcfs.v1.Report.held_ranges:type_name -> lcfs.v1.HeldRanges
+	80,  // 90: lcfs.v1.Attach.usage:type_name -> lcfs.v1.Usage
+	65,  // 91: lcfs.v1.Attach.servers:type_name -> lcfs.v1.KnownServers
+	11,  // 92: lcfs.v1.Attach.position:type_name -> lcfs.v1.LogPosition
+	79,  // 93: lcfs.v1.Inventory.replicas:type_name -> lcfs.v1.Held
+	23,  // 94: lcfs.v1.Held.code:type_name -> lcfs.v1.Code
+	81,  // 95: lcfs.v1.Usage.sick:type_name -> lcfs.v1.SickDisk
+	11,  // 96: lcfs.v1.Order.position:type_name -> lcfs.v1.LogPosition
+	86,  // 97: lcfs.v1.Order.attached:type_name -> lcfs.v1.Attached
+	88,  // 98: lcfs.v1.Order.keys:type_name -> lcfs.v1.Keys
+	90,  // 99: lcfs.v1.Order.finalize:type_name -> lcfs.v1.Finalize
+	91,  // 100: lcfs.v1.Order.erase:type_name -> lcfs.v1.Erase
+	64,  // 101: lcfs.v1.Order.peers:type_name -> lcfs.v1.Servers
+	94,  // 102: lcfs.v1.Order.copy:type_name -> lcfs.v1.Copy
+	92,  // 103: lcfs.v1.Order.quarantine:type_name -> lcfs.v1.Quarantine
+	93,  // 104: lcfs.v1.Order.distrust:type_name -> lcfs.v1.Distrust
+	87,  // 105: lcfs.v1.Order.get_inventory:type_name -> lcfs.v1.GetInventory
+	89,  // 106: lcfs.v1.Keys.keys:type_name -> lcfs.v1.HourKey
+	24,  // 107: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
+	23,  // 108: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
+	59,  // 109: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
+	132, // 110: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	61,  // 111: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
+	133, // 112: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	134, // 113: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	135, // 114: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	126, // 115: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	129, // 116: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	1,   // 117: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
+	2,   // 118: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
+	6,   // 119: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
+	8,   // 120: lcfs.v1.Session.Stream:input_type -> lcfs.v1.Up
+	75,  // 121: lcfs.v1.Control.Stream:input_type -> lcfs.v1.Report
+	107, // 122: lcfs.v1.Admin.Status:input_type -> lcfs.v1.StatusRequest
+	109, // 123: lcfs.v1.Admin.CreateToken:input_type -> lcfs.v1.CreateTokenRequest
+	111, // 124: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
+	113, // 125: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
+	115, // 126: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
+	117, // 127: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	119, // 128: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	123, // 129: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	121, // 130: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	95,  // 131: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	97,  // 132: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	99,  // 133: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	101, // 134: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	130, // 135: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	103, // 136: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	105, // 137: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	127, // 138: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 139: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 140: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 141: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 142: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	85,  // 143: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	108, // 144: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	110, // 145: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	112, // 146: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	114, // 147: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	116, // 148: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	118, // 149: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	120, // 150: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	124, // 151: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	122, // 152: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	96,  // 153: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	98,  // 154: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	100, // 155: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	102, // 156: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	131, // 157: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	104, // 158: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	106, // 159: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	128, // 160: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	139, // [139:161] is the sub-list for method output_type
+	117, // [117:139] is the sub-list for method input_type
+	117, // [117:117] is the sub-list for extension type_name
+	117, // [117:117] is the sub-list for extension extendee
+	0,   // [0:117] is the sub-list for field type_name
 }
 
 func init() { file_pkg_wire_control_proto_init() }
@@ -10568,6 +10689,8 @@ func file_pkg_wire_control_proto_init() {
 		(*Up_ListProjects)(nil),
 		(*Up_FindRuling)(nil),
 		(*Up_MakeRoom)(nil),
+		(*Up_TakeTemporary)(nil),
+		(*Up_DropTemporary)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[8].OneofWrappers = []any{
 		(*Down_Welcome)(nil),
@@ -10589,6 +10712,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Down_Ruling)(nil),
 		(*Down_RoomMade)(nil),
 		(*Down_RecallRoom)(nil),
+		(*Down_Temporary)(nil),
 		(*Down_Lock)(nil),
 		(*Down_RecallLocks)(nil),
 	}
@@ -10606,7 +10730,7 @@ func file_pkg_wire_control_proto_init() {
 	}
 	file_pkg_wire_control_proto_msgTypes[32].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[47].OneofWrappers = []any{}
-	file_pkg_wire_control_proto_msgTypes[73].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[74].OneofWrappers = []any{
 		(*Report_Attach)(nil),
 		(*Report_Inventory)(nil),
 		(*Report_Usage)(nil),
@@ -10615,7 +10739,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Report_Damaged)(nil),
 		(*Report_HeldRanges)(nil),
 	}
-	file_pkg_wire_control_proto_msgTypes[83].OneofWrappers = []any{
+	file_pkg_wire_control_proto_msgTypes[84].OneofWrappers = []any{
 		(*Order_Attached)(nil),
 		(*Order_Keys)(nil),
 		(*Order_Finalize)(nil),
@@ -10632,7 +10756,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   134,
+			NumMessages:   135,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -36,6 +36,20 @@ func (cs *calls) Snapshots(ctx context.Context) (*wire.Snapshots, error) {
 	return d.GetSnapshots(), err
 }
 
+// TakeTemporary takes a snapshot that ends with the session, in place of the one with the same tag,
+// and returns its name. Kind Unsupported: the master runs an older release.
+func (cs *calls) TakeTemporary(ctx context.Context, tag uint64) (name string, err error) {
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}})
+	return d.GetTemporary(), err
+}
+
+// DropTemporary drops the session's snapshot with this tag. Kind NotFound: there is none, perhaps
+// because the request was repeated on a new stream.
+func (cs *calls) DropTemporary(ctx context.Context, tag uint64) error {
+	_, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_DropTemporary{DropTemporary: &wire.Temporary{Tag: tag}}})
+	return err
+}
+
 // Members returns where the members of the volume have mounted it.
 func (cs *calls) Members(ctx context.Context) (*wire.MembersReply, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})

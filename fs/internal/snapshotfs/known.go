@@ -40,6 +40,7 @@ type said struct {
 	at        time.Time // when the request was sent
 	dir       string    // name of the snapshots' directory; "": the masters know no snapshots
 	snapshots []Info    // oldest first
+	temporary []Info    // of this session; they can be found, but are never listed
 }
 
 // get returns an answer of the masters that is at most age old. Concurrent callers share one
@@ -112,20 +113,25 @@ func (k *known) ask(ctx context.Context) (*said, error) {
 func (s *said) read(r *wire.Snapshots) {
 	s.dir = r.GetDir()
 	seen := map[string]bool{"": true, ".": true, "..": true, Latest: true}
-	for _, i := range r.GetSnapshots() {
-		if !seen[i.Name] && len(i.Name) <= lcfs.MaxName && !strings.ContainsAny(i.Name, "/\x00") {
-			seen[i.Name] = true
-			s.snapshots = append(s.snapshots, Info{Number: i.Number, Name: i.Name, Taken: time.Unix(0, i.Taken),
-				Scheduled: i.Scheduled, Bytes: i.Bytes})
+	valid := func(all []*wire.Snapshot) (list []Info) {
+		for _, i := range all {
+			if !seen[i.Name] && len(i.Name) <= lcfs.MaxName && !strings.ContainsAny(i.Name, "/\x00") {
+				seen[i.Name] = true
+				list = append(list, Info{Number: i.Number, Name: i.Name, Taken: time.Unix(0, i.Taken),
+					Scheduled: i.Scheduled, Bytes: i.Bytes})
+			}
 		}
+		return list
 	}
+	s.snapshots, s.temporary = valid(r.GetSnapshots()), valid(r.GetTemporary())
 }
 
 // find returns the first snapshot that matches the predicate is, or nil.
 func (s *said) find(is func(*Info) bool) *Info {
-	i := slices.IndexFunc(s.snapshots, func(i Info) bool { return is(&i) })
-	if i < 0 {
-		return nil
+	for _, list := range [][]Info{s.snapshots, s.temporary} {
+		if i := slices.IndexFunc(list, func(i Info) bool { return is(&i) }); i >= 0 {
+			return &list[i]
+		}
 	}
-	return &s.snapshots[i]
+	return nil
 }

@@ -88,6 +88,16 @@ func (s *Snapshots) Hidden(ctx context.Context, name string) bool {
 	return err == nil && name == said.dir && name != ""
 }
 
+// Dir asks the masters anew, and returns the name under which directories show their snapshots. ""
+// means that they show none.
+func (s *Snapshots) Dir(ctx context.Context) (string, error) {
+	said, err := s.known.get(ctx, 0)
+	if err != nil {
+		return "", err
+	}
+	return said.dir, nil
+}
+
 // times returns the value of Times.
 func (s *Snapshots) times(ctx context.Context) ([]byte, error) {
 	all, err := s.All(ctx)

@@ -13,6 +13,7 @@
 // room in projects with commands. A mount that lacks room asks the leader to recall other
 // reservations and to free removed files (room.go, orphans.go). No request about projects touches a
 // lease, so a new leader serves them before all sessions have said hello. Only removed files wait.
+// The same members take temporary snapshots (temporary.go).
 //
 // # Invariants
 //
@@ -48,8 +49,9 @@
 // process (package lane); that goroutine sends the result itself unless an earlier result is due.
 // One goroutine answers the keep-alives of all mounts (alive.go), so thousands of idle mounts cost
 // almost nothing. Each MakeRoom has a goroutine for a second at most, and those under one quota
-// share a goroutine that frees orphans. Only its own stream waits for a slow mount. The stream's
-// queues are bounded (budget.go): a mount that exceeds them waits or loses the stream.
+// share a goroutine that frees orphans. One goroutine answers a stream's requests about temporary
+// snapshots. Only its own stream waits for a slow mount. The stream's queues are bounded
+// (budget.go): a mount that exceeds them waits or loses the stream.
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock

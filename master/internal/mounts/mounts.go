@@ -82,6 +82,8 @@ type Mounts struct {
 	term *term.Term
 	log  *slog.Logger
 
+	snapshots Snapshots // set by Start
+
 	// noting is held while a sleep note, or its removal, is submitted to the log. Take it before
 	// mu.
 	noting  sync.Mutex
@@ -142,7 +144,8 @@ func New(c Config) (*Mounts, error) {
 
 // Start launches the goroutines that check timeouts and handle hellos. It also finishes cleanup
 // that the previous leader may have left undone.
-func (all *Mounts) Start() {
+func (all *Mounts) Start(s Snapshots) {
+	all.snapshots = s
 	all.term.Go(all.decideOn)
 	for range greetings {
 		all.term.Go(all.handleHellos)

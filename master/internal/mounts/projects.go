@@ -26,15 +26,19 @@ func (t *mountStream) checkManager(seq uint64) (err error) {
 	switch {
 	case repeated:
 	case !t.managesProjects():
-		err = lcfs.Errorf(op, lcfs.NotPermitted,
-			"this machine's key lacks the right; run 'lcfs key add --projects RECIPIENT MEMBERKEY' "+
-				"on the machine that made the volume, with the two values that 'lcfs key show' prints here")
+		err = lacksRight(op)
 	case !upgraded:
 		err = lcfs.Errorf(op, lcfs.Unsupported,
 			"%s is of an older release, or does not answer; upgrade and start all masters, then try again",
 			t.term.OlderMaster())
 	}
 	return err
+}
+
+func lacksRight(op string) error {
+	return lcfs.Errorf(op, lcfs.NotPermitted,
+		"this machine's key lacks the right; run 'lcfs key add --projects RECIPIENT MEMBERKEY' "+
+			"on the machine that made the volume, with the two values that 'lcfs key show' prints here")
 }
 
 // prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first

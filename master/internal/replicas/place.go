@@ -211,7 +211,7 @@ func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
 		n := v.Counters()
 		r.Inodes = n.Inodes
 		for _, s := range v.Snapshots() {
-			if s.Scheduled || s.Going {
+			if !s.Manual() || s.Going {
 				r.Yields += uint64(max(0, s.Bytes))
 			}
 		}

@@ -48,7 +48,7 @@ func (m *Manager) Pinned() int64 { return m.pinned.Load() }
 // pins says how snapshots limit compaction. If a chunk was closed before a snapshot was taken, the
 // snapshot has its files, too. Resealing them elsewhere would store them twice as long as the
 // snapshot exists.
-type pins struct{ stays, goes int64 } // the times of the newest manual, and the newest scheduled or dropped, snapshot
+type pins struct{ stays, goes int64 } // the times of the newest manual snapshot, and of the newest other one
 
 // wins reports whether compacting a chunk frees space now, and whether it does later, once the
 // scheduled snapshots are gone. If space is tight, now requires that the space is freed at once.
@@ -61,7 +61,7 @@ func (p pins) wins(c *state.Chunk, tight bool) (now, later bool) {
 func (m *Manager) pins() (p pins) {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
-			if s.Scheduled || s.Going {
+			if !s.Manual() || s.Going {
 				p.goes = s.Taken
 			} else {
 				p.stays = s.Taken

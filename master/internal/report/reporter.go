@@ -169,7 +169,11 @@ func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 
 func sumSnapshots(v *state.View) (s status.Snapshots) {
 	for _, row := range v.Snapshots() {
-		if s.Bytes += row.Bytes; !row.Going {
+		switch s.Bytes += row.Bytes; {
+		case row.Going:
+		case row.Temporary():
+			s.Temporary++
+		default:
 			s.Total++
 		}
 	}

@@ -18,22 +18,32 @@ const (
 	// Latest is the name under which mounts show the newest snapshot.
 	Latest = "latest"
 	// Manual and scheduled snapshots each get half of the limit. The schedule leaves room for
-	// snapshots that are still being freed.
+	// temporary snapshots, and for those that are still being freed.
 	maxAsked     = state.MaxSnapshots / 2
 	maxScheduled = state.MaxSnapshots/2 - 50
 
 	flushFor = 8 * time.Second // time for mounts to flush before a snapshot
 )
 
+type viewer interface{ View(func(*state.View)) }
+
 // List returns the snapshots, without those that are being freed. It works on any master.
-func List(masters interface{ View(func(*state.View)) }) *wire.Snapshots {
+func List(masters viewer) *wire.Snapshots { return list(masters, state.TemporaryPrefix) }
+
+// list is List with only those temporary snapshots whose names begin with prefix.
+func list(masters viewer, prefix string) *wire.Snapshots {
 	var all []state.Snapshot
 	r := &wire.Snapshots{}
 	masters.View(func(v *state.View) { all, r.Dir = v.Snapshots(), v.Schedule().Dir })
 	balance(all)
 	for _, s := range all {
-		if !s.Going {
+		if s.Going {
+			continue
+		}
+		if r.Newest = s.Number; !s.Temporary() {
 			r.Snapshots = append(r.Snapshots, onWire(s))
+		} else if strings.HasPrefix(s.Name, prefix) {
+			r.Temporary = append(r.Temporary, onWire(s))
 		}
 	}
 	return r
@@ -71,11 +81,16 @@ func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, 
 	if err := m.checkVersion(); err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, flushFor)
-	defer cancel()
-	without = m.Mounts.Flush(ctx)
+	without = m.Flush(ctx)
 	s, err := m.take(name, false, time.Now())
 	return onWire(s), without, err
+}
+
+// Flush asks the mounts for their pending changes, and names those that did not confirm in time.
+func (m *Manager) Flush(ctx context.Context) (without []string) {
+	ctx, cancel := context.WithTimeout(ctx, flushFor)
+	defer cancel()
+	return m.Mounts.Flush(ctx)
 }
 
 // mayTake returns an error if a manual snapshot of this name is not allowed.
@@ -83,7 +98,7 @@ func mayTake(all []state.Snapshot, name string) error {
 	const op = "take snapshot"
 	asked := 0
 	for _, s := range all {
-		if !s.Scheduled {
+		if s.Manual() {
 			asked++
 		}
 		if s.Name == name && !s.Going {
@@ -111,7 +126,7 @@ func checkName(name string) error {
 		why = "means something already"
 	case name == "":
 		why = "is empty"
-	case strings.HasPrefix(name, "-"):
+	case strings.HasPrefix(name, state.TemporaryPrefix):
 		why = `begins with "-", as options do`
 	case strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }):
 		why = "has characters that cannot be seen"
@@ -168,7 +183,7 @@ func (m *Manager) find(name string) (state.Snapshot, error) {
 	return state.Snapshot{}, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot %q", state.Text(name))
 }
 
-// Delete drops a manual or scheduled snapshot. Kind NotFound.
+// Delete drops a snapshot of any kind. Kind NotFound.
 func (m *Manager) Delete(name string) error {
 	s, err := m.find(name)
 	if err != nil {

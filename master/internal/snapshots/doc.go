@@ -1,6 +1,6 @@
 // Package snapshots manages the snapshots of the volume during one leader's term. It takes
-// scheduled and manual snapshots, drops the expired and the deleted ones, and frees the data that
-// only they held. Package state defines how a snapshot is stored.
+// scheduled, manual and temporary snapshots, drops the expired and the deleted ones, and frees the
+// data that only they held. Package state defines how a snapshot is stored.
 //
 // # Invariants
 //
@@ -9,10 +9,13 @@
 //   - A scheduled snapshot expires only because newer ones exist, never by time alone. A clock that
 //     jumps, or a cluster that was off for a month, costs no snapshot.
 //   - Only a person deletes a manual snapshot.
+//   - A session drops only its own temporary snapshots (temporary.go). They are no part of the
+//     volume's history: they have a limit and a list of their own, and go first if disks run full.
 //
 // # Goroutines and locks
 //
 // Start launches one goroutine, which follows the schedule and frees dropped snapshots until the
-// term ends. Take, Delete and SetSchedule run in their callers' goroutines. There is no lock: the
-// log orders their commands.
+// term ends. All requests run in their callers' goroutines, and the log orders their commands. The
+// one lock makes the requests about temporary snapshots take turns, so that their limits are exact.
+// Only these requests wait for it, and none holds it while mounts flush.
 package snapshots

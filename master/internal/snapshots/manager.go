@@ -3,6 +3,7 @@ package snapshots
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +38,8 @@ type Manager struct {
 	log   *slog.Logger
 	began time.Time
 	wake  chan struct{} // signals that a snapshot was dropped
+
+	temporary sync.Mutex // held while a session's request counts, takes or drops temporary snapshots
 
 	refused atomic.Bool             // an allocation has failed for lack of space since the last check
 	freed   atomic.Int64            // when a dropped snapshot was last freed, as time since began
@@ -83,6 +86,9 @@ func (m *Manager) Start() {
 // attend makes room and follows the schedule. It makes room even while the schedule pauses:
 // programs may be waiting for space.
 func (m *Manager) attend(now time.Time) {
+	if err := m.dropAbandoned(now); err != nil && !m.Term.Over() {
+		m.log.Warn("an abandoned temporary snapshot stays", "err", err)
+	}
 	if err := m.makeRoom(now); err != nil && !m.Term.Over() {
 		m.log.Warn("no snapshot goes to make room", "err", err)
 	}

@@ -64,22 +64,22 @@ func (m *Manager) sinceFreed() time.Duration {
 	return time.Since(m.began) - time.Duration(m.freed.Load())
 }
 
-// gain reports whether enough space becomes free when the scheduled and the already dropped
-// snapshots go. Bytes are charged to the newest snapshot that holds them, so bytes charged to a
-// manual snapshot stay.
+// gain reports whether enough space becomes free when the scheduled, the temporary and the already
+// dropped snapshots go. Bytes are charged to the newest snapshot that holds them, so bytes charged
+// to a manual snapshot stay.
 func (m *Manager) gain(all []state.Snapshot) bool {
 	bytes, some := m.Room.Pinned(), false
 	for _, s := range all {
-		if s.Scheduled || s.Going {
+		if !s.Manual() || s.Going {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
 	return some && bytes >= worthwhile
 }
 
-// makeRoom drops the oldest scheduled snapshot if space is low and none is about to become free
-// anyway. That includes the masters' own disks, where the names that only snapshots hold take
-// space.
+// makeRoom drops the oldest temporary snapshot, or else the oldest scheduled one, if space is low
+// and none is about to become free anyway. That includes the masters' own disks, where the names
+// that only snapshots hold take space.
 func (m *Manager) makeRoom(now time.Time) error {
 	refused, full := m.refused.Swap(false), m.Term.State.Full()
 	if !refused && !full && !m.Room.LowOnSpace() {
@@ -99,7 +99,7 @@ func (m *Manager) makeRoom(now time.Time) error {
 		if all[i].Going {
 			return nil
 		}
-		if all[i].Scheduled && oldest == nil {
+		if !all[i].Manual() && (oldest == nil || all[i].Temporary() && !oldest.Temporary()) {
 			oldest = &all[i]
 		}
 	}
@@ -108,6 +108,8 @@ func (m *Manager) makeRoom(now time.Time) error {
 	}
 	m.log.Warn("disks run full: a snapshot goes before its time", "name", oldest.Name)
 	m.short = now
-	m.yielded.Store(&Yielded{m.Yielded().Count + 1, now})
+	if oldest.Scheduled {
+		m.yielded.Store(&Yielded{m.Yielded().Count + 1, now})
+	}
 	return m.drop(*oldest)
 }

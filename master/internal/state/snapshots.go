@@ -32,6 +32,17 @@ type Snapshot struct {
 	Bytes     int64 // bytes in chunks that it keeps and no older snapshot does
 }
 
+// TemporaryPrefix begins the names of temporary snapshots. No release lets a person give such a
+// name.
+const TemporaryPrefix = "-"
+
+// Temporary reports whether the snapshot belongs to a session; see package snapshots. Applying a
+// command must not depend on that, because older masters do not know it.
+func (s *Snapshot) Temporary() bool { return strings.HasPrefix(s.Name, TemporaryPrefix) }
+
+// Manual reports whether a person took the snapshot, so that only a person may drop it.
+func (s *Snapshot) Manual() bool { return !s.Scheduled && !s.Temporary() }
+
 func (s *Snapshot) fields(c *codec) {
 	u64(c, &s.Number)
 	str(c, &s.Name)

@@ -176,6 +176,14 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"project-set":    setProject,
 	"project-delete": deleteProject,
 
+	// From is the tag
+	"snapshot-take-temporary": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return v.TakeTemporarySnapshot(ctx, q.From)
+	},
+	"snapshot-drop-temporary": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
+		return nil, v.DropTemporarySnapshot(ctx, q.From)
+	},
+
 	// the members who may open the volume
 	"key-list":     func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Slots(ctx) },
 	"key-nameless": func(ctx context.Context, v *fs.Volume, _ Request) (any, error) { return v.Nameless(ctx) },

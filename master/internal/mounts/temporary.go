@@ -1,0 +1,67 @@
+package mounts
+
+import (
+	"context"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const maxTemporaries = 64 // most unanswered requests of one mount about temporary snapshots
+
+// Snapshots takes and drops the temporary snapshots of sessions.
+type Snapshots interface {
+	// Flush waits for a limited time until the mounts have sent their pending changes.
+	Flush(ctx context.Context) (without []string)
+	TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) (name string, err error)
+	DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error
+}
+
+// queueTemporary queues a request to take or drop a temporary snapshot. The reader cannot answer
+// it, because this mount's flush passes the reader, too. Dropping needs no right.
+func (t *mountStream) queueTemporary(q temporaryRequest) {
+	const op = "take a temporary snapshot"
+	switch {
+	case q.take && (t.readOnly || !t.mayWrite()):
+		t.refuse(q.id, errOnlyReads)
+	case q.take && !t.managesProjects():
+		t.refuse(q.id, lacksRight(op))
+	case t.temporariesDue.Add(1) > maxTemporaries:
+		t.temporariesDue.Add(-1)
+		t.refuse(q.id, lcfs.Errorf(op, lcfs.Limit, "%d requests of this mount are under way", maxTemporaries))
+	default:
+		t.temporaries.add(q)
+	}
+}
+
+// temporaryRequest is a request to take or drop a temporary snapshot.
+type temporaryRequest struct {
+	id, tag uint64
+	take    bool
+}
+
+// answerTemporaries answers requests in order, so that a request that the mount has given up cannot
+// replace the snapshot of a later one. One flush serves them all.
+func (t *mountStream) answerTemporaries(requests []temporaryRequest) {
+	if slices.ContainsFunc(requests, func(q temporaryRequest) bool { return q.take }) {
+		if without := t.all.snapshots.Flush(t.ctx); len(without) > 0 && t.ctx.Err() == nil {
+			t.all.log.Warn("a temporary snapshot may lack changes that were not synced", "mounts", without)
+		}
+	}
+	for _, q := range requests {
+		var name string
+		var err error
+		if q.take {
+			name, err = t.all.snapshots.TakeTemporary(t.ctx, t.sid, q.tag)
+		} else {
+			err = t.all.snapshots.DropTemporary(t.ctx, t.sid, q.tag)
+		}
+		t.temporariesDue.Add(-1)
+		if err != nil {
+			t.refuse(q.id, err)
+		} else {
+			t.out.put(&wire.Down{Id: q.id, Body: &wire.Down_Temporary{Temporary: name}})
+		}
+	}
+}

@@ -1,0 +1,126 @@
+package snapshots
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+const (
+	// maxTemporary includes the temporary snapshots that are still being freed, so that they can
+	// never take the place of another snapshot.
+	maxTemporary = 32
+	maxOfSession = 8 // temporary snapshots of one session
+	temporaryFor = 24 * time.Hour
+)
+
+// The name of a temporary snapshot is all that the state knows of its owner: -SESSION-TAG-RANDOM.
+func sessionPrefix(sid lcfs.SessionID) string { return state.TemporaryPrefix + sid.String() + "-" }
+
+func tagPrefix(sid lcfs.SessionID, tag uint64) string {
+	return fmt.Sprintf("%s%016x-", sessionPrefix(sid), tag)
+}
+
+func ownerOf(s state.Snapshot) (sid lcfs.SessionID) {
+	text, _, _ := strings.Cut(strings.TrimPrefix(s.Name, state.TemporaryPrefix), "-")
+	b, _ := hex.DecodeString(text) // a name without an id belongs to no session
+	copy(sid[:], b)
+	return sid
+}
+
+// ListFor is List for a mount, which learns only of its own session's temporary snapshots.
+func ListFor(masters viewer, sid lcfs.SessionID) *wire.Snapshots {
+	return list(masters, sessionPrefix(sid))
+}
+
+// TakeTemporary takes a snapshot that belongs to a session, and drops the session's earlier one
+// with this tag. Call Flush first. It does nothing once ctx has ended: the mount may have repeated
+// the request on its next stream, and may be reading that snapshot. Kinds: Limit, Unsupported.
+func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) (name string, err error) {
+	const op = "take a temporary snapshot"
+	if err := m.checkVersion(); err != nil {
+		return "", err
+	}
+	m.temporary.Lock()
+	defer m.temporary.Unlock()
+	if err := ctx.Err(); err != nil {
+		return "", lcfs.E(op, lcfs.Unavailable, err)
+	}
+	_, all := m.look()
+	total, others := 0, 0
+	for _, s := range all {
+		if s.Temporary() {
+			total++
+		}
+		if !s.Going && strings.HasPrefix(s.Name, sessionPrefix(sid)) && !strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
+			others++
+		}
+	}
+	switch {
+	case others >= maxOfSession:
+		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already; try again when one is dropped", others)
+	case total >= maxTemporary:
+		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already; try again when one is freed", total)
+	}
+	if _, err := m.dropTagged(sid, tag); err != nil {
+		return "", err
+	}
+	s, err := m.take(fmt.Sprintf("%s%08x", tagPrefix(sid, tag), rand.Uint32()), false, time.Now())
+	return s.Name, err
+}
+
+// DropTemporary drops a session's snapshot with this tag. For ctx, see TakeTemporary. Kind
+// NotFound.
+func (m *Manager) DropTemporary(ctx context.Context, sid lcfs.SessionID, tag uint64) error {
+	const op = "drop a temporary snapshot"
+	m.temporary.Lock()
+	defer m.temporary.Unlock()
+	if err := ctx.Err(); err != nil {
+		return lcfs.E(op, lcfs.Unavailable, err)
+	}
+	found, err := m.dropTagged(sid, tag)
+	if !found {
+		return lcfs.Errorf(op, lcfs.NotFound,
+			"it is gone: the mount's session has ended, a day has passed, disks ran full, or it was deleted")
+	}
+	return err
+}
+
+func (m *Manager) dropTagged(sid lcfs.SessionID, tag uint64) (found bool, err error) {
+	_, all := m.look()
+	for _, s := range all {
+		if !s.Going && strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
+			return true, m.drop(s)
+		}
+	}
+	return false, nil
+}
+
+// dropAbandoned drops the temporary snapshots that are too old, or whose sessions have ended.
+func (m *Manager) dropAbandoned(now time.Time) error {
+	var over []state.Snapshot
+	m.Term.View(func(v *state.View) {
+		for _, s := range v.Snapshots() {
+			if !s.Temporary() || s.Going {
+				continue
+			}
+			// Taken may be by the clock of an earlier leader, and so lie in the future.
+			if _, lives := v.Session(ownerOf(s)); !lives || now.Sub(time.Unix(0, s.Taken)).Abs() >= temporaryFor {
+				over = append(over, s)
+			}
+		}
+	})
+	for _, s := range over {
+		if err := m.drop(s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
