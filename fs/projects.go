@@ -85,7 +85,8 @@ func CheckProjectName(parent lcfs.Ino, name string) error {
 }
 
 // SetProject changes the quota, rules or label of a project. A quota may be lower than the use.
-// Kind NotFound: there is no such project. See CreateProject for the other kinds.
+// Kinds: NotFound, there is no such project; NotPermitted, also if this member may manage only its
+// own projects, and another has created this one. See CreateProject for the other kinds.
 func (v *Volume) SetProject(ctx context.Context, id lcfs.ProjectID, c ProjectChange) error {
 	set := &wire.SetProject{Project: uint64(id), Bytes: c.Bytes, Files: c.Files, Label: c.Label}
 	if c.Replicas != nil {

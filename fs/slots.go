@@ -23,8 +23,10 @@ type Slot struct {
 	Here      bool       `json:"here"`            // this mount uses the slot
 	Owner     bool       `json:"owner"`           // the slot created the volume and cannot be removed
 	ReadOnly  bool       `json:"read_only,omitempty"`
-	Projects  bool       `json:"projects,omitempty"` // the member may manage projects
-	Mounts    []Place    `json:"mounts"`             // the member's current mounts
+	Projects  bool       `json:"projects,omitempty"` // the member may manage all projects
+	// the member may manage only the projects that it has created
+	OwnProjects bool    `json:"own_projects,omitempty"`
+	Mounts      []Place `json:"mounts"` // the member's current mounts
 	// the member's last mount, if it has none now and the masters know one
 	Last *Place `json:"last,omitempty"`
 }
@@ -50,7 +52,7 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	for i, s := range k.Slots() {
 		one := Slot{Label: s.Label, Kind: "machine", Keyring: s.ID, Recipient: s.Recipient,
 			Here: s.Recipient == v.cfg.Keys.Recipient(), Owner: i == 0, ReadOnly: s.OnlyReads(), Mounts: []Place{}}
-		one.Projects = k.ManagesProjects(s.Member())
+		one.Projects, one.OwnProjects = k.ManagesProjects(s.Member()), k.ProjectRight(s.Member()) == keys.RightOwnProjects
 		if s.Passphrase() {
 			one.Kind = "passphrase"
 		}
@@ -117,6 +119,14 @@ func (v *Volume) AddReader(ctx context.Context, label, recipient, member string)
 func (v *Volume) SetManager(ctx context.Context, manages bool, label, recipient, member string) error {
 	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.SetManager(v.cfg.Keys, manages, label, recipient, member)
+	})
+}
+
+// SetOwnManager is like SetManager, but the member may change and delete only the projects that it
+// has created.
+func (v *Volume) SetOwnManager(ctx context.Context, label, recipient, member string) error {
+	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+		return k.SetProjectRight(v.cfg.Keys, keys.RightOwnProjects, label, recipient, member)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -237,7 +238,8 @@ func keyPlace(stateDir string, id *keys.Identity) (string, error) {
 func keyAdd() *cobra.Command {
 	var label string
 	var mount keyMount
-	var reads, projects bool
+	var reads bool
+	var projects projectRight
 	cmd := &cobra.Command{
 		Use: "add RECIPIENT MEMBERKEY", Short: "Let another machine open the volume",
 		Long: `Lets a machine that has no key for the volume open it. That machine prints the whole command when it
@@ -245,12 +247,13 @@ tries to mount. Run the command on the machine that made the volume, with the vo
 
 With --projects, the machine may also create, change and delete projects. The same command gives that right to a machine
 that can open the volume already, and --projects=false takes it away; 'lcfs key show' on that machine prints the two
-arguments. The machine that made the volume always has the right.`,
+arguments. The machine that made the volume always has the right. With --projects=own, the machine may create projects,
+and change or delete only those that its key has created.`,
 		Example: "  lcfs key add age1… 5b3f…\n  lcfs key add --read-only --label backup age1… 5b3f…\n" +
-			"  lcfs key add --projects age1… 5b3f…",
+			"  lcfs key add --projects age1… 5b3f…\n  lcfs key add --projects=own --label csi age1… 5b3f…",
 		Args: exactly(2, "RECIPIENT and MEMBERKEY"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if reads && projects {
+			if reads && projects != "" && projects != "false" {
 				return &failure{what: "add the key", why: "a machine that may only read cannot manage projects",
 					remedy: "leave out --read-only or --projects", status: exitUsage}
 			}
@@ -266,10 +269,8 @@ arguments. The machine that made the volume always has the right.`,
 				if err := mountsSayWhose(cmd.Context(), p, q, "add the key"); err != nil {
 					return err
 				}
-			case projects:
-				call = "key-add-manager"
-			case cmd.Flags().Changed("projects"):
-				call = "key-add-no-manager"
+			case projects != "":
+				call = projectRightCalls[projects]
 			}
 			err = changeKeyring(cmd.Context(), "add the key",
 				func(ctx context.Context) error { return post(ctx, p, call, q, nil) })
@@ -279,7 +280,7 @@ arguments. The machine that made the volume always has the right.`,
 			if lcfs.KindOf(err) == lcfs.Exist {
 				return fail("add the key", err, "it is added already: mount on that machine")
 			}
-			if lcfs.KindOf(err) == lcfs.Unsupported && cmd.Flags().Changed("projects") {
+			if lcfs.KindOf(err) == lcfs.Unsupported && projects != "" {
 				return fail("add the key", err, "choose another machine: 'lcfs key list' shows the rights of all")
 			}
 			return fail("add the key", err, "run this on the machine that made the volume")
@@ -287,9 +288,29 @@ arguments. The machine that made the volume always has the right.`,
 	}
 	cmd.Flags().StringVar(&label, "label", "machine", "name of the machine in 'lcfs key list'; the masters can read it")
 	cmd.Flags().BoolVar(&reads, "read-only", false, "the machine may read everything, and change nothing")
-	cmd.Flags().BoolVar(&projects, "projects", false, "the machine may create, change and delete projects")
+	cmd.Flags().VarPF(&projects, "projects", "",
+		"the machine may create, change and delete projects; own: only those that it creates").NoOptDefVal = "true"
 	mount.flags(cmd)
 	return cmd
+}
+
+// projectRight is the value of --projects: "true", "false", "own", or "" without the flag.
+type projectRight string
+
+var projectRightCalls = map[projectRight]string{"true": "key-add-manager", "false": "key-add-no-manager",
+	"own": "key-add-own-manager"}
+
+func (r *projectRight) String() string { return string(*r) }
+func (r *projectRight) Type() string   { return "right" }
+
+func (r *projectRight) Set(s string) error {
+	if all, err := strconv.ParseBool(s); err == nil {
+		s = strconv.FormatBool(all)
+	} else if s != "own" {
+		return errors.New("want true, false or own")
+	}
+	*r = projectRight(s)
+	return nil
 }
 
 // passphrase asks on the terminal, once for each prompt. Without a terminal it reads a line from

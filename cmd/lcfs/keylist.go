@@ -43,6 +43,8 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 				}
 				if s.Projects {
 					notes = append(notes, "(manages projects)")
+				} else if s.OwnProjects {
+					notes = append(notes, "(manages its own projects)")
 				}
 				if s.Here {
 					notes = append(notes, "(this machine)")

@@ -82,8 +82,11 @@ type epoch struct {
 const (
 	RightRead  uint8 = 1
 	RightWrite uint8 = 2
-	// RightProjects lets a member create, change and delete projects; see Keyring.ManagesProjects.
+	// RightProjects lets a member create, change and delete projects; see Keyring.ProjectRight.
 	RightProjects uint8 = 4
+	// RightOwnProjects lets a member create projects, and change and delete those that it has
+	// created. It comes without RightProjects, so a release that does not know it grants nothing.
+	RightOwnProjects uint8 = 8
 )
 
 // Slot gives one member access to the volume's keys.
@@ -275,26 +278,34 @@ func newSlot(rights uint8, label, recipient, memberKey string) (Slot, error) {
 	return Slot{Label: label, Rights: rights, Recipient: recipient, member: [32]byte(member)}, nil
 }
 
-// SetManager returns the next keyring, in which a member has or lacks the right to manage projects.
-// If the recipient has no slot, SetManager adds one as AddSlot does; otherwise it ignores label.
-// Further kinds: Exist if nothing would change; Unsupported for the creator, who keeps the right,
-// and for a member who may only read.
+// SetManager is SetProjectRight with RightProjects, or with no right.
 func (k *Keyring) SetManager(root *Identity, manages bool, label, recipient, memberKey string) (*Keyring, error) {
+	if manages {
+		return k.SetProjectRight(root, RightProjects, label, recipient, memberKey)
+	}
+	return k.SetProjectRight(root, 0, label, recipient, memberKey)
+}
+
+// SetProjectRight returns the next keyring, in which a member's right over projects is
+// RightProjects, RightOwnProjects or 0. If the recipient has no slot, SetProjectRight adds one as
+// AddSlot does; otherwise it ignores label. Further kinds: Exist if nothing would change;
+// Unsupported for the creator, who keeps the right, and for a member who may only read.
+func (k *Keyring) SetProjectRight(root *Identity, right uint8, label, recipient, memberKey string) (*Keyring, error) {
 	const op = "change rights"
-	s, err := newSlot(RightRead|RightWrite, label, recipient, memberKey)
+	if right != 0 && right != RightProjects && right != RightOwnProjects {
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%d is no right over projects", right)
+	}
+	s, err := newSlot(RightRead|RightWrite|right, label, recipient, memberKey)
 	if err != nil {
 		return nil, err
 	}
 	i := slices.IndexFunc(k.slots, func(old Slot) bool { return old.Recipient == s.Recipient })
 	switch {
 	case i < 0:
-		if manages {
-			s.Rights |= RightProjects
-		}
 		return k.with(root, s)
 	case k.slots[i].member != s.member:
 		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s has another member key", s.Recipient)
-	case k.ManagesProjects(s.member) == manages:
+	case k.ProjectRight(s.member) == right:
 		return nil, lcfs.Errorf(op, lcfs.Exist, "%q has these rights already", k.slots[i].Label)
 	case i == 0:
 		return nil, lcfs.Errorf(op, lcfs.Unsupported, "%q made the volume, and keeps all rights", k.slots[i].Label)
@@ -302,9 +313,7 @@ func (k *Keyring) SetManager(root *Identity, manages bool, label, recipient, mem
 		return nil, lcfs.Errorf(op, lcfs.Unsupported, "%q may only read", k.slots[i].Label)
 	}
 	return k.next(op, root, func(next *Keyring, _ keySet) error {
-		if next.slots[i].Rights &^= RightProjects; manages {
-			next.slots[i].Rights |= RightProjects
-		}
+		next.slots[i].Rights = next.slots[i].Rights&^(RightProjects|RightOwnProjects) | right
 		return nil
 	})
 }

@@ -42,11 +42,20 @@ func (k *Keyring) Member(key [32]byte) (Slot, bool) {
 	return Slot{}, false
 }
 
-// ManagesProjects reports whether the member with this key may create, change and delete projects.
-// The first slot is the creator's for ever, and has the right without RightProjects.
-func (k *Keyring) ManagesProjects(key [32]byte) bool {
-	s, ok := k.Member(key)
-	return ok && !s.OnlyReads() && (s.Rights&RightProjects != 0 || key == k.slots[0].member)
+// ManagesProjects reports whether the member with this key may change and delete all projects.
+func (k *Keyring) ManagesProjects(key [32]byte) bool { return k.ProjectRight(key) == RightProjects }
+
+// ProjectRight returns the right over projects of the member with this key: RightProjects,
+// RightOwnProjects or 0. The first slot is the creator's for ever, and needs no bit.
+func (k *Keyring) ProjectRight(key [32]byte) uint8 {
+	switch s, ok := k.Member(key); {
+	case !ok || s.OnlyReads():
+		return 0
+	case s.Rights&RightProjects != 0 || key == k.slots[0].member:
+		return RightProjects
+	default:
+		return s.Rights & RightOwnProjects
+	}
 }
 
 // Closed reports whether only members may have sessions. A keyring is closed once the volume's key

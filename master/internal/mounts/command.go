@@ -175,7 +175,8 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	case *wire.Command_SetProject:
 		m.Body, err = q.t.setProject(c.Seq, b.SetProject)
 	case *wire.Command_DeleteProject:
-		m.Body, err = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}, q.t.checkManager(c.Seq)
+		m.Body = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}
+		err = q.t.checkManager(c.Seq, &b.DeleteProject.Project)
 	case *wire.Command_ReserveRoom:
 		r := b.ReserveRoom
 		m.Body = &state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountOf(r.Keep), Need: amountOf(r.Need),

@@ -119,11 +119,14 @@ func (t *mountStream) mayWrite() bool {
 	return r.write
 }
 
-// managesProjects reports whether the member may create, change and delete projects. A mount that
-// names no member may not: any mount could leave out its key.
-func (t *mountStream) managesProjects() bool {
+// projectRight returns the member's right over projects; see keys.Keyring.ProjectRight. A mount
+// that names no member has none: any mount could leave out its key.
+func (t *mountStream) projectRight() uint8 {
 	k := t.all.ring.Load()
-	return k != nil && t.memberKey != nil && k.ManagesProjects(*t.memberKey)
+	if k == nil || t.memberKey == nil {
+		return 0
+	}
+	return k.ProjectRight(*t.memberKey)
 }
 
 // identify verifies and records the mount's member key, if the hello has one.

@@ -9,42 +9,53 @@ import (
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
 const maxRulings = 16 // most numbers in one FindRuling
 
-// checkManager returns an error unless the leader may propose a command that creates, changes or
-// deletes a project. The check of a repeated command has passed before.
-func (t *mountStream) checkManager(seq uint64) (err error) {
+// checkManager returns an error unless the leader may propose a command that changes or deletes
+// the project id, or creates one if id is nil. The check of a repeated command has passed before.
+// The creator of a project never changes, so the check still holds when the command is applied.
+func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 	const op = "manage projects"
-	var repeated, upgraded bool
+	var repeated, upgraded, exists bool
+	var p state.Project
 	t.term.View(func(v *state.View) {
 		repeated, upgraded = v.Answered(t.sid, seq), v.ClusterVersion() >= state.Release4
+		if id != nil {
+			p, exists = v.Project(lcfs.ProjectID(*id))
+		}
 	})
-	switch {
+	switch right := t.projectRight(); {
 	case repeated:
-	case !t.managesProjects():
-		err = lacksRight(op)
+	case right == 0:
+		err = lacksRight(op, "the right", "--projects")
 	case !upgraded:
 		err = lcfs.Errorf(op, lcfs.Unsupported,
 			"%s is of an older release, or does not answer; upgrade and start all masters, then try again",
 			t.term.OlderMaster())
+	case id == nil || right == keys.RightProjects:
+	case !exists || p.Deleted:
+		err = lcfs.Errorf(op, lcfs.NotFound, "there is no such project")
+	case p.Creator != *t.memberKey || p.Creator == [32]byte{}:
+		err = lacksRight(op, "the right over projects that another key has created", "--projects")
 	}
 	return err
 }
 
-func lacksRight(op string) error {
+func lacksRight(op, right, flag string) error {
 	return lcfs.Errorf(op, lcfs.NotPermitted,
-		"this machine's key lacks the right; run 'lcfs key add --projects RECIPIENT MEMBERKEY' "+
-			"on the machine that made the volume, with the two values that 'lcfs key show' prints here")
+		"this machine's key lacks %s; run 'lcfs key add %s RECIPIENT MEMBERKEY' "+
+			"on the machine that made the volume, with the two values that 'lcfs key show' prints here", right, flag)
 }
 
 // prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first
 // project. It waits for the other masters. If it fails, the command that follows says why.
 func (t *mountStream) prepareProjects() {
-	if !t.managesProjects() || !t.term.ClusterReaches(state.Release4) {
+	if t.projectRight() == 0 || !t.term.ClusterReaches(state.Release4) {
 		return
 	}
 	sweep := false
@@ -55,7 +66,7 @@ func (t *mountStream) prepareProjects() {
 }
 
 func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
-	if err := t.checkManager(seq); err != nil {
+	if err := t.checkManager(seq, nil); err != nil {
 		return nil, err
 	}
 	t.all.update(func(table *sessions.Table) { table.Projects = true })
@@ -68,7 +79,7 @@ func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
 
 func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {
 	const op = "change the project"
-	switch err := t.checkManager(seq); {
+	switch err := t.checkManager(seq, &s.Project); {
 	case err != nil:
 		return nil, err
 	case s.GetReplicas() > lcfs.MaxReplicas:

@@ -25,8 +25,8 @@ func (t *mountStream) queueTemporary(q temporaryRequest) {
 	switch {
 	case q.take && (t.readOnly || !t.mayWrite()):
 		t.refuse(q.id, errOnlyReads)
-	case q.take && !t.managesProjects():
-		t.refuse(q.id, lacksRight(op))
+	case q.take && t.projectRight() == 0:
+		t.refuse(q.id, lacksRight(op, "the right", "--projects=own"))
 	case t.temporariesDue.Add(1) > maxTemporaries:
 		t.temporariesDue.Add(-1)
 		t.refuse(q.id, lcfs.Errorf(op, lcfs.Limit, "%d requests of this mount are under way", maxTemporaries))

@@ -207,7 +207,8 @@ func (c *Client) Call(ctx context.Context, name string, q Request, result any) e
 }
 
 // keyChanges lists the requests that only a person may repeat.
-var keyChanges = []string{"key-rotate", "key-add", "key-add-reader", "key-add-manager", "key-add-no-manager"}
+var keyChanges = []string{"key-rotate", "key-add", "key-add-reader", "key-add-manager", "key-add-no-manager",
+	"key-add-own-manager"}
 
 // followSuccessor waits for the end of a pause, and points c at the worker that has taken over. It
 // reports false if there is none.

@@ -190,10 +190,11 @@ var calls = map[string]func(context.Context, *fs.Volume, Request) (any, error){
 	"key-rotate": func(ctx context.Context, v *fs.Volume, q Request) (any, error) {
 		return nil, v.Rotate(ctx, q.Recipients...)
 	},
-	"key-add":            addKey((*fs.Volume).AddSlot),
-	"key-add-reader":     addKey((*fs.Volume).AddReader),
-	"key-add-manager":    setManager(true),
-	"key-add-no-manager": setManager(false),
+	"key-add":             addKey((*fs.Volume).AddSlot),
+	"key-add-reader":      addKey((*fs.Volume).AddReader),
+	"key-add-manager":     setManager(true),
+	"key-add-no-manager":  setManager(false),
+	"key-add-own-manager": addKey((*fs.Volume).SetOwnManager),
 }
 
 func addKey(add func(v *fs.Volume, ctx context.Context, label, recipient, member string) error) func(context.Context,
