@@ -62,6 +62,9 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 	if err := checkTag(op, tag); err != nil {
 		return "", err
 	}
+	if !v.ShowsSnapshots() {
+		return "", ErrNoSnapshots
+	}
 	if v.cfg.ReadOnly {
 		return "", lcfs.Errorf(op, lcfs.NotPermitted, "this mount is read-only; use a mount that may write")
 	}

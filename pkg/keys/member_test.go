@@ -53,6 +53,49 @@ func TestManagesProjects(t *testing.T) {
 	wantKind(t, "halves of two keys", err, lcfs.Invalid)
 }
 
+// TestOwnProjects changes a member's right over projects from each value to each other. Releases
+// that do not know RightOwnProjects see only RightProjects.
+func TestOwnProjects(t *testing.T) {
+	root, k := newVolume(t)
+	id := identity(t)
+	set := func(right uint8, id *Identity) (*Keyring, error) {
+		return k.SetProjectRight(root, right, "label", id.Recipient(), id.MemberKey())
+	}
+	const own, all = RightOwnProjects, RightProjects
+	for _, right := range []uint8{own, all, own, 0, all, 0, own} {
+		next, err := set(right, id)
+		if err == nil {
+			next, err = next.Rotate(root)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		k = reread(t, next, root.Volume)
+		s := k.Slots()[1]
+		if s.Rights != RightRead|RightWrite|right || k.ProjectRight(s.member) != right ||
+			k.ManagesProjects(s.member) != (right == all) {
+			t.Errorf("after setting %d the rights are %b", right, s.Rights)
+		}
+	}
+	_, err := set(own, id)
+	wantKind(t, "again", err, lcfs.Exist)
+	_, err = set(own, root)
+	wantKind(t, "the creator", err, lcfs.Unsupported)
+	_, err = set(own|all, id)
+	wantKind(t, "two rights", err, lcfs.Invalid)
+}
+
+func TestHashTag(t *testing.T) {
+	a, b := identity(t), identity(t)
+	read, err := parseIdentity(a.text())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h := a.HashTag("x"); h != read.HashTag("x") || h == a.HashTag("y") || h == b.HashTag("x") {
+		t.Error("the hash does not depend on just the key and the tag")
+	}
+}
+
 func identity(t *testing.T) *Identity {
 	t.Helper()
 	id, err := NewIdentity()

@@ -128,26 +128,77 @@ func inodeOf(t *testing.T, path string) lcfs.Ino {
 	return lcfs.Ino(st.Ino)
 }
 
-// TestProjectRight has a member ask for a project before, while and after it has the right.
+// TestProjectRight has a member create a project, change another's, and take a temporary snapshot,
+// with each right.
 func TestProjectRight(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
 	id := newMember(t, c)
 	m := newRawMount(t, c, id)
 	defer m.end()
-	for _, flag := range []string{"", "--projects", "--projects=false"} {
+	var foreign fs.Project
+	must(t, json.Unmarshal(run(t, c, "project", "create", "--json", filepath.Join(c.Mounts[0], "foreign")), &foreign))
+	for _, flag := range []string{"", "--projects", "--projects=own", "--projects=false", "--projects=own",
+		"--projects=true", "--projects=0"} {
 		if flag != "" {
 			addKey(t, c, id, flag)
 		}
 		var slots []fs.Slot
 		must(t, json.Unmarshal(run(t, c, "key", "list", "--json", "--mount", c.Mounts[0]), &slots))
-		may := flag == "--projects"
-		if len(slots) != 2 || !slots[0].Projects || slots[1].Projects != may {
-			t.Errorf("after %q the members are %+v", flag, slots)
+		all, own := flag == "--projects" || flag == "--projects=true", flag == "--projects=own"
+		list := string(run(t, c, "key", "list", "--mount", c.Mounts[0]))
+		if len(slots) != 2 || !slots[0].Projects || slots[1].Projects != all || slots[1].OwnProjects != own ||
+			strings.Contains(list, "(manages its own projects)") != own {
+			t.Errorf("after %q the members are %+v\n%s", flag, slots, list)
 		}
-		d := m.do(&wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}})
-		if may && d.Kind != 0 || !may && d.Kind != uint32(lcfs.NotPermitted) {
-			t.Errorf("after %q: %v", flag, d)
+		want := func(what string, may bool, d *wire.Down) {
+			t.Helper()
+			if may && d.Kind != 0 || !may && d.Kind != uint32(lcfs.NotPermitted) {
+				t.Errorf("after %q, %s: %v", flag, what, d)
+			}
 		}
+		want("create", all || own,
+			m.do(&wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}}))
+		want("change another's", all,
+			m.do(&wire.Command{Body: &wire.Command_SetProject{SetProject: &wire.SetProject{Project: uint64(foreign.ID)}}}))
+		want("take a temporary snapshot", all || own,
+			m.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{}}}))
+	}
+	for _, flags := range [][]string{{"--projects=mine"}, {"--projects="}, {"--projects=own", "--read-only"},
+		{"--projects", "own"}} {
+		cmd := c.Command(append([]string{"key", "add", "--mount", c.Mounts[0], id.Recipient(), id.MemberKey()}, flags...)...)
+		if out, _ := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 2 {
+			t.Errorf("%q: %v, %s", flags, cmd.ProcessState, out)
+		}
+	}
+}
+
+// TestTemporaryDropsNoHistory has a member that may take temporary snapshots try to drop those of
+// people and of other sessions, with all that it can learn about them.
+func TestTemporaryDropsNoHistory(t *testing.T) {
+	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
+	id := newMember(t, c)
+	addKey(t, c, id, "--projects")
+	m, other := newRawMount(t, c, id), newRawMount(t, c, id)
+	defer m.end()
+	defer other.end()
+	const tag = 7
+	run(t, c, "snapshot", "create", "history")
+	name := other.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}}).GetTemporary()
+	seen := m.ask(&wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}}).GetSnapshots()
+	if len(seen.GetSnapshots()) != 1 || len(seen.Temporary) > 0 || name == "" {
+		t.Fatalf("beside %q, the member sees %v", name, seen)
+	}
+	for _, tag := range []uint64{0, tag, seen.Snapshots[0].Number, seen.Newest} {
+		d := m.ask(&wire.Up{Body: &wire.Up_DropTemporary{DropTemporary: &wire.Temporary{Tag: tag}}})
+		if d.Kind != uint32(lcfs.NotFound) {
+			t.Errorf("dropping %d: %v", tag, d)
+		}
+	}
+	if d := m.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}}); d.Kind != 0 {
+		t.Error(d)
+	}
+	if list := string(run(t, c, "snapshot", "list")); !strings.Contains(list, "history") || !strings.Contains(list, name) {
+		t.Errorf("the snapshots are\n%s", list)
 	}
 }
 

@@ -22,7 +22,7 @@ func TestLimits(t *testing.T) {
 	for range maxScheduled {
 		all = append(all, state.Snapshot{Scheduled: true})
 	}
-	if len(all) >= state.MaxSnapshots {
+	if len(all)+maxTemporary >= state.MaxSnapshots {
 		t.Error("the schedule has no room")
 	}
 }

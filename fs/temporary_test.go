@@ -1,0 +1,103 @@
+package fs
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"lcfs/pkg/lcfs"
+)
+
+func temporary(t *testing.T, v *Volume, tag string) (path, name string) {
+	t.Helper()
+	path, err := v.TakeTemporarySnapshot(bg, tag)
+	must(t, err)
+	return path, strings.TrimPrefix(path, ".snapshots/")
+}
+
+// TestTemporaryMounted has programs read a temporary snapshot by its path, and find it nowhere
+// else.
+func TestTemporaryMounted(t *testing.T) {
+	cfg := newConfig(t)
+	v, _, run := mountedWith(t, cfg)
+	run("writing", `mkdir d; echo history >d/f`)
+	snapshot(t, v, "then")
+	run("writing without a sync", `ls .snapshots >/dev/null; echo moment >d/f`)
+	path, name := temporary(t, v, "a tag")
+	if _, err := v.past.Find(bg, name); err != nil || strings.Contains(name, "tag") {
+		t.Errorf("%q: %v", name, err)
+	}
+	run("looking", `echo later >d/f; p=`+path+`
+test "$(cat $p/d/f)" = moment
+test "$(cat d/$p/f)" = moment
+cp -a d/$p copy
+test "$(ls -A .snapshots | tr '\n' ' ')" = "latest then "
+test "$(readlink .snapshots/latest)" = then
+test "$(cat .snapshots/.backup/latest/d/f)" = history`)
+
+	other := open(t, cfg)
+	if _, err := other.Snapshot(bg, name); lcfs.KindOf(err) != lcfs.NotFound {
+		t.Errorf("another mount looks for it: %v", err)
+	}
+	if err := other.DropTemporarySnapshot(bg, "a tag"); lcfs.KindOf(err) != lcfs.NotFound {
+		t.Errorf("another mount drops it: %v", err)
+	}
+	must(t, other.Close(bg))
+
+	path, _ = temporary(t, v, "a tag")
+	run("reading the one that replaces it", `test "$(cat `+path+`/d/f)" = later`)
+	if _, err := v.Snapshot(bg, name); lcfs.KindOf(err) != lcfs.NotFound {
+		t.Errorf("the replaced one: %v", err)
+	}
+	must(t, v.DropTemporarySnapshot(bg, "a tag"))
+	run("reading the copy", `test "$(cat copy/f)" = moment`)
+}
+
+func TestTemporaryRefused(t *testing.T) {
+	cfg := newConfig(t)
+	readOnly, off := cfg, cfg
+	readOnly.ReadOnly, off.NoSnapshots = true, true
+	for _, c := range []struct {
+		cfg  Config
+		tag  string
+		want lcfs.Kind
+	}{
+		{cfg, "", lcfs.Invalid}, {cfg, strings.Repeat("x", 129), lcfs.Invalid},
+		{readOnly, "x", lcfs.NotPermitted}, {off, "x", lcfs.Unsupported},
+	} {
+		v := open(t, c.cfg)
+		if _, err := v.TakeTemporarySnapshot(bg, c.tag); lcfs.KindOf(err) != c.want {
+			t.Errorf("tag %q: %v, want %v", c.tag, err, c.want)
+		}
+		must(t, v.Close(bg))
+	}
+}
+
+// TestTemporaryAcrossRotation changes the volume's key while a member reads a temporary snapshot.
+// The mount that retires the old key does not see that snapshot.
+func TestTemporaryAcrossRotation(t *testing.T) {
+	cfg := newConfig(t)
+	v := open(t, cfg)
+	store(t, v, "a", "under the old key")
+	theirs := member(t, v, cfg, "driver")
+	must(t, v.SetOwnManager(bg, "", theirs.Keys.Recipient(), theirs.Keys.MemberKey()))
+	driver := open(t, theirs)
+	_, name := temporary(t, driver, "tag")
+	must(t, v.Rotate(bg))
+	for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		if _, oldest := driver.Keyring().Epochs(); oldest > 1 {
+			break
+		}
+		if time.Now().After(end) {
+			t.Fatal("the old key is not retired")
+		}
+	}
+	s, err := driver.Snapshot(bg, name)
+	must(t, err)
+	if got := everything(t, s, lcfs.RootIno, "", map[string]string{}); len(got) != 1 {
+		t.Errorf("the snapshot has %v", got)
+	}
+	must(t, driver.DropTemporarySnapshot(bg, "tag"))
+	must(t, driver.Close(bg))
+	must(t, v.Close(bg))
+}
