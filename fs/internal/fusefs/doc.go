@@ -19,7 +19,8 @@
 // Server is one mount, from mounting to unmounting. Its conn reads the kernel's requests and sends
 // the answers (serve.go). Its filesystem computes the answers; filesystem.go has the table of
 // operations. The filesystem passes requests about open files, open directories and locks to files,
-// dirs and fileLocks, which share one table of handles. It answers the other requests itself.
+// dirs and fileLocks, which share one table of handles. It answers the other requests itself. On
+// a mount with the option dirsync, a change of a name is answered when it is durable (dirsync.go).
 //
 // # File locks
 //

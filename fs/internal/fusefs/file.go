@@ -173,18 +173,22 @@ func (f *files) flush(r *request) error {
 
 // release comes when the last descriptor of a handle is closed.
 func (f *files) release(r *request) error {
+	return f.closeHandle(r, args[fuse.ReleaseIn](r).Fh, r.ino())
+}
+
+func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 	var err error
-	h, found := f.handles.remove(args[fuse.ReleaseIn](r).Fh)
+	h, found := f.handles.remove(fh)
 	if !found { // the previous process has released it
 		return nil
 	}
 	for _, owner := range h.owners {
-		err = errors.Join(err, f.vol.DropLocks(r.call, r.ino(), owner.id))
+		err = errors.Join(err, f.vol.DropLocks(r.call, ino, owner.id))
 		owner.forget()
 	}
-	f.vol.Mapped(r.call, r.ino())
+	f.vol.Mapped(r.call, ino)
 	h.record.Drop()
-	f.vol.Release(r.ino())
+	f.vol.Release(ino)
 	return err
 }
 

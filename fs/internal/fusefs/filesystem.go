@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/tally"
 )
@@ -21,6 +22,9 @@ type filesystem struct {
 	fault  *fault.Set
 	latest latest
 	cut    cutOff
+
+	dirSync bool // see runDurably
+
 	files
 	dirs
 	*fileLocks
@@ -30,9 +34,9 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	h := newHandles(dev, cfg.Shared)
 	l := newFileLocks(t.now, h)
 	return &filesystem{vol: t.now, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
-		latest: latest{shared: cfg.Shared},
-		files:  files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
-		dirs:   dirs{vol: t.now, trees: t, handles: h}, fileLocks: l}
+		latest: latest{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
+		files: files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
+		dirs:  dirs{vol: t.now, trees: t, handles: h}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -127,7 +131,13 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	r.begin()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
-	status := fs.status(op, fs.handler(h.Opcode, r.ino())(fs, r))
+	var err error
+	if do := fs.handler(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.Is(r.ino()) {
+		err = fs.runDurably(r, op, do)
+	} else {
+		err = do(fs, r)
+	}
+	status := fs.status(op, err)
 	r.count(h.Opcode, status)
 	if fs.fault != nil {
 		_ = fs.fault.At("fuse.answer." + op)

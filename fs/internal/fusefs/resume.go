@@ -22,6 +22,7 @@ const (
 	mountLongSetxattr = iota
 	mountMapsDirect
 	mountDebug
+	mountDirSync
 )
 
 // aloneFor is how long a waiting request keeps later ones from starting after a fault.
@@ -33,7 +34,8 @@ func (s *Server) keep(cfg Config) error {
 		return nil
 	}
 	cfg.Shared.Put(handover.Mount, fields.AppendBytes(fields.AppendBytes(nil, s.dir), s.dev),
-		handover.Flag(s.conn.longSetxattr), handover.Flag(s.conn.mapsDirect), handover.Flag(cfg.Debug))
+		handover.Flag(s.conn.longSetxattr), handover.Flag(s.conn.mapsDirect), handover.Flag(cfg.Debug),
+		handover.Flag(s.fs.dirSync))
 	return cfg.Holder.Keep(handover.Kernel, s.conn.fd)
 }
 
@@ -57,6 +59,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 		c.told.last[i].Store(several)
 	}
 	s := newServer(c, trees{vol, snapshots}, dir, dev, cfg)
+	s.fs.dirSync = record.Word(mountDirSync) != 0
 	open, handles := c.inheritRequests(), s.fs.files.handles
 	isOpen := func(unique uint64) bool { return open[unique] != nil }
 	for _, unique := range slices.Sorted(maps.Keys(open)) {
