@@ -61,7 +61,7 @@ func keyCommand() *cobra.Command {
 	cmd := group("key", "Show, copy and share the keys of the volume")
 	var stateDir string
 	cmd.AddCommand(keyShow(&stateDir), keyRecovery(&stateDir), keyRestore(&stateDir), keyAdd(), keyList(), keyRemove(),
-		keyRotate())
+		keyRotate(), keyCreate())
 	for _, c := range cmd.Commands()[:] {
 		if slices.Contains([]string{"show", "recovery", "restore"}, c.Name()) {
 			// the other subcommands ask a mount

@@ -209,18 +209,33 @@ func loadMember(dir string) (*membership, error) {
 // joinCluster enrols this machine with a token, and saves the new membership. It writes nothing if
 // the token is refused.
 func joinCluster(ctx context.Context, dir string, t pki.Token) (*membership, error) {
-	if !pki.Admits(t.Role, lcfs.RoleClient) {
-		return nil, fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
-			"make one with 'lcfs token create --role client'")
+	if err := admitsMounts(t); err != nil {
+		return nil, err
 	}
-	m := &membership{dir: filepath.Join(dir, t.CID.String()), masters: t.Masters}
-	old, is := enrolled(m.dir)
+	dir = filepath.Join(dir, t.CID.String())
+	old, is := enrolled(dir)
 	// joining again is allowed if the authority has been replaced or the machine was removed
 	if is && (old == nil || pki.Fingerprint(old.CA) == t.CAFingerprint &&
 		(&membership{identity: old}).known(ctx, t.Masters[0])) {
-		return nil, fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", m.dir),
+		return nil, fail("join the cluster", fmt.Errorf("this machine has joined it already (%s)", dir),
 			"leave out --join and choose it with --master "+strings.Join(t.Masters, ","))
 	}
+	return enrol(ctx, dir, t)
+}
+
+// admitsMounts refuses a token for another role.
+func admitsMounts(t pki.Token) error {
+	if pki.Admits(t.Role, lcfs.RoleClient) {
+		return nil
+	}
+	return fail("join the cluster", fmt.Errorf("the token is for a %s", t.Role),
+		"make one with 'lcfs token create --role client'")
+}
+
+// enrol gets a certificate, and saves it in dir with the other files of a membership. It keeps a
+// key that is there.
+func enrol(ctx context.Context, dir string, t pki.Token) (*membership, error) {
+	m := &membership{dir: dir, masters: t.Masters}
 	identity, reply, err := client.Network{}.Enrol(ctx, t, lcfs.RoleClient, "", "", "")
 	if err != nil {
 		return nil, fail("join the cluster", err, "")

@@ -30,6 +30,7 @@ type mountOptions struct {
 	masters    []string
 	join       string
 	ifNew      bool // join only if this machine has not joined yet
+	keysFrom   string
 	zone       string
 	memory     string
 	limit      int64 // memory, parsed into bytes; 0 = no limit
@@ -94,11 +95,11 @@ cluster of its own is only named, as its data cannot go back to an older version
 			if o.replace || o.all {
 				return o.checkReplace(cmd, args)
 			}
-			for _, name := range []string{"join", "master", "data-dir", "state-dir"} {
+			for _, name := range []string{"join", "master", "data-dir", "state-dir", "keys-from"} {
 				if f := cmd.Flags().Lookup(name); !f.Changed || strings.Trim(f.Value.String(), "[]") != "" {
 					continue
 				}
-				if o.blank = "--" + name; strings.HasSuffix(name, "-dir") {
+				if o.blank = "--" + name; name != "join" && name != "master" {
 					return misused(cmd, "%s is empty", o.blank)
 				}
 			}
@@ -200,6 +201,9 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 		return err
 	}
 	liftLimits(cmd.ErrOrStderr())
+	if o.keysFrom != "" {
+		return o.useKeyDir()
+	}
 	if err := o.skipJoin(cmd.Context()); err != nil {
 		return err
 	}

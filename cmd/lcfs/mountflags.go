@@ -19,6 +19,7 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	mastersFlag(cmd, &o.masters)
 	joinFlag(cmd, &o.join, lcfs.RoleClient)
 	ifNewFlag(cmd, &o.ifNew, "--join")
+	f.StringVar(&o.keysFrom, "keys-from", "", "mount with the certificate and the key in this directory of 'lcfs key create'")
 	f.StringVar(&o.zone, "zone", "", "zone of this machine: the mount reads replicas in this zone first")
 	f.StringVar(&o.memory, "memory-limit", "", "memory that the process may use, such as 512M or 2G")
 	f.IntVar(&o.replicas, "replicas", lcfs.DefaultReplicas,

@@ -1,0 +1,59 @@
+package main
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+)
+
+// TestAdoptKeyDir checks what a state directory keeps between two mounts with --keys-from.
+func TestAdoptKeyDir(t *testing.T) {
+	check := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ca, err := pki.NewCA(lcfs.ClusterID{1})
+	check(err)
+	issue := func(id string, age time.Duration) *pki.Identity {
+		identity, err := ca.NewIdentity(lcfs.RoleClient, id, time.Now().Add(-age))
+		check(err)
+		return identity
+	}
+	state := filepath.Join(t.TempDir(), "state")
+	adopt := func(identity *pki.Identity) *membership {
+		key, err := keys.NewIdentity()
+		given := &membership{dir: t.TempDir(), identity: identity, masters: []string{"a:1"}}
+		check(err, given.saveKeys(key))
+		m, err := adoptKeyDir(given, state)
+		check(err)
+		if info, err := os.Lstat(filepath.Join(state, keyFile)); err != nil || info.Mode().IsRegular() {
+			t.Errorf("the key is on the disk: %v", err)
+		}
+		if m.keys.MemberKey() != key.MemberKey() {
+			t.Error("the membership has an earlier key")
+		}
+		return m
+	}
+
+	first, renewed := issue("client-1", time.Minute), issue("client-1", 0)
+	check(adopt(first).saveMasters([]string{"b:1"}), renewed.Save(state))
+	m := adopt(first)
+	if !m.identity.Cert.Leaf.Equal(renewed.Cert.Leaf) {
+		t.Error("the renewed certificate is lost")
+	}
+	if !slices.Equal(m.masters, []string{"b:1", "a:1"}) {
+		t.Errorf("the masters are %q", m.masters)
+	}
+	if m := adopt(issue("client-2", time.Minute)); m.identity.ID != "client-2" {
+		t.Errorf("the certificate of %s stays", m.identity.ID)
+	}
+}
