@@ -2,6 +2,7 @@ package master
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 
 	"lcfs/master/internal/replicas"
@@ -26,4 +27,23 @@ func TestRedoOutlivesFailures(t *testing.T) {
 			w.healthy(servers)
 		})
 	}
+}
+
+// TestRedoOutlivesSlowFailure: one server fails to finalize while the other has yet to answer. The
+// other then fails for good, so the redo can reach only the first server's replica.
+func TestRedoOutlivesSlowFailure(t *testing.T) {
+	t.Parallel()
+	w := newWard(t, 2, 2)
+	w.redo = true
+	slow, quick := w.servers[0].cfg.Fault, w.servers[1].cfg.Fault
+	_, release := slow.Block("store.finalize", 1)
+	release = sync.OnceFunc(release)
+	defer release()
+	slow.Fail("store.finalize", 0, nil)
+	quick.Fail("store.finalize", 1, nil)
+	w.write(10_000, true)
+	repair := w.m.leading.Load().replicas
+	waitFor(t, "repair to meet the chunk", func() bool { return repair.Backlog().Chunks == 1 })
+	release()
+	w.healthy(2)
 }

@@ -273,10 +273,10 @@ func (r *repair) eligible() (n int) {
 }
 
 // needsRedo reports whether the chunk is stranded: the masters hold bytes of it that may be on no
-// disk, and no live server is writing them.
+// disk. A WRITING replica does not count, as finalizing it may still fail.
 func (r *repair) needsRedo(c *state.Chunk) bool {
 	return c.Synced < c.Length && !slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
-		return r.alive[p.Server] && (p.State == state.ReplicaGood || p.State == state.ReplicaWriting)
+		return r.alive[p.Server] && p.State == state.ReplicaGood
 	})
 }
 
