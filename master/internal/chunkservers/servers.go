@@ -69,8 +69,9 @@ type Info struct {
 	Listens   bool   // the last probe could connect
 	Shards    bool   // the server stores and decodes shards, as of its last stream in this term
 	Usage     *wire.Usage
-	Written   int64  // state.View.Written when Usage arrived
-	Trouble   string // the error that came with Usage: disks that do not answer
+	FirstNew  lcfs.ChunkID // state.View.NextChunk when the server last attached
+	Written   int64        // state.View.Written when Usage arrived
+	Trouble   string       // the error that came with Usage: disks that do not answer
 	Ports     Ports
 	Duplicate *status.Duplicate // nil if the server runs once
 }

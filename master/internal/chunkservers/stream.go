@@ -104,7 +104,8 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 		}
 	}
 	all.term.NoteHost(c.id, a.Host)
-	all.term.View(func(v *state.View) { applied = v.Applied() })
+	var firstNew lcfs.ChunkID
+	all.term.View(func(v *state.View) { applied, firstNew = v.Applied(), v.NextChunk() })
 	c.since = time.Now()
 	c.push(all.attachedFor(c.id))
 	written := c.written()
@@ -118,7 +119,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	isNews := want != row || s.Suspect
 	s.stream, s.heard, s.Attached, s.hint, s.Suspect = c, time.Now(), true, false, false
-	s.Shards = a.Shards
+	s.Shards, s.FirstNew = a.Shards, firstNew
 	if a.Usage != nil {
 		s.Usage, s.Written = a.Usage, written
 	}

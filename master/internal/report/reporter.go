@@ -93,8 +93,14 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	var n state.Counters
 	var tally state.Tally
 	var rows []state.Server
+	firstNew := map[lcfs.ServerID]lcfs.ChunkID{}
+	for id, server := range r.Servers.ListServers() {
+		if server.Here {
+			firstNew[id] = server.FirstNew
+		}
+	}
 	r.Term.View(func(v *state.View) {
-		n, tally, rows, s.Snapshots = v.Counters(), state.Expected(v), v.Servers(), sumSnapshots(v)
+		n, tally, rows, s.Snapshots = v.Counters(), state.Expected(v, firstNew), v.Servers(), sumSnapshots(v)
 	})
 	r.addServers(s, rows)
 	r.recallPorts(s)

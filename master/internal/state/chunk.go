@@ -22,8 +22,8 @@ type chunkSet struct {
 }
 
 // id48 joins the incarnation and a counter to a chunk id or an epoch.
-func (cs *chunkSet) id48(n uint64) uint64 {
-	c, _ := cs.cluster()
+func (r *reader) id48(n uint64) uint64 {
+	c, _ := r.cluster()
 	return uint64(c.Incarnation)<<48 | n&(1<<48-1)
 }
 

@@ -165,10 +165,15 @@ func (t *Tally) lower(n uint64) {
 		for wanted, levels := range slices.Backward(before[:]) {
 			some := min(n, levels[level])
 			n -= some
-			for _, l := range []*Levels{&t.Chunks, &t.ByWanted[wanted]} {
-				l[level] -= some
-				l[level-1] += some
-			}
+			t.move(wanted, level, level-1, some)
 		}
+	}
+}
+
+// move takes n chunks that want so many replicas from one level to another.
+func (t *Tally) move(wanted, from, to int, n uint64) {
+	for _, l := range []*Levels{&t.Chunks, &t.ByWanted[wanted]} {
+		l[from] -= n
+		l[to] += n
 	}
 }

@@ -30,6 +30,11 @@ func (u *ServerTransition) fields(c *codec) {
 	c.flag(&u.Left)
 }
 
+// counts reports whether the server counts as alive for a chunk.
+func (u *ServerTransition) counts(chunk lcfs.ChunkID) bool {
+	return chunk <= u.At && u.Is || chunk > u.At && u.Was
+}
+
 func transitionKey(s lcfs.ServerID) []byte { return key(tTransition, []byte(s)) }
 
 // sweeper is the part of tx that applies Sweep.
@@ -142,9 +147,14 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 // servers. Without it, a caller that waits for all chunks to have their replicas would stop too
 // early. The result is an estimate: it assumes that the affected chunks have the most live
 // replicas, and it ignores the range of ids that a transition is in.
-func Expected(v *View) Tally {
+//
+// firstNew has, for each connected server, View.NextChunk as of its arrival. The server counts at
+// once for those chunks, or data that is written just now would seem to lack a replica.
+func Expected(v *View, firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
 	n := CountChunks(v)
-	for _, u := range all(v.r, key(tTransition), parse[ServerTransition]) {
+	transitions := all(v.r, key(tTransition), parse[ServerTransition])
+	n.raiseNew(v, transitions, firstNew)
+	for _, u := range transitions {
 		if s, _ := v.Server(u.Server); s.State == ServerAlive {
 			continue
 		}
@@ -159,6 +169,38 @@ func Expected(v *View) Tally {
 		n.lower(untold)
 	}
 	return n
+}
+
+// raiseNew counts the replicas of new chunks that their servers' transitions have not reached. It
+// reads no more chunks than one Sweep.
+func (t *Tally) raiseNew(v *View, transitions []ServerTransition, firstNew map[lcfs.ServerID]lcfs.ChunkID) {
+	changing, chunks, left := map[lcfs.ServerID]ServerTransition{}, map[lcfs.ChunkID]Chunk{}, sweepStep
+	for _, u := range transitions {
+		changing[u.Server] = u
+		if first, ok := firstNew[u.Server]; ok {
+			for _, c := range v.ChunksOn(u.Server, first-1, left) {
+				chunks[c.ID] = c
+				left--
+			}
+		}
+	}
+	cluster, _ := v.Cluster()
+	for _, c := range chunks {
+		level := func(raised bool) int {
+			return min(lcfs.MaxReplicas, 1+c.Margin(func(r *Replica) bool {
+				s, _ := v.Server(r.Server)
+				alive := s.State == ServerAlive
+				if u, ok := changing[r.Server]; ok {
+					first, here := firstNew[r.Server]
+					alive = u.counts(c.ID) || raised && alive && here && c.ID >= first
+				}
+				return r.Has() && alive
+			}))
+		}
+		if was, is := level(false), level(true); c.State != ChunkDoomed {
+			t.move(c.Wanted(cluster.Settings), was, is, 1)
+		}
+	}
 }
 
 func (t sweeper) putTransition(u *ServerTransition) {
@@ -190,5 +232,5 @@ func (cs *chunkSet) alive(id lcfs.ServerID, chunk lcfs.ChunkID) bool {
 		}
 		cs.lives[id] = u
 	}
-	return chunk <= u.At && u.Is || chunk > u.At && u.Was
+	return u.counts(chunk)
 }

@@ -91,7 +91,7 @@ func TestServerGoesInSteps(t *testing.T) {
 			}
 			checkState(t, m)
 			m.View(func(v *View) {
-				if got := Expected(v).Chunks[2]; got != uint64(on) {
+				if got := Expected(v, nil).Chunks[2]; got != uint64(on) {
 					t.Errorf("%v: %d chunks are expected to have two live replicas, want %d", to, got, on)
 				}
 			})
@@ -188,6 +188,54 @@ func TestNewChunkOnServerThatIsBack(t *testing.T) {
 				t.Errorf("with %d replicas finalized: %+v", i+1, c)
 			}
 		})
+	}
+}
+
+// TestNewChunksCountAtOnce opens chunks on two servers that are back, before any Sweep. The new
+// chunks have all their replicas at every step; the older ones get them as the sweep goes on.
+func TestNewChunksCountAtOnce(t *testing.T) {
+	t.Parallel()
+	m, servers := chunksOn(t, 10) // each server has three, and the first two share none
+	m.tx.page = 2
+	ok := func(cmd Command) *Result {
+		t.Helper()
+		r := applyNext(t, m, cmd)
+		if r.Kind != 0 {
+			t.Fatal(r.Err())
+		}
+		return r
+	}
+	put := func(id lcfs.ServerID, to ServerState) {
+		ok(&PutServer{Server{ID: id, Role: lcfs.RoleChunkserver, State: to, Boot: 1}})
+	}
+	put(servers[0], ServerDead)
+	put(servers[1], ServerDead)
+	sweepAll(t, m)
+	firstNew := map[lcfs.ServerID]lcfs.ChunkID{}
+	for _, id := range servers[:2] {
+		put(id, ServerAlive)
+		m.View(func(v *View) { firstNew[id] = v.NextChunk() })
+	}
+	sid := lcfs.NewSessionID()
+	ok(&BeginSession{Session{SID: sid}})
+	for i, on := range [][]lcfs.ServerID{servers[:1], servers[:4], servers[1:5]} {
+		ok(&SessionCommand{SID: sid, Seq: uint64(i + 1), Body: &OpenChunk{Suite: 1, Servers: on}})
+	}
+	expect := func() (n Tally) {
+		m.View(func(v *View) { n = Expected(v, firstNew) })
+		if l := n.Chunks; l[0] != 0 || l[1] != 1 || l[2]+l[3] != 10 || l[4] != 2 || n.ByWanted[3] != l {
+			t.Fatalf("chunks by replicas: %v, by wanted number: %v", l, n.ByWanted[3])
+		}
+		return n
+	}
+	if n := expect().Chunks[2]; n != 6 {
+		t.Errorf("%d older chunks lack a replica before the sweep, want 6", n)
+	}
+	for ok(&Sweep{}).More {
+		expect()
+	}
+	if n := expect().Chunks[2]; n != 0 {
+		t.Errorf("%d older chunks lack a replica after the sweep", n)
 	}
 }
 

@@ -199,6 +199,9 @@ func (v *View) ChunksOn(s lcfs.ServerID, after lcfs.ChunkID, limit int) []Chunk 
 	return v.chunks(onServer(tHeld, s), serverChunkKey(tHeld, s, after+1), limit)
 }
 
+// NextChunk returns an id that is above those of all chunks so far, and above no later one.
+func (v *View) NextChunk() lcfs.ChunkID { return lcfs.ChunkID(v.r.id48(v.r.m.sys.NextChunk)) }
+
 // Chunks returns chunks larger than after, in order of their ids.
 func (v *View) Chunks(after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tChunk), chunkKey(after+1), limit)
