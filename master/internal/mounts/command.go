@@ -312,6 +312,9 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	d := &wire.Down{Id: p.id}
 	result := &wire.Result{V: r.Index, First: uint64(r.First)}
 	if err := r.Err(); err != nil {
+		if r.Full != 0 {
+			err = lcfs.Errorf("apply", r.Kind, "project %s is full", r.Full)
+		}
 		d.Kind, d.Error = uint32(r.Kind), err.Error()
 		if r.Kind == lcfs.Unavailable { // final for this number, but Unavailable would make the mount retry
 			d.Kind = uint32(lcfs.Busy)

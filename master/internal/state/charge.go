@@ -161,25 +161,27 @@ func (k *charger) chargeGrowth(changes []meta.Change) *Result {
 		}
 	}
 	for _, id := range ids {
-		if !k.grow(id, growth[id].Max(lcfs.Amount{})) {
-			return refuse(lcfs.Quota, "project "+id.String()+" is full")
+		if full := k.grow(id, growth[id].Max(lcfs.Amount{})); full != 0 {
+			return &Result{Kind: lcfs.Quota, Text: "project " + id.String() + " is full", Full: full}
 		}
 	}
 	return nil
 }
 
-// grow takes room from the session's reservation first, then from the free room. It reports whether
-// there was enough.
-func (k *charger) grow(id lcfs.ProjectID, by lcfs.Amount) bool {
+// grow takes room from the session's reservation first, then from the free room. It returns the
+// innermost project that has too little, or 0 if all have enough.
+func (k *charger) grow(id lcfs.ProjectID, by lcfs.Amount) (full lcfs.ProjectID) {
 	chain := k.chain(id)
 	r, _ := k.reservation(id, k.volume.sid)
 	consumed := by.Min(r.Held)
-	if _, free := Room(chain); !free.Covers(by.Sub(consumed)) {
-		return false
+	for i := range chain {
+		if _, free := Room(chain[i : i+1]); !free.Covers(by.Sub(consumed)) {
+			return chain[i].ID
+		}
 	}
 	k.count(chain, by, lcfs.Amount{}.Sub(consumed))
 	if consumed != (lcfs.Amount{}) {
 		k.putReservation(r, r.Held.Sub(consumed))
 	}
-	return true
+	return 0
 }

@@ -285,6 +285,11 @@ type Result struct {
 	First  lcfs.Ino
 	Count  uint32
 	More   bool
+
+	// Full is the project whose quota has refused a commit. The state does not store it, so a
+	// repeated command lacks it. Text names the project that was to grow, and must stay so: masters
+	// of all releases store the same Text.
+	Full lcfs.ProjectID
 }
 
 // Encode returns the log entry for a command. now is the leader's clock in nanoseconds since 1970;

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 
 	"lcfs/pkg/lcfs"
@@ -45,7 +46,8 @@ func TestVerdicts(t *testing.T) {
 		if d.one(100) {
 			apply(&FreeOrphan{d.ino()})
 		}
-		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), fmt.Appendf(nil, "%+v %x", *r, m.sys.Sum))
+		stored := strings.Replace(fmt.Sprintf("%+v", *r), " Full:"+lcfs.ProjectID(0).String(), "", 1)
+		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), fmt.Appendf(nil, "%s %x", stored, m.sys.Sum))
 	}
 	checkState(t, m)
 	if got := fmt.Sprintf("%x", sum); got != want {
