@@ -26,6 +26,9 @@ const (
 // mounted. If a process already runs on the same data directory, background asks that process to
 // mount instead.
 func (o *mountOptions) background(cmd *cobra.Command) error {
+	if os.Getpid() == 1 {
+		return misused(cmd, "the container would end with this command, and the mount with it: add -f")
+	}
 	if o.embedded() {
 		if done, err := o.attach(cmd.Context()); done {
 			return err

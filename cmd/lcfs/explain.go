@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	iofs "io/fs"
+	"os/exec"
 	"path/filepath"
 
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -30,6 +31,10 @@ func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Fail
 	case daemon.TakePlace:
 		return fail("mount at "+f.At, f.Err, "unmount it first, or choose another directory")
 	case daemon.Mount:
+		if isRoot() && errors.Is(f.Err, exec.ErrNotFound) { // root needs fusermount3 only after a refusal
+			return fail("mount at "+f.At, errors.New("the kernel does not let this process mount"),
+				"give a container --privileged, or --cap-add sys_admin and no AppArmor rule against mounting")
+		}
 		if o.show.Others && !isRoot() {
 			return fail("mount at "+f.At, f.Err,
 				"leave out --allow-other, or as root add the line 'user_allow_other' to /etc/fuse.conf")

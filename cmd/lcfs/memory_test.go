@@ -38,3 +38,11 @@ func TestGroupLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallLimit(t *testing.T) {
+	for group, want := range map[int64]int64{32 << 20: 64 << 20, 256 << 20: 192 << 20, 683 << 20: 0, math.MaxInt64: 0} {
+		if got := smallLimit(group); got != want {
+			t.Errorf("a group of %d bytes: %d, want %d", group, got, want)
+		}
+	}
+}
