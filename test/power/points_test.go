@@ -60,7 +60,7 @@ var shardPoints = []string{"store.version", "store.place", "store.replace"}
 var convertPoints = []string{"convert.created", "convert.filled", "convert.exchanged"}
 
 // csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.
-var csiPoints = []string{"csi.drafted", "csi.filled", "csi.published", "csi.trashed"}
+var csiPoints = []string{"csi.drafted", "csi.copied", "csi.filled", "csi.published", "csi.trashed"}
 
 // few is how many points a test tries: all for a long one.
 func few() int {

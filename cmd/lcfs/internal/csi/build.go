@@ -152,6 +152,7 @@ func (c *controller) copySource(ctx context.Context, p *process, in, draft *tree
 	}
 	o.Created = time.Now().UTC()
 	if err = c.copyFrom(ctx, past, draft, o); err == nil {
+		_ = c.Fault.At("csi.copied")
 		err = p.sync(ctx)
 	}
 	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
