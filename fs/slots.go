@@ -52,7 +52,8 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 	for i, s := range k.Slots() {
 		one := Slot{Label: s.Label, Kind: "machine", Keyring: s.ID, Recipient: s.Recipient,
 			Here: s.Recipient == v.cfg.Keys.Recipient(), Owner: i == 0, ReadOnly: s.OnlyReads(), Mounts: []Place{}}
-		one.Projects, one.OwnProjects = k.ManagesProjects(s.Member()), k.ProjectRight(s.Member()) == keys.RightOwnProjects
+		right := k.ProjectRight(s.Member())
+		one.Projects, one.OwnProjects = right == keys.RightProjects, right == keys.RightOwnProjects
 		if s.Passphrase() {
 			one.Kind = "passphrase"
 		}

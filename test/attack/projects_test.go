@@ -158,8 +158,8 @@ func TestProjectRight(t *testing.T) {
 		}
 		want("create", all || own,
 			m.do(&wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}}))
-		want("change another's", all,
-			m.do(&wire.Command{Body: &wire.Command_SetProject{SetProject: &wire.SetProject{Project: uint64(foreign.ID)}}}))
+		set := &wire.SetProject{Project: uint64(foreign.ID)}
+		want("change another's", all, m.do(&wire.Command{Body: &wire.Command_SetProject{SetProject: set}}))
 		want("take a temporary snapshot", all || own,
 			m.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{}}}))
 	}

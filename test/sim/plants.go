@@ -147,7 +147,7 @@ var plants = []plant{
 		"l.mounts.FreeOrphans()\n", "if !PLANTED { l.mounts.FreeOrphans() }\n"},
 
 	{"a snapshot does not wait for what mounts have", "master/internal/snapshots/ask.go",
-		"without = m.Mounts.Flush(ctx)", "if !PLANTED { without = m.Mounts.Flush(ctx) }"},
+		"without = m.Flush(ctx)", "if !PLANTED { without = m.Flush(ctx) }"},
 	{"bytes of files that change are not put aside for snapshots", state + "history.go",
 		"if newest(notes) >= user {", "if newest(notes) >= user || PLANTED && table(key[0]) == meta.Extents {"},
 	{"what is put aside for a deleted snapshot is kept from older ones", state + "history.go",

@@ -56,10 +56,11 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	_, all := m.look()
 	total, others := 0, 0
 	for _, s := range all {
-		if s.Temporary() {
-			total++
+		if !s.Temporary() {
+			continue
 		}
-		if !s.Going && strings.HasPrefix(s.Name, sessionPrefix(sid)) && !strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
+		total++
+		if !s.Going && ownerOf(s) == sid && !strings.HasPrefix(s.Name, tagPrefix(sid, tag)) {
 			others++
 		}
 	}
@@ -68,6 +69,9 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already; try again when one is dropped", others)
 	case total >= maxTemporary:
 		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already; try again when one is freed", total)
+	case m.Term.State.Full() || m.Room.LowOnSpace() && m.gain(all):
+		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
+		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full; try again when there is room")
 	}
 	if _, err := m.dropTagged(sid, tag); err != nil {
 		return "", err
