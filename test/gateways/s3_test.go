@@ -2,6 +2,7 @@ package gateways
 
 import (
 	"bytes"
+	"context"
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/tls"
@@ -236,6 +237,10 @@ func s3Snapshots(t *testing.T, g s3Gateway) {
 		}
 	}
 	g.m.Run(t, "systemctl stop plain")
+	if _, err := g.PutObject(t.Context(), "past", ".snapshots/x", strings.NewReader("x"), 1,
+		minio.PutObjectOptions{}); err == nil {
+		t.Error("a client has made a directory that hides the snapshots from other mounts")
+	}
 }
 
 // s3Users adds a user through one gateway, and uses the key at the other.
@@ -314,8 +319,8 @@ timeout 120 sh -c 'until journalctl -u lcfs-s3 | grep "cert reloaded"; do sleep 
 	return g
 }
 
-// s3PowerCut ends a gateway's machine right after its answers. The last request is an upload with
-// bytes, which an ordinary mount would send the latest.
+// s3PowerCut ends a gateway's machine after its answers. The master is away during the last
+// request, which a gateway on an ordinary mount would answer all the same.
 func s3PowerCut(t *testing.T, survivor, victim s3Gateway) {
 	victim.makeBucket(t, "cut")
 	victim.put(t, "cut", "replaced", "old")
@@ -324,14 +329,25 @@ func s3PowerCut(t *testing.T, survivor, victim s3Gateway) {
 	victim.join(t, u)
 	victim.put(t, "cut", "replaced", "new")
 	must(t, victim.RemoveObject(t.Context(), "cut", "deleted", minio.RemoveObjectOptions{}))
-	_, err := victim.PutObject(t.Context(), "cut", "last", strings.NewReader("new"), 3,
+	_, err := victim.PutObject(t.Context(), "cut", "tagged", strings.NewReader("new"), 3,
 		minio.PutObjectOptions{UserTags: map[string]string{"kept": "yes"}})
-	victim.m.CutPower(t)
 	must(t, err)
-	for key, want := range map[string]string{"joined": u.content, "replaced": "new", "deleted": "NoSuchKey", "last": "new"} {
+	victim.put(t, "cut", "open", "old")
+
+	survivor.m.Run(t, "systemctl stop lcfs-master")
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // no answer is right, too
+	defer cancel()
+	err = victim.RemoveObject(ctx, "cut", "open", minio.RemoveObjectOptions{})
+	victim.m.CutPower(t)
+	survivor.m.Run(t, "systemctl start lcfs-master")
+	if got := survivor.get(t, "cut", "open", ""); got != "NoSuchKey" && (err == nil || got != "old") {
+		t.Errorf("the last deletion got the error %v, and the object is %q", err, got)
+	}
+	survivor.want(t, "cut", "joined", u.content)
+	for key, want := range map[string]string{"replaced": "new", "deleted": "NoSuchKey", "tagged": "new"} {
 		survivor.want(t, "cut", key, want)
 	}
-	tags, err := survivor.GetObjectTagging(t.Context(), "cut", "last", minio.GetObjectTaggingOptions{})
+	tags, err := survivor.GetObjectTagging(t.Context(), "cut", "tagged", minio.GetObjectTaggingOptions{})
 	if err != nil || tags.String() != "kept=yes" {
 		t.Errorf("the tags are %v (%v)", tags, err)
 	}
