@@ -115,14 +115,17 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 		var a ops.Attr
 		a, err = at.Lookup(ctx, ino, parts[0])
 		if lcfs.KindOf(err) == lcfs.NotFound && at.rows == in.names && in.past.Hidden(ctx, parts[0]) {
+			open := in.Snapshot
 			if len(parts) > 2 && parts[1] == snapshotfs.Backup && parts[2] == snapshotfs.Latest {
 				parts = parts[1:]
+			} else if len(parts) > 2 && parts[1] == snapshotfs.UTC && strings.HasPrefix(parts[2], "@GMT-") {
+				open, parts = in.past.FindUTC, parts[1:]
 			}
 			if parts = parts[1:]; len(parts) == 0 {
 				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots; name one snapshot in it")
 			}
 			var s *snapshotfs.Snapshot
-			if s, err = in.Snapshot(ctx, parts[0]); err != nil {
+			if s, err = open(ctx, parts[0]); err != nil {
 				break
 			}
 			at = tree{s, s.Rows()}

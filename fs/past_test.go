@@ -142,3 +142,21 @@ while read f <latest/f; do echo "$f $(cat latest/f)"; read go || break; done`, "
 	must(t, in.Close())
 	must(t, cmd.Wait())
 }
+
+// TestSnapshotsByTime has programs use .utc beside the names of the same snapshots.
+func TestSnapshotsByTime(t *testing.T) {
+	v, _, run := mounted(t)
+	run("writing", `test -z "$(ls .snapshots/.utc)"; mkdir d; echo 1 >d/f
+		ln -s d/f down; ln -s "$2" absolute; ln -s d/../.. up`)
+	snapshot(t, v, "first")
+	run("writing", `echo 2 >d/f; mkdir later`)
+	snapshot(t, v, "second")
+	run("reading", `test "$(cat .snapshots/.utc/@GMT-*/d/f d/.snapshots/.utc/*/f | xargs)" = "1 2 1 2"
+		test "$(ls -A .snapshots | xargs)" = "first latest second"
+		test "$(ls later/.snapshots/.utc)" = "$(ls .snapshots/.utc | tail -1)"
+		cd .snapshots/.utc/"$(ls .snapshots/.utc | head -1)"
+		test "$(cat down ../../first/down | xargs)" = "1 1"
+		case $(pwd -P) in */.utc/@GMT-*) ;; *) false; esac
+		test -e ../../first/absolute/ -a -e ../../first/up/ -a ! -e absolute/ -a ! -e up/
+		if touch d/f || mkdir ../new; then false; fi`)
+}

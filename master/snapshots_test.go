@@ -60,7 +60,7 @@ func TestSnapshotsOfClients(t *testing.T) {
 	}
 	f.format()
 	for name, want := range map[string]lcfs.Kind{"a/b": lcfs.Invalid, "latest": lcfs.Invalid, "-f": lcfs.Invalid,
-		"..": lcfs.Invalid, "a\nb": lcfs.Invalid} {
+		".utc": lcfs.Invalid, "..": lcfs.Invalid, "a\nb": lcfs.Invalid} {
 		if err := take(name); lcfs.KindOf(err) != want {
 			t.Errorf("the name %q gives %v", name, err)
 		}

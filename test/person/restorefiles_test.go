@@ -64,8 +64,8 @@ func TestRestoreFiles(t *testing.T) {
 		}
 	}
 	if got, want := h.refused(t, 1, "restore-files", point+"/docs", "--from", "before", "--snapshots", ".past"),
-		"lcfs: find .past in @/mnt: no such file or directory; 'lcfs snapshot schedule' says which name it has: "+
-			"give that with --snapshots"; got != want {
+		"lcfs: find .past in @/mnt: no such file or directory; use a mount without --snapshots=off; "+
+			"if 'lcfs snapshot schedule' shows another name, give that with --snapshots"; got != want {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	h.run(t, "umount", point)

@@ -131,7 +131,7 @@ func refusesHandles(t *testing.T, on, off string) {
 	at, err := os.Open(off)
 	must(t, err)
 	defer at.Close()
-	for _, name := range []string{"", "before", "before/gone", "latest", ".backup", ".backup/latest/gone"} {
+	for _, name := range []string{"", "before", "before/gone", "latest", ".backup", ".backup/latest/gone", ".utc"} {
 		handle, _, err := unix.NameToHandleAt(unix.AT_FDCWD, on+"/.snapshots/"+name, 0)
 		must(t, err)
 		if _, err := unix.OpenByHandleAt(int(at.Fd()), handle, unix.O_PATH); !errors.Is(err, unix.ESTALE) {

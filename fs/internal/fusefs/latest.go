@@ -82,7 +82,7 @@ func (p pins) ofShell(now time.Time) uint64 {
 // a shell only goes there to start other programs, day after day, so its link leads into Backup.
 func (fs *filesystem) lookupLatest(r *request) error {
 	if commandOf(r.thread).isShell() {
-		if a, err := fs.past.LatestInBackup(r.call); err != nil || fs.past.HasBackup(r.call) {
+		if a, err := fs.past.LatestInBackup(r.call); err != nil || fs.past.IsFree(r.call, snapshotfs.Backup) {
 			return fs.entry(r, &a, err)
 		}
 	}
@@ -161,10 +161,10 @@ func (fs *filesystem) lookupList(r *request, name string) error {
 	switch {
 	case name == snapshotfs.Latest:
 		return fs.lookupLatest(r)
-	case name == snapshotfs.Backup && fs.past.HasBackup(r.call):
+	case name == snapshotfs.Backup && fs.past.IsFree(r.call, snapshotfs.Backup):
 		return fs.lookupBackup(r)
+	case name == snapshotfs.UTC && fs.past.IsFree(r.call, snapshotfs.UTC):
+		return r.entered(fs.past.EnterUTC(r.call, r.ino()))
 	}
-	a, node, err := fs.past.Enter(r.call, r.ino(), name)
-	r.fillPast(&a, node, result[fuse.EntryOut](r))
-	return err
+	return r.entered(fs.past.Enter(r.call, r.ino(), name))
 }

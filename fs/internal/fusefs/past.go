@@ -91,12 +91,21 @@ func (fs *filesystem) lookupPast(r *request) error {
 	if snapshotfs.IsList(r.ino()) {
 		return fs.lookupList(r, name)
 	}
+	if fs.past.IsUTC(r.ino()) {
+		return r.entered(fs.past.EnterTime(r.call, r.ino(), name))
+	}
 	a, err := fs.past.Lookup(r.call, r.ino(), name)
 	if err != nil {
 		return fs.found(r, &a, err)
 	}
 	r.fillPast(&a, fs.past.Node(r.ino(), &a), result[fuse.EntryOut](r))
 	return nil
+}
+
+// entered answers a lookup with the node at which a view of package snapshotfs begins.
+func (r *request) entered(a ops.Attr, node lcfs.Ino, err error) error {
+	r.fillPast(&a, node, result[fuse.EntryOut](r))
+	return err
 }
 
 func (r *request) fillPast(a *ops.Attr, node lcfs.Ino, out *fuse.EntryOut) {

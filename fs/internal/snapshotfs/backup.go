@@ -17,10 +17,11 @@ import (
 // node of Backup differs between snapshots, and programs work one level further down.
 const Backup = ".backup"
 
-// HasBackup reports whether the name Backup is free. A snapshot with this name takes precedence.
-func (t *Tree) HasBackup(ctx context.Context) bool {
+// IsFree reports whether the name Backup or UTC is free. A snapshot with that name takes
+// precedence.
+func (t *Tree) IsFree(ctx context.Context, name string) bool {
 	said, err := t.all.known.get(ctx, listAge)
-	return err != nil || said.find(func(i *Info) bool { return i.Name == Backup }) == nil
+	return err != nil || said.find(func(i *Info) bool { return i.Name == name }) == nil
 }
 
 // EnterBackup finds Backup in a directory's list of snapshots. It chooses the snapshot like Latest.

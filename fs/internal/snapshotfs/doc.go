@@ -26,7 +26,8 @@
 // directory through which a program entered the snapshot (views.go).
 //
 // Tree serves all nodes outside the present: the directories that list the snapshots of a
-// directory, the links to snapshots (links.go), and the files in snapshots.
+// directory, the links to snapshots (links.go), the directories that name snapshots by their times
+// (utc.go), and the files in snapshots.
 //
 // # The place for backups
 //

@@ -22,6 +22,8 @@ const (
 	linkToName    linkKind = 1<<inoBits - 1<<16 // Latest, to the snapshot's name
 	linkToBackup  linkKind = 1<<inoBits - 2<<16 // Latest, into Backup
 	linkOutBackup linkKind = 1<<inoBits - 3<<16 // a snapshot's name in Backup, to the name above
+
+	utcIno lcfs.Ino = 1<<inoBits - 4<<16 // no link: the inode number that UTC shows
 )
 
 // target returns the content of a link to this snapshot.

@@ -31,8 +31,8 @@ func List(dir lcfs.Ino) lcfs.Ino { return nodeOf(slotList, dir) }
 // IsList reports whether a node is a result of List.
 func IsList(node lcfs.Ino) bool { return node>>inoBits == slotList }
 
-// isBackupDir reports whether a node is the directory Backup: inode 0 of its view.
-func isBackupDir(node lcfs.Ino) bool {
+// isHiddenDir reports whether a node is the directory Backup or UTC: inode 0 of its view.
+func isHiddenDir(node lcfs.Ino) bool {
 	id, ino := split(node)
 	return id <= slots && ino == 0
 }

@@ -101,7 +101,7 @@ func (v *viewed) top(ctx context.Context) (ops.Attr, error) {
 // Node returns the node of an inode that was found in a directory of a snapshot. It counts one
 // lookup, so the caller must pass the node to the kernel.
 func (t *Tree) Node(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
-	if isBackupDir(parent) && !a.IsDir() {
+	if isHiddenDir(parent) && !a.IsDir() {
 		return a.Ino // a link, which belongs to no view
 	}
 	id, _ := split(parent)
@@ -119,7 +119,7 @@ func (t *Tree) Forget(node lcfs.Ino, times uint64) {
 // Lookup finds a name in a directory of a snapshot.
 func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.Attr, error) {
 	return in(ctx, t, parent, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
-		if isBackupDir(parent) {
+		if isHiddenDir(parent) {
 			return t.lookupBackup(ctx, s, name)
 		}
 		a, err := s.Lookup(ctx, ino, name)
@@ -138,12 +138,16 @@ func (t *Tree) Enter(ctx context.Context, list lcfs.Ino, name string) (a ops.Att
 		return a, 0, err
 	}
 	_, dir := split(list)
-	v := viewed{s, entry{number: s.Number, dir: dir}, t.all}
+	return t.enter(ctx, s, entry{number: s.Number, dir: dir})
+}
+
+func (t *Tree) enter(ctx context.Context, s *Snapshot, e entry) (a ops.Attr, node lcfs.Ino, err error) {
+	v := viewed{s, e, t.all}
 	if a, err = v.top(ctx); err != nil {
 		return a, 0, err
 	}
 	id, err := t.views.enter(v.entry)
-	return a, nodeOf(id, dir), err
+	return a, nodeOf(id, e.dir), err
 }
 
 // GetAttr reads the attributes of a node.
@@ -158,8 +162,11 @@ func (t *Tree) GetAttr(ctx context.Context, node lcfs.Ino) (ops.Attr, error) {
 		}
 		return s.link(kind), nil
 	}
+	if dir := t.utcOf(node); dir != 0 {
+		return t.utcDir(ctx, dir)
+	}
 	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
-		if isBackupDir(node) {
+		if isHiddenDir(node) {
 			return s.backupDir(), nil
 		}
 		a, err := s.GetAttr(ctx, ino)
@@ -195,14 +202,20 @@ func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
 		}
 		return []byte(s.target(kind)), nil
 	}
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.Readlink(ctx, ino) })
+	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) {
+		target, err := s.Readlink(ctx, ino)
+		if s.utc && !leadsDown(string(target)) {
+			return nil, lcfs.Errorf("read link", lcfs.AccessDenied, "the link may lead out of the snapshot")
+		}
+		return target, err
+	})
 }
 
 // OpenDir refuses a directory whose names the snapshot lacks, with Kind AccessDenied. An error of
 // Next would come too late: shells take it for the end of the directory, and an incremental tar
 // would count the files as stored.
 func (t *Tree) OpenDir(ctx context.Context, node lcfs.Ino) error {
-	if IsList(node) || isBackupDir(node) {
+	if IsList(node) || isHiddenDir(node) {
 		return nil
 	}
 	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
@@ -216,8 +229,11 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 	if IsList(node) {
 		return t.snapshots(ctx, node, w)
 	}
+	if dir := t.utcOf(node); dir != 0 {
+		return t.listUTC(ctx, dir, w)
+	}
 	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
-		if isBackupDir(node) {
+		if isHiddenDir(node) {
 			listBackup(s, w)
 			return none, nil
 		}
@@ -233,22 +249,30 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 	return err
 }
 
+// having returns the snapshots that contain a directory of the present.
+func (t *Tree) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
+	a, err := t.now.GetAttr(ctx, dir)
+	if err != nil {
+		return nil, err
+	}
+	return t.all.having(ctx, &a)
+}
+
+// listed returns the entry for a snapshot of dir in a listing.
+func (i *Info) listed(name string, dir lcfs.Ino) metadata.Entry {
+	return metadata.Entry{Name: name, Ino: nodeOf(i.slot(), dir), Type: meta.TypeDir >> 12, Cookie: i.Number + 2}
+}
+
 // snapshots lists the snapshots that contain a directory.
 func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
 	_, ino := split(node)
-	dir, err := t.now.GetAttr(ctx, ino)
-	if err != nil {
-		return err
-	}
-	there, err := t.all.having(ctx, &dir)
+	there, err := t.having(ctx, ino)
 	if err != nil {
 		return err
 	}
 	*w = metadata.DirCursor{End: true, Parent: ino}
-	for i := range there {
-		s := &there[i]
-		w.Page = append(w.Page, metadata.Entry{Name: s.Name, Ino: nodeOf(s.slot(), ino), Type: meta.TypeDir >> 12,
-			Cookie: s.Number + 2})
+	for _, i := range there {
+		w.Page = append(w.Page, i.listed(i.Name, ino))
 	}
 	if len(there) > 0 {
 		latest := there[len(there)-1].link(linkToName)
@@ -261,7 +285,7 @@ func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCurs
 // Present returns the current attributes of the entries of a listing. For a list of snapshots it
 // returns only the inode numbers, because reading every snapshot would take long.
 func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) ([]ops.Attr, error) {
-	if IsList(dir) || isBackupDir(dir) {
+	if IsList(dir) || isHiddenDir(dir) {
 		attrs := make([]ops.Attr, len(part))
 		for i := range part {
 			attrs[i].Ino = part[i].Ino
@@ -284,7 +308,7 @@ func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
 		return t.all.times(ctx)
-	case slot > slots || isBackupDir(node):
+	case slot > slots || isHiddenDir(node):
 		return nil, lcfs.E("get attribute", lcfs.NoAttr, nil)
 	}
 	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.GetXattr(ctx, ino, name) })
@@ -292,7 +316,7 @@ func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte
 
 // ListXattr returns the names of all extended attributes.
 func (t *Tree) ListXattr(ctx context.Context, node lcfs.Ino) ([]string, error) {
-	if slot, _ := split(node); slot > slots || isBackupDir(node) {
+	if slot, _ := split(node); slot > slots || isHiddenDir(node) {
 		return nil, nil
 	}
 	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]string, error) { return s.ListXattr(ctx, ino) })

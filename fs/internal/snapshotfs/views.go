@@ -25,6 +25,7 @@ type entry struct {
 	number uint64 // of the snapshot
 	dir    lcfs.Ino
 	backup bool // the view is Backup, and has dir as Latest
+	utc    bool // the view begins in UTC; with number 0, it has only that directory itself
 }
 
 type view struct {
@@ -40,13 +41,14 @@ const (
 	viewDir
 	viewBackup
 	viewTold
+	viewUTC // an earlier release needs none: it takes UTC for a deleted snapshot
 )
 
 // inherit takes over the views of the previous process, whose nodes the kernel still has. If that
 // process did not finish a FORGET, a view stays until the mount ends.
 func (v *views) inherit() {
 	for _, r := range v.shared.Inherited(handover.View) {
-		e := entry{r.Word(viewNumber), lcfs.Ino(r.Word(viewDir)), r.Word(viewBackup) != 0}
+		e := entry{r.Word(viewNumber), lcfs.Ino(r.Word(viewDir)), r.Word(viewBackup) != 0, r.Word(viewUTC) != 0}
 		v.all[r.Word(viewID)], v.ids[e] = &view{e, r.Word(viewTold), r}, r.Word(viewID)
 	}
 }
@@ -57,8 +59,8 @@ func (v *view) setTold(told uint64) {
 }
 
 // enter returns the view that begins at a directory, and counts one lookup. If all ids are taken,
-// it returns another view of the same snapshot; a view of Backup cannot be shared. Kind Limit:
-// there is no such view either.
+// it returns another view of the same snapshot, inside or outside UTC as e is; a view of Backup or
+// of UTC itself cannot be shared. Kind Limit: there is no such view either.
 func (v *views) enter(e entry) (id uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -67,14 +69,15 @@ func (v *views) enter(e entry) (id uint64, err error) {
 		for v.last = v.last%slots + 1; v.all[v.last] != nil; v.last = v.last%slots + 1 {
 		}
 		id, ok = v.last, true
-		record := v.shared.Put(handover.View, nil, id, e.number, uint64(e.dir), handover.Flag(e.backup))
+		record := v.shared.Put(handover.View, nil, id, e.number, uint64(e.dir), handover.Flag(e.backup), 0,
+			handover.Flag(e.utc))
 		v.all[id], v.ids[e] = &view{entry: e, record: record}, id
 	}
 	for other, at := range v.all {
 		if ok {
 			break
 		}
-		id, ok = other, at.number == e.number && !at.backup && !e.backup
+		id, ok = other, at.number == e.number && e.number != 0 && at.utc == e.utc && !at.backup && !e.backup
 	}
 	if !ok {
 		return 0, lcfs.Errorf("find snapshot", lcfs.Limit, "programs look at too many")

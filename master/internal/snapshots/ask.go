@@ -17,6 +17,7 @@ const (
 	byTime = "2006-01-02_15.04" // layout of the name of a snapshot that was given none
 	// Latest is the name under which mounts show the newest snapshot.
 	Latest = "latest"
+	byUTC  = ".utc" // mounts show the snapshots by their times there, for Samba
 	// Manual and scheduled snapshots each get half of the limit. The schedule leaves room for
 	// temporary snapshots, and for those that are still being freed.
 	maxAsked     = state.MaxSnapshots / 2
@@ -122,7 +123,7 @@ func checkName(name string) error {
 		why = fmt.Sprintf("is longer than %d bytes", lcfs.MaxName)
 	case strings.Contains(name, "/"):
 		why = `has a "/" in it`
-	case name == "." || name == ".." || name == Latest || name == "now":
+	case name == "." || name == ".." || name == Latest || name == "now" || name == byUTC:
 		why = "means something already"
 	case name == "":
 		why = "is empty"
