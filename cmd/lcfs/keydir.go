@@ -110,7 +110,8 @@ func adoptKeyDir(given *membership, dir string) (*membership, error) {
 		return nil, fmt.Errorf("%s has a key of its own", dir)
 	}
 	kept, err := pki.Load(dir)
-	if err != nil || kept.ID != given.identity.ID || kept.Cert.Leaf.NotBefore.Before(given.identity.Cert.Leaf.NotBefore) {
+	if err != nil || kept.ID != given.identity.ID ||
+		kept.Cert.Leaf.NotBefore.Before(given.identity.Cert.Leaf.NotBefore) {
 		if err := given.identity.Save(dir); err != nil {
 			return nil, err
 		}
