@@ -59,11 +59,12 @@ spec:
           securityContext:
             runAsUser: 0
             runAsGroup: 0
-            allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            capabilities: # to copy and remove the files of all users
+            # To copy and remove the files of all users. Without SYS_ADMIN, a clone would silently
+            # lack the extended attributes trusted.*.
+            capabilities:
               drop: [ALL]
-              add: [CHOWN, DAC_OVERRIDE, FOWNER, FSETID, MKNOD, SETFCAP]
+              add: [CHOWN, DAC_OVERRIDE, FOWNER, FSETID, MKNOD, SETFCAP, SYS_ADMIN]
           resources:
             requests: {cpu: 10m, memory: 64Mi}
           volumeMounts:

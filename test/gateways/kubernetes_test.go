@@ -174,10 +174,12 @@ func TestKubernetes(t *testing.T) {
 	}
 	create("pvc-1", nil)
 	inPod("pvc-1", "mkdir -m 700 dir; echo hello > dir/file; chmod 4600 dir/file; sync dir/file; test ! -e .snapshots")
+	m.Run(t, "cd /var/lib/kubelet/pods/pvc-1; setfattr -n trusted.mark -v 1 dir")
 	create("pvc-2", &spec.VolumeContentSource{Type: &spec.VolumeContentSource_Volume{
 		Volume: &spec.VolumeContentSource_VolumeSource{VolumeId: "pvc-1"}}})
 	const intact = `grep hello dir/file; test $(stat -c %u:%a dir/file) = 1000:4600; test ! -e .snapshots`
 	inPod("pvc-2", intact)
+	m.Run(t, "cd /var/lib/kubelet/pods/pvc-2; getfattr -n trusted.mark dir")
 	failsWith(t, m, "chroot /containers/lcfs-mount-mount lcfs project set /mnt/lcfs/kubernetes/volumes/pvc-1/data --quota 1G",
 		"lacks the right")
 
