@@ -157,17 +157,18 @@ func TestDurable(t *testing.T) {
 	tree := controller.createSample("source")
 	controller.create("deleted", 0, nil)
 	for _, call := range []func() error{
-		func() error { return controller.tryCreate("clone", 0, ofVolume("source")) },
+		func() error { return controller.trySnapshot("s", "source") },
+		func() error { return controller.tryCreate("restored", 0, ofSnapshot("s")) },
 		func() error { return controller.deleteVolume("deleted") },
 	} {
 		r.must(call())
 		shared.Kill(t, "mount-1")
 		shared.Up(t)
 	}
-	if ids := controller.list(); !slices.Equal(ids, []string{"clone", "source"}) {
+	if ids := controller.list(); !slices.Equal(ids, []string{"restored", "source", "s"}) {
 		t.Errorf("the lists have %v", ids)
 	}
-	controller.wantVolume("clone", tree)
+	controller.wantVolume("restored", tree)
 }
 
 // together gives a call to each driver at once. Like an orchestrator, it repeats an aborted call.
