@@ -33,7 +33,8 @@ func TestForeignFiles(t *testing.T) {
 		r.put(dir+"/project/data/f", "precious")
 	}
 	r.shell(outside, "cp -a ../"+r.name+"/volumes/own .") // with its record
-	all := func() string {                                // without the times of the folders, which a refused draft changes
+	// A refused draft changes the times of the folders.
+	all := func() string {
 		trees := []string{r.describe(outside), r.describe(r.path(0, "volumes")), r.describe(r.path(0, ".clones"))}
 		return regexp.MustCompile(`(?m)^\. d .*`).ReplaceAllString(strings.Join(trees, "\n"), "")
 	}

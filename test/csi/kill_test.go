@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -279,4 +280,45 @@ func TestSlowCall(t *testing.T) {
 	r.awaitOnly("volumes/clone", "volumes/source")
 	r.wantCode("the same name without a source", d.tryCreate("clone", 0, nil), codes.AlreadyExists)
 	d.wantVolume("clone", tree)
+}
+
+// TestTroubleDuringCopy disturbs the controller's mount in the middle of a copy. First its worker
+// dies. Then it hangs until its session has ended, and another controller has made the volume.
+func TestTroubleDuringCopy(t *testing.T) {
+	r := newRig(t)
+	a, b := r.startDriver(0), r.startDriver(1)
+	b.create("source", 0, nil)
+	source := b.publish("source")
+	r.shell(source, "for d in {1..20}; do mkdir $d; for f in {1..25}; do echo $d $f >$d/$f; done; done")
+	tree := r.describe(source)
+	startCopy := func(id string) <-chan error {
+		result := make(chan error, 1)
+		go func() { result <- a.tryCreate(id, 0, ofVolume("source")) }()
+		cluster.Wait(t, "the copy to begin", func() error {
+			if found, _ := filepath.Glob(r.path(0, "volumes", "*"+id+"*", "data", "*")); len(found) == 0 {
+				return errors.New("there is no file")
+			}
+			return nil
+		})
+		return result
+	}
+	result := startCopy("takeover")
+	r.must(unix.Kill(shared.Worker(t, "mount-1"), unix.SIGKILL))
+	if err := <-result; err != nil {
+		t.Log("the first call:", err)
+		a.create("takeover", 0, ofVolume("source"))
+	}
+	b.wantVolume("takeover", tree)
+
+	result = startCopy("silence")
+	shared.Signal(t, "mount-1", unix.SIGSTOP)
+	err := b.tryCreate("silence", 0, ofVolume("source"))
+	shared.Signal(t, "mount-1", unix.SIGCONT)
+	r.must(err)
+	t.Log("the first call:", <-result)
+	_ = shared.Command("sync", r.path(0)).Run() // takes the report of the loss, which would fail the next job
+	a.create("silence", 0, ofVolume("source"))
+	a.wantVolume("silence", tree)
+	a.restart("")
+	r.awaitOnly("volumes/source", "volumes/takeover", "volumes/silence")
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -28,6 +29,10 @@ const mib = 1 << 20
 var shared *cluster.Cluster
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); testing.Short() {
+		fmt.Println("skipped: the tests are slow")
+		return
+	}
 	config := cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2}
 	os.Exit(cluster.Main(m, config, func(c *cluster.Cluster) { shared = c }))
 }

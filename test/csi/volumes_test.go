@@ -233,7 +233,8 @@ func TestBadRequests(t *testing.T) {
 		"snapshots=maybe": with("snapshots", "maybe"), "a negative size": between(-1, 0),
 		"a negative limit": between(0, -1), "a limit below the size": between(2*mib, mib),
 		"a block volume": func(q *request) {
-			q.VolumeCapabilities[0].AccessType = &spec.VolumeCapability_Block{Block: &spec.VolumeCapability_BlockVolume{}}
+			block := &spec.VolumeCapability_Block{Block: &spec.VolumeCapability_BlockVolume{}}
+			q.VolumeCapabilities[0].AccessType = block
 		},
 		"no access type":  func(q *request) { q.VolumeCapabilities[0].AccessType = nil },
 		"no access mode":  func(q *request) { q.VolumeCapabilities[0].AccessMode = nil },
