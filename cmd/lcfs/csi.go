@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/csi"
 	"lcfs/cmd/lcfs/internal/daemon"
@@ -33,9 +34,9 @@ snapshots show their source at one moment, and share its bytes.
 Another process runs the mount, so you can stop or kill the driver while volumes are in use. The driver manages only
 the volumes and snapshots that it has made.
 
-Run it as root. The controller needs a mount that shows snapshots, with a key that may create projects ('lcfs key add
---projects=own'). A node needs neither. A StorageClass can have the parameters files, replicas and snapshots, with the
-values of 'lcfs project set'.`,
+Run it as root, with CAP_SYS_ADMIN. The controller needs a mount that shows snapshots, with a key that may create
+projects ('lcfs key add --projects=own'); a node takes any mount. A StorageClass can have the parameters files, replicas
+and snapshots, with the values of 'lcfs project set'.`,
 		Example: `  lcfs csi /mnt/team/kubernetes --endpoint unix:///run/lcfs-csi.sock
   lcfs csi /mnt/team/kubernetes --endpoint unix:///csi/csi.sock --only node --node-id worker-1`,
 		Args: exactly(1, "one DIR"), ValidArgsFunction: completeDir,
@@ -74,8 +75,17 @@ func (o *csiOptions) serve(cmd *cobra.Command, dir string) error {
 	} else if err != nil {
 		return fail("listen at "+plain(socket), innermost(err), "choose another --endpoint, in a directory that exists")
 	}
+	if c.Controller && !hasSysAdmin() {
+		c.Log.Warn("without CAP_SYS_ADMIN, clones and snapshots lack the extended attributes trusted.*")
+	}
 	c.Log.Info("driver started", "name", c.Name, "dir", c.Dir, "socket", socket, "version", c.Version)
 	return fail("serve at "+plain(socket), csi.Serve(cmd.Context(), l, c), "")
+}
+
+func hasSysAdmin() bool {
+	var caps [2]unix.CapUserData
+	err := unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &caps[0])
+	return err == nil && caps[0].Effective&(1<<unix.CAP_SYS_ADMIN) != 0
 }
 
 // socket returns the path of the endpoint. CSI has no authentication, so the driver listens only at

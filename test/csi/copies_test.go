@@ -46,6 +46,23 @@ func (d *driver) wantVolume(id, tree string) {
 	d.unpublish(id, target)
 }
 
+// TestHugeSparseFile: one command in a pod makes such a file. A copy that went through its holes
+// would keep the controller busy for hours.
+func TestHugeSparseFile(t *testing.T) {
+	r := newRig(t)
+	d := r.startDriver(0)
+	d.create("a", mib, nil)
+	r.shell(d.publish("a"), `echo first >f; truncate -s 500T f; echo middle >>f; truncate -s 1000T f
+		truncate -s 1000T hole; truncate -s 2G end; echo last >>end`)
+	d.create("clone", mib, ofVolume("a"))
+	got := r.shell(d.publish("clone"), `stat -c %s f hole end; head -c 6 f
+		dd if=f bs=7 count=1 skip=500T iflag=skip_bytes status=none; tail -c 5 end`)
+	if want := fmt.Sprintf("%d %[1]d %d first middle last", int64(1000<<40), int64(2<<30+5)); strings.Join(
+		strings.Fields(got), " ") != want {
+		t.Errorf("the clone shows %q, want %q", got, want)
+	}
+}
+
 // TestCopies checks that clones and restored snapshots equal their source, and do not depend on it.
 func TestCopies(t *testing.T) {
 	r := newRig(t)

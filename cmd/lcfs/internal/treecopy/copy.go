@@ -265,21 +265,11 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 	if top {
 		plain(self(dst))
 	}
-	for from.Size > 0 {
-		n, err := unix.CopyFileRange(int(src.Fd()), nil, int(dst.Fd()), nil, 1<<40, 0)
-		if errors.Is(err, unix.EINTR) {
-			continue
+	if err := c.content(src, dst, from.Size); err != nil {
+		if !unnamed {
+			_ = unix.Unlinkat(to.Fd(), as, 0) // half a file is worse than none
 		}
-		if err != nil {
-			if !unnamed {
-				_ = unix.Unlinkat(to.Fd(), as, 0) // half a file is worse than none
-			}
-			return to.fail("copy to", as, err)
-		}
-		if n == 0 {
-			break
-		}
-		c.Bytes.Add(int64(n))
+		return to.fail("copy to", as, err)
 	}
 	err = dress(from, dst)
 	if unnamed {
@@ -291,6 +281,36 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 		err = e // close reports errors of writing back
 	}
 	return to.fail("set attributes of", as, err)
+}
+
+// seekAbove is the size above which a file's holes are skipped. One request copies only so much,
+// also of a hole, and a sparse file may have petabytes.
+const seekAbove = 1 << 30
+
+// content copies the bytes of src, which had this size a moment ago, into the empty file dst.
+func (c *Copier) content(src, dst *os.File, size int64) error {
+	for off := int64(0); size > 0; {
+		if size > seekAbove {
+			data, err := src.Seek(off, unix.SEEK_DATA)
+			if errors.Is(err, unix.ENXIO) { // the rest is a hole
+				c.Bytes.Add(max(0, size-off))
+				return dst.Truncate(max(size, off))
+			} else if err == nil {
+				c.Bytes.Add(data - off)
+				off = data
+			}
+		}
+		from, to := off, off
+		n, err := unix.CopyFileRange(int(src.Fd()), &from, int(dst.Fd()), &to, 1<<40, 0)
+		if errors.Is(err, unix.EINTR) {
+			continue
+		} else if err != nil || n == 0 {
+			return err
+		}
+		off += int64(n)
+		c.Bytes.Add(int64(n))
+	}
+	return nil
 }
 
 // begin creates the target file. If unnamed is true, the file has no name yet, and vanishes unless
