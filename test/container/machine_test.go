@@ -78,13 +78,19 @@ func startPodman(t *testing.T) shell {
 	return s
 }
 
+// runScript runs the file script. The output goes through files, because a script that fails may
+// leave programs running, which would keep a pipe open.
+const runScript = `timeout 300 bash -eo pipefail script <<<'a long passphrase' >out 2>err || status=$?
+cat out; cat err >&2; rm out err
+[ -z "$status" ] || for c in $(podman ps -aq); do podman logs --names --tail 20 $c; done
+exit ${status:-0}`
+
 // run runs a script, and returns its output. A command that fails ends the test, also inside a
 // pipeline. So does a loop that never ends. A command that asks gets a passphrase.
 func (s shell) run(script string) string {
 	s.t.Helper()
-	return s.Run(s.t, "cat >script <<'SCRIPT'\n. ./shell\n"+script+"\n{ declare -f; echo token=$token; } >shell\nSCRIPT\n"+
-		"timeout 300 bash -eo pipefail script <<<'a long passphrase' || "+
-		"{ for c in $(podman ps -aq); do podman logs --names --tail 20 $c; done; exit 1; }")
+	return s.Run(s.t, "cat >script <<'SCRIPT'\n. ./shell\n"+script+
+		"\n{ declare -f; echo token=$token; } >shell\nSCRIPT\n"+runScript)
 }
 
 // want runs a script, and checks the last line of its output.

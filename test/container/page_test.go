@@ -18,6 +18,7 @@ test "$(stat -c %u:%g /proc/$(podman inspect -f {{.State.Pid}} master-1))" = 940
 printf 'before' >/mnt/lcfs/team/mapped`)
 
 	secondMount(s)
+	laterTokens(s)
 	killWorker(s)
 	killContainer(s)
 	upgrade(s)
@@ -71,6 +72,20 @@ stored=$(</mnt/lcfs/team/mapped)
 podman stop -t 90 second; kill $mapper
 mountpoint -q /mnt/lcfs/second && exit 1
 echo $stored $(podman inspect -f {{.State.ExitCode}} second)`)
+}
+
+// laterTokens starts a mount that has joined before: with a token's file that is gone, and with the
+// token of another cluster, whose files must not land in the first one.
+func laterTokens(s shell) {
+	s.want("hello", `again() {
+  podman run -d --name second --network lcfs --user 0 --privileged -v second-keys:/etc/lcfs \
+    -v /mnt/lcfs:/mnt:rshared localhost/lcfs mount -f --if-new --join $1 /mnt/second >&2
+  until mountpoint -q /mnt/lcfs/second; do sleep 0.1; done
+}
+podman rm second; again @/gone; cat /mnt/lcfs/second/hello.txt`)
+	s.run(`podman rm -f second; server other master --advertise other:9400 --init
+until other=$(podman exec other lcfs token create --role client); do sleep 0.1; done
+again $other; test ! -e /mnt/lcfs/second/hello.txt; podman rm -f second other`)
 }
 
 func killWorker(s shell) {
