@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lcfs/chunkserver"
 	"lcfs/master"
@@ -78,6 +79,12 @@ restore' recreates it from a backup.`,
 	ifNewFlag(cmd, &ifNew, "--init and --join")
 	hand.flag(cmd)
 	f.StringVar(&id, "id", "", "name in the cluster, fixed at --init or --join; empty: the masters choose one")
+	masterFlags(f, &c)
+	return cmd
+}
+
+// masterFlags declares the options that go straight into the configuration of a master.
+func masterFlags(f *pflag.FlagSet, c *master.Config) {
 	f.StringVar(&c.Dir, "data-dir", defaultDataDir()+"/master", "data directory")
 	f.StringVar(&c.Listen, "listen", c.Listen, "address of control and consensus")
 	f.StringVar(&c.Advertise, "advertise", c.Advertise, "address at which peers reach this server, if it differs from --listen")
@@ -90,7 +97,6 @@ restore' recreates it from a backup.`,
 	f.Int64Var(&c.SnapshotBytes, "snapshot-bytes", 256<<20, "bytes of log between two snapshots of the masters' state")
 	f.IntVar(&c.Replicas, "replicas", c.Replicas, "copies of each chunk, for a new cluster")
 	f.IntVar(&c.MinReplicas, "min-replicas", c.MinReplicas, "fewest copies that a write needs, for a new cluster")
-	return cmd
 }
 
 // newMaster creates the data of a master. Without a token it creates the first master of a new
