@@ -36,11 +36,11 @@ func TestMain(m *testing.M) {
 
 // preparePodman fits podman to a machine that is itself a container: its root is an overlay, its
 // limits cannot be raised (crun always tries), and its control groups may have no controllers. It
-// has no name server, and no registry.
+// names itself as the name server, as podman would otherwise fill in public ones.
 const preparePodman = `mkdir -p /var/lib/containers
 mount -t tmpfs -o mode=755 tmpfs /var/lib/containers
 rm -f /etc/systemd/system/*.wants/{podman.s*,podman-auto-update*,e2scrub*}
-: >/etc/resolv.conf
+echo nameserver 10.0.0.1 >/etc/resolv.conf
 cat >/etc/containers/containers.conf <<END
 [containers]
 default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=4096:4096"]
@@ -51,6 +51,10 @@ cgroup_manager = "cgroupfs"
 [network]
 network_backend = "netavark"
 END`
+
+// announceAddresses stands in for udev, which gives a bridge a fixed hardware address. Without udev
+// the address changes with the containers, and they lose podman's name server for half a minute.
+const announceAddresses = "echo 1 >/proc/sys/net/ipv4/conf/all/arp_notify; "
 
 // importBusybox makes the image that the page takes from a registry.
 const importBusybox = `mkdir -p busybox/bin; cp /bin/busybox busybox/bin; busybox --install -s busybox/bin
@@ -74,7 +78,7 @@ func startPodman(t *testing.T) shell {
 	self, err := os.ReadFile("/proc/self/exe")
 	must(t, err)
 	s.WriteFile(t, "/usr/bin/mapper", self)
-	s.Run(t, "chmod 755 /usr/bin/mapper; : >shell; "+importBusybox)
+	s.Run(t, "chmod 755 /usr/bin/mapper; : >shell; "+announceAddresses+importBusybox)
 	return s
 }
 
