@@ -24,6 +24,20 @@ var dirSyncCases = map[string]struct{ change, made func(dir string) error }{
 	"rmdir":   {func(d string) error { return unix.Rmdir(d + "/sub") }, hasName("sub", false)},
 	"setxattr": {func(d string) error { return unix.Setxattr(d+"/old", "user.a", []byte("b"), 0) },
 		func(d string) error { _, err := unix.Getxattr(d+"/old", "user.a", nil); return err }},
+	"chmod": {func(d string) error { return unix.Chmod(d+"/old", 0o600) },
+		hasAttribute(func(st *unix.Stat_t) bool { return st.Mode&0o777 == 0o600 })},
+	"truncate": {func(d string) error { return unix.Truncate(d+"/old", 7) },
+		hasAttribute(func(st *unix.Stat_t) bool { return st.Size == 7 })},
+}
+
+func hasAttribute(is func(*unix.Stat_t) bool) func(string) error {
+	return func(dir string) error {
+		var st unix.Stat_t
+		if err := unix.Stat(dir+"/old", &st); err != nil || !is(&st) {
+			return errors.Join(errors.New("the change of old is missing"), err)
+		}
+		return nil
+	}
 }
 
 func createOnly(path string) error {

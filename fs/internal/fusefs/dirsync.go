@@ -17,8 +17,8 @@ func hasDirSync(options []string) bool {
 	return bits&(unix.MS_DIRSYNC|unix.MS_SYNCHRONOUS) != 0
 }
 
-// runDurably runs the handler of the operation op. If the operation changes a name or an extended
-// attribute, runDurably returns when the change is durable.
+// runDurably runs the handler of the operation op. If the operation changes a name or an
+// attribute, runDurably returns when the change is durable. An NFS server relies on both.
 func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *request) error) error {
 	var entry *fuse.EntryOut
 	answer := unsafe.Pointer(&r.out[unsafe.Sizeof(fuse.OutHeader{})])
@@ -26,7 +26,7 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 	case "create", "mknod", "mkdir", "symlink", "link":
 		entry = (*fuse.EntryOut)(answer)
 	case "unlink", "rmdir", "rename":
-	case "setxattr", "removexattr":
+	case "setattr", "setxattr", "removexattr":
 		// a file without a name is gone after a crash, and its link makes the attributes durable
 		if a, err := fs.vol.GetAttr(r.call, r.ino()); err == nil && a.Nlink == 0 {
 			return do(fs, r)
@@ -43,6 +43,8 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 	if entry != nil { // the lease behind these times may have ended meanwhile
 		entry.SetEntryTimeout(0)
 		entry.SetAttrTimeout(0)
+	} else if op == "setattr" {
+		(*fuse.AttrOut)(answer).SetTimeout(0)
 	}
 	if err != nil && op == "create" {
 		// the kernel releases only the handles that it has got
