@@ -50,17 +50,26 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 		"options as in /etc/fstab: ro, noexec, … and these flags as KEY=VALUE")
 }
 
-// parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting such as
-// ".snap" is meant for that command.
+// parseSnapshots reads --snapshots. restore-files has a flag of the same name, so a setting that is
+// neither a switch nor a mistyped "off" names a directory for that command.
 func (o *mountOptions) parseSnapshots(cmd *cobra.Command) error {
-	o.show.NoSnapshots = o.snapshots == "off"
-	if isSwitch(o.snapshots) || !onCommandLine(cmd, "snapshots") && strings.HasPrefix(o.snapshots, ".") {
-		return nil
+	switch on, ok := readSwitch(o.snapshots); {
+	case ok:
+		o.show.NoSnapshots = !on
+	case onCommandLine(cmd, "snapshots"), nearest(o.snapshots, []string{"off"}) != "":
+		return misused(cmd, "--snapshots cannot be %q: want on or off", o.snapshots)
+	case !strings.HasPrefix(o.snapshots, "."):
+		cmd.PrintErrf("lcfs: warning: the setting snapshots is %q, not off, so the mount shows the snapshots\n", o.snapshots)
 	}
-	return misused(cmd, "--snapshots cannot be %q: want on or off", o.snapshots)
+	return nil
 }
 
-func isSwitch(value string) bool { return value == "on" || value == "off" }
+// readSwitch also reads the words that a configuration file has for a switch.
+func readSwitch(value string) (on, ok bool) {
+	on, ok = map[string]bool{"on": true, "true": true, "yes": true,
+		"off": false, "false": false, "no": false}[strings.ToLower(strings.TrimSpace(value))]
+	return on, ok
+}
 
 // tableOptions is the value of -o: options in the syntax of /etc/fstab.
 type tableOptions struct {

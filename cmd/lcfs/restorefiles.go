@@ -55,7 +55,7 @@ files first, open .snapshots in the directory that they are or were in.`,
 			if r.from == "" {
 				return misused(cmd, "--from is missing: it names the snapshot or the time")
 			}
-			if isSwitch(r.dir) && !onCommandLine(cmd, "snapshots") { // the setting of lcfs mount
+			if _, ok := readSwitch(r.dir); ok && !onCommandLine(cmd, "snapshots") { // the setting of lcfs mount
 				r.dir = cmd.Flags().Lookup("snapshots").DefValue
 			}
 			r.out, r.warn, r.now = cmd.OutOrStdout(), cmd.ErrOrStderr(), time.Now()
