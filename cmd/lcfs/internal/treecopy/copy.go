@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,12 @@ import (
 
 // beside is the number of files that are copied in parallel.
 const beside = 8
+
+// maxDepth limits the directories inside one another, as a copy keeps two open for each. No path
+// that the kernel takes is deeper.
+const maxDepth = 2048
+
+var errTooDeep = fmt.Errorf("it lies more than %d directories deep", maxDepth)
 
 // Copier copies files and trees. It preserves hard links across all its copies. The umask of the
 // process must be 0.
@@ -40,7 +47,9 @@ type inode struct{ dev, ino uint64 }
 type first struct {
 	made chan struct{} // closed when the copy exists or has failed
 	ino  uint64        // 0 if the copy has failed
-	path string
+	path string        // of the copy, or deep.Path
+	deep *Dir          // the copy's directory, if that lies below maxPath
+	name string        // in deep
 }
 
 // NewCopier returns a Copier that reports each failure to failed, one call at a time.
@@ -109,6 +118,9 @@ func (c *Copier) copy(ctx context.Context, from place, to *Dir, as string, top b
 
 // tree copies a directory.
 func (c *Copier) tree(ctx context.Context, from place, to *Dir, as string, top bool) error {
+	if to.depth >= maxDepth {
+		return from.dir.fail("copy", from.name, errTooDeep)
+	}
 	made, err := to.newDir(as)
 	if err != nil {
 		return err
@@ -175,6 +187,9 @@ func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 	f := c.links[key]
 	if f == nil {
 		f = &first{made: make(chan struct{}), path: to.path(as)}
+		if to.above != nil {
+			f.path, f.deep, f.name = to.Path, to, as
+		}
 		c.links[key] = f
 		c.mu.Unlock()
 		defer close(f.made)
@@ -208,8 +223,16 @@ func (c *Copier) moved(from, to string) {
 // link gives a copy another name. The copy's directory may be closed by now, so link uses the path,
 // and then checks the inode number.
 func (c *Copier) link(f *first, to *Dir, as string) error {
-	err := unix.Linkat(unix.AT_FDCWD, f.path, to.Fd(), as, 0)
-	if err != nil {
+	dir, name := unix.AT_FDCWD, f.path
+	if f.deep != nil {
+		again, err := f.deep.reopen(f.path)
+		if err != nil {
+			return err
+		}
+		defer again.Close()
+		dir, name = again.Fd(), f.name
+	}
+	if err := unix.Linkat(dir, name, to.Fd(), as, 0); err != nil {
 		return err
 	}
 	if st, err := to.stat(as); err != nil || st == nil || st.Ino != f.ino {

@@ -15,8 +15,13 @@ import (
 // Dir is an open directory.
 type Dir struct {
 	f    *os.File
-	Path string // for messages
+	Path string // for messages; below maxPath, it is that of the last directory above
 
+	// Below maxPath, these lead back to the directory at Path, which may be closed.
+	above *Dir
+	name  string
+
+	depth  int      // below the directory of Open
 	marked []string // cached result of with; nil before the first call
 }
 
@@ -44,7 +49,7 @@ func (d *Dir) Dir(name string) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dir{f: f, Path: d.path(name)}, nil
+	return d.below(name, f), nil
 }
 
 // dirAs is like Dir, but fails unless the directory is the inode that is describes.
@@ -53,10 +58,42 @@ func (d *Dir) dirAs(name string, is *unix.Stat_t) (*Dir, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Dir{f: f, Path: d.path(name)}, nil
+	return d.below(name, f), nil
 }
 
-func (d *Dir) path(name string) string { return filepath.Join(d.Path, name) }
+// maxPath is the longest Path. The kernel takes it with any name behind it. Without a limit, the
+// paths of a deep tree would take memory by the square of its depth.
+const maxPath = unix.PathMax - 2 - unix.NAME_MAX
+
+// below returns the Dir for f, which is the subdirectory name.
+func (d *Dir) below(name string, f *os.File) *Dir {
+	sub := &Dir{f: f, Path: d.path(name), depth: d.depth + 1}
+	if d.above != nil || len(sub.Path) > maxPath {
+		sub.Path, sub.above, sub.name = d.Path, d, name
+	}
+	return sub
+}
+
+// path returns the path of name, which is only good for messages if d lies below maxPath.
+func (d *Dir) path(name string) string {
+	if d.above != nil {
+		return fmt.Sprintf("%.200s…/%s", d.Path, name)
+	}
+	return filepath.Join(d.Path, name)
+}
+
+// reopen opens d again, given that its Path is now this one.
+func (d *Dir) reopen(path string) (*Dir, error) {
+	if d.above == nil {
+		return Open(path)
+	}
+	above, err := d.above.reopen(path)
+	if err != nil {
+		return nil, err
+	}
+	defer above.Close()
+	return above.Dir(d.name)
+}
 
 // OpenFile opens name in d. It does not follow a symbolic link.
 func (d *Dir) OpenFile(name string, flags int, mode uint32) (*os.File, error) {
@@ -186,69 +223,6 @@ func (d *Dir) existing(name string) (*unix.Stat_t, error) {
 		err = d.fail("stat", name, unix.ENOENT)
 	}
 	return st, err
-}
-
-// Remove removes name from d, recursively. A missing name is no error. If something is mounted
-// inside, Remove leaves its files and fails.
-func (d *Dir) Remove(name string) error {
-	st, err := d.stat(name)
-	if err != nil || st == nil {
-		return err
-	}
-	flags := 0
-	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		if err := d.empty(name); err != nil {
-			return err
-		}
-		flags = unix.AT_REMOVEDIR
-	}
-	return d.fail("remove", name, unix.Unlinkat(d.Fd(), name, flags))
-}
-
-// empty removes the content of a subdirectory of d, even if its mode forbids writing.
-func (d *Dir) empty(name string) error {
-	f, err := d.OpenFile(name, unix.O_PATH|unix.O_DIRECTORY, 0)
-	if err != nil {
-		return err
-	}
-	found := &Dir{f: f, Path: d.path(name)}
-	defer found.Close()
-	var here, there unix.Stat_t
-	err = errors.Join(unix.Fstat(d.Fd(), &here), unix.Fstat(int(f.Fd()), &there))
-	if err == nil && here.Dev != there.Dev {
-		err = errors.New("it is another filesystem")
-	}
-	if err == nil && isMountRoot(f) {
-		err = errors.New("it is a bind mount")
-	}
-	if err == nil && there.Mode&0o700 != 0o700 {
-		err = unix.Chmod(self(f), 0o700)
-	}
-	if err != nil {
-		return d.fail("remove", name, err)
-	}
-	dir, err := found.Dir(".")
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	names, err := dir.names()
-	for _, name := range names {
-		if err == nil {
-			err = dir.Remove(name)
-		}
-		if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESTALE) {
-			err = nil // another process removes the same tree; a name that stays makes the rmdir fail
-		}
-	}
-	return err
-}
-
-// isMountRoot reports whether f is the top of a mount. Linux before 5.8 does not say.
-func isMountRoot(f *os.File) bool {
-	var st unix.Statx_t
-	err := unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, 0, &st)
-	return err == nil && st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0
 }
 
 // at returns a path to name in d that stays valid if d is renamed, for system calls that take no

@@ -11,5 +11,6 @@
 // user who changes the tree meanwhile cannot redirect a copy that root runs.
 //
 // If a file cannot be copied, the error goes to Copier.Failed, and the copy continues. Several
-// files are copied in parallel, because each copy mostly waits for the mount.
+// files are copied in parallel, because each copy mostly waits for the mount. A copy goes at most
+// 2,048 directories deep; Remove has no such limit.
 package treecopy
