@@ -3,6 +3,7 @@ package csi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -15,6 +16,7 @@ import (
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"lcfs/test/cluster"
 )
@@ -202,6 +204,17 @@ func TestMountHangs(t *testing.T) {
 	target := d.publish("a")
 	shared.Signal(t, "mount-2", unix.SIGSTOP)
 	defer shared.Signal(t, "mount-2", unix.SIGCONT)
+	// Kubernetes repeats the publication every minute, and gives up on the call that hangs.
+	cluster.Wait(t, "a publication to hang", func() error {
+		brief, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := d.NodePublishVolume(brief, &spec.NodePublishVolumeRequest{VolumeId: "unseen", TargetPath: target,
+			VolumeCapability: capability(manyWriters)})
+		if status.Code(err) != codes.Aborted {
+			return fmt.Errorf("the call gives %v", err)
+		}
+		return nil
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	_, err := d.NodeUnpublishVolume(ctx, &spec.NodeUnpublishVolumeRequest{VolumeId: "a", TargetPath: target})

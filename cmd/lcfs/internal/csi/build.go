@@ -43,12 +43,22 @@ func (c *controller) build(ctx context.Context, o order) error {
 		err = askAgain(draft.Publish())
 	}
 	if err != nil {
-		_ = draft.Discard() // the sweeper tries again
+		_ = c.discardDraft(ctx, in, id, draft) // the sweeper tries again
 		return err
 	}
 	_ = c.Fault.At("csi.published")
 	c.Log.Info(o.in.noun()+" made", "id", id)
 	return askAgain(in.Sync())
+}
+
+// discardDraft also drops the temporary snapshot that a failed or killed job may have left.
+func (c *controller) discardDraft(ctx context.Context, in *treecopy.Dir, id string, draft *treecopy.Draft) error {
+	if p, err := c.store.findProcess(ctx); err == nil {
+		if tag, err := tagOf(in, id); err == nil {
+			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
+		}
+	}
+	return draft.Discard()
 }
 
 // askAgainIfUnsure is askAgain, but keeps the code of an error that a repetition cannot mend.
@@ -65,6 +75,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 	if err != nil {
 		return err
 	}
+	sync := c.syncs.begin(p.sync)
 	_, sourceID := o.source()
 	if sourceID != "" {
 		if err := c.checkSource(ctx, p, &o); err != nil {
@@ -88,7 +99,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 	_ = c.Fault.At("csi.drafted")
 	o.Version, o.Driver, o.Created = recordVersion, c.Name, time.Now().UTC()
 	if sourceID != "" {
-		if err := c.copySource(ctx, p, in, d, &o); err != nil {
+		if err := c.copySource(ctx, p, sync, in, d, &o); err != nil {
 			return err
 		}
 	}
@@ -98,7 +109,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 			return err
 		}
 	}
-	return cmp.Or(writeRecord(d, o.record), p.sync(ctx))
+	return cmp.Or(writeRecord(d, o.record), sync(ctx))
 }
 
 // checkSource refuses an order that cannot succeed, and gives a snapshot the replicas of its
@@ -135,7 +146,8 @@ func tagOf(in *treecopy.Dir, id string) (string, error) {
 }
 
 // copySource fills the data directory in draft, and notes the moment and the size in the order.
-func (c *controller) copySource(ctx context.Context, p *process, in, draft *treecopy.Dir, o *order) error {
+func (c *controller) copySource(ctx context.Context, p *process, sync func(context.Context) error,
+	in, draft *treecopy.Dir, o *order) error {
 	select {
 	case c.copies <- struct{}{}:
 		defer func() { <-c.copies }()
@@ -153,10 +165,10 @@ func (c *controller) copySource(ctx context.Context, p *process, in, draft *tree
 	o.Created = time.Now().UTC()
 	if err = c.copyFrom(ctx, past, draft, o); err == nil {
 		_ = c.Fault.At("csi.copied")
-		err = p.sync(ctx)
+		err = sync(ctx)
 	}
 	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
-	// session has then lasted, too: a sync of another job may have taken the report of a loss.
+	// session has then lasted, too: an 'lcfs sync' may have taken the report of its end.
 	if lost := p.dropTemporary(context.WithoutCancel(ctx), tag); lost != nil {
 		return askAgain(fmt.Errorf("the temporary snapshot may have ended during the copy: %w", lost))
 	} else if err != nil {

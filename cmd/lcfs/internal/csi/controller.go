@@ -31,6 +31,7 @@ type controller struct {
 	wake   chan struct{}   // tells the sweeper that the trash has grown
 
 	expanding claims // by volume
+	syncs     syncs
 
 	mu   sync.Mutex
 	jobs map[jobKey]*job
@@ -50,7 +51,7 @@ type job struct {
 
 func newController(life context.Context, c Config, s store) *controller {
 	return &controller{Config: c, store: s, life: life, copies: make(chan struct{}, maxCopies),
-		wake: make(chan struct{}, 1), jobs: map[jobKey]*job{}}
+		wake: make(chan struct{}, 1), syncs: syncs{turn: make(chan struct{}, 1)}, jobs: map[jobKey]*job{}}
 }
 
 func (c *controller) ControllerGetCapabilities(context.Context,
@@ -218,10 +219,5 @@ func (c *controller) removeDraft(ctx context.Context, in *treecopy.Dir, id strin
 	} else if err != nil {
 		return err
 	}
-	if p, err := c.store.findProcess(ctx); err == nil {
-		if tag, err := tagOf(in, id); err == nil {
-			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
-		}
-	}
-	return draft.Discard()
+	return c.discardDraft(ctx, in, id, draft)
 }

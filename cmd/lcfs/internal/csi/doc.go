@@ -33,5 +33,5 @@
 // Serve runs the gRPC server. The controller adds a sweeper, and a goroutine for each job. All end
 // with the context of Serve, which does not wait for them: a call into a mount without masters
 // cannot be interrupted, and the driver may die at any time. The one lock, controller.mu, guards
-// the table of jobs.
+// the table of jobs. Jobs take turns to sync the mount (syncs.go).
 package csi

@@ -24,7 +24,9 @@ type node struct {
 
 	targets claims // by path
 	writers claims // by volume, for the access mode with a single writer
-	reading claims // by path; keeps a mount that hangs from using up maxCalls
+
+	// These keep a mount that hangs from using up maxCalls. Both are by path.
+	opening, reading claims
 }
 
 func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
@@ -54,6 +56,11 @@ func (n *node) NodePublishVolume(ctx context.Context,
 	if r.Readonly {
 		attributes |= unix.MOUNT_ATTR_RDONLY
 	}
+	data, st, err := n.openVolume(r.VolumeId, r.TargetPath)
+	if err != nil {
+		return nil, err
+	}
+	defer data.Close()
 	release, err := n.targets.claim(r.TargetPath)
 	if err != nil {
 		return nil, err
@@ -67,25 +74,33 @@ func (n *node) NodePublishVolume(ctx context.Context,
 		}
 		defer release()
 	}
-	if _, err := n.store.load(volumes, r.VolumeId); err != nil {
+	if err := ctx.Err(); err != nil { // the mount was slow, and the caller may have unpublished since
 		return nil, err
 	}
-	data, err := n.store.open(string(volumes), r.VolumeId, dataName)
-	if err != nil {
-		return nil, err
-	}
-	defer data.Close()
-	if err := ctx.Err(); err != nil { // the mount was slow, and the caller may no longer want the volume
-		return nil, err
-	}
-	return &spec.NodePublishVolumeResponse{}, n.publish(data, r.VolumeId, r.TargetPath, attributes, alone)
+	return &spec.NodePublishVolumeResponse{}, n.publish(data, &st, r.VolumeId, r.TargetPath, attributes, alone)
 }
 
-func (n *node) publish(data *treecopy.Dir, id, path string, attributes uint64, alone bool) error {
-	st, err := stat(data)
+// openVolume makes all those calls of a publication that may wait for the mount. It does not claim
+// the target, which can so be unpublished meanwhile.
+func (n *node) openVolume(id, target string) (data *treecopy.Dir, st unix.Stat_t, err error) {
+	release, err := n.opening.claim(target)
 	if err != nil {
-		return err
+		return nil, st, err
 	}
+	defer release()
+	if _, err := n.store.load(volumes, id); err != nil {
+		return nil, st, err
+	}
+	if data, err = n.store.open(string(volumes), id, dataName); err != nil {
+		return nil, st, err
+	}
+	if st, err = stat(data); err != nil {
+		data.Close()
+	}
+	return data, st, err
+}
+
+func (n *node) publish(data *treecopy.Dir, st *unix.Stat_t, id, path string, attributes uint64, alone bool) error {
 	t, err := findTarget(path)
 	if err != nil {
 		return err
@@ -95,7 +110,7 @@ func (n *node) publish(data *treecopy.Dir, id, path string, attributes uint64, a
 		if err := t.unmount(unix.MNT_DETACH); err != nil {
 			return err
 		}
-		return n.publish(data, id, path, attributes, alone)
+		return n.publish(data, st, id, path, attributes, alone)
 	}
 	if t.mount != nil {
 		return checkPublished(t, data, st.Ino, id, attributes)
