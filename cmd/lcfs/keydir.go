@@ -100,14 +100,14 @@ func adoptKeyDir(given *membership, dir string) (*membership, error) {
 	if err := disk.MkdirAll(dir); err != nil {
 		return nil, err
 	}
-	if old, err := os.Readlink(link); err == nil && old != target {
-		_ = os.Remove(link) // the check below finds a link that stays
-	}
 	if err := os.Symlink(target, link); err != nil && !errors.Is(err, os.ErrExist) {
 		return nil, err
 	}
-	if now, _ := os.Readlink(link); now != target {
+	// Another key stays: a mount may be using it, and that mount's next worker reads dir again.
+	if now, err := os.Readlink(link); err != nil {
 		return nil, fmt.Errorf("%s has a key of its own", dir)
+	} else if now != target {
+		return nil, fmt.Errorf("%s belongs to the key %s", dir, now)
 	}
 	kept, err := pki.Load(dir)
 	if err != nil || kept.ID != given.identity.ID ||

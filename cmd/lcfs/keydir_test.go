@@ -28,10 +28,11 @@ func TestAdoptKeyDir(t *testing.T) {
 		check(err)
 		return identity
 	}
-	state := filepath.Join(t.TempDir(), "state")
+	state, secret := filepath.Join(t.TempDir(), "state"), t.TempDir()
 	adopt := func(identity *pki.Identity) *membership {
 		key, err := keys.NewIdentity()
-		given := &membership{dir: t.TempDir(), identity: identity, masters: []string{"a:1"}}
+		check(os.RemoveAll(filepath.Join(secret, keyFile)))
+		given := &membership{dir: secret, identity: identity, masters: []string{"a:1"}}
 		check(err, given.saveKeys(key))
 		m, err := adoptKeyDir(given, state)
 		check(err)
@@ -55,5 +56,12 @@ func TestAdoptKeyDir(t *testing.T) {
 	}
 	if m := adopt(issue("client-2", time.Minute)); m.identity.ID != "client-2" {
 		t.Errorf("the certificate of %s stays", m.identity.ID)
+	}
+	// A mount may be using the first directory, and its next worker reads the state again.
+	if _, err := adoptKeyDir(&membership{dir: t.TempDir(), identity: first}, state); err == nil {
+		t.Error("a second key directory has taken the state of the first")
+	}
+	if m, err := loadMember(state); err != nil || m.identity.ID != "client-2" {
+		t.Errorf("the refused directory has changed the state: %v", err)
 	}
 }
