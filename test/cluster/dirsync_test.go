@@ -28,6 +28,21 @@ var dirSyncCases = map[string]struct{ change, made func(dir string) error }{
 		hasAttribute(func(st *unix.Stat_t) bool { return st.Mode&0o777 == 0o600 })},
 	"truncate": {func(d string) error { return unix.Truncate(d+"/old", 7) },
 		hasAttribute(func(st *unix.Stat_t) bool { return st.Size == 7 })},
+	"fallocate": {onOld(0, func(fd int) error { return unix.Fallocate(fd, 0, 0, 7) }),
+		hasAttribute(func(st *unix.Stat_t) bool { return st.Size == 7 })},
+	"O_TRUNC": {onOld(unix.O_TRUNC, func(int) error { return nil }),
+		hasAttribute(func(st *unix.Stat_t) bool { return st.Size == 0 })},
+}
+
+func onOld(flags int, do func(fd int) error) func(string) error {
+	return func(dir string) error {
+		fd, err := unix.Open(dir+"/old", flags|unix.O_WRONLY|unix.O_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		return do(fd)
+	}
 }
 
 func hasAttribute(is func(*unix.Stat_t) bool) func(string) error {
@@ -76,7 +91,7 @@ func TestDirSync(t *testing.T) {
 	for name := range dirSyncCases {
 		dir := filepath.Join(c.Mounts[0], name)
 		must(t, os.MkdirAll(dir+"/sub", 0o755))
-		must(t, createOnly(dir+"/old"))
+		must(t, errors.Join(createOnly(dir+"/old"), unix.Truncate(dir+"/old", 1)))
 	}
 
 	join := c.Cut(t, "mount-1")

@@ -26,7 +26,11 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 	case "create", "mknod", "mkdir", "symlink", "link":
 		entry = (*fuse.EntryOut)(answer)
 	case "unlink", "rmdir", "rename":
-	case "setattr", "setxattr", "removexattr":
+	case "open":
+		if args[fuse.OpenIn](r).Flags&unix.O_TRUNC == 0 {
+			return do(fs, r)
+		}
+	case "setattr", "fallocate", "setxattr", "removexattr":
 		// a file without a name is gone after a crash, and its link makes the attributes durable
 		if a, err := fs.vol.GetAttr(r.call, r.ino()); err == nil && a.Nlink == 0 {
 			return do(fs, r)
@@ -46,9 +50,10 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 	} else if op == "setattr" {
 		(*fuse.AttrOut)(answer).SetTimeout(0)
 	}
-	if err != nil && op == "create" {
-		// the kernel releases only the handles that it has got
+	if err != nil && op == "create" { // the kernel releases only the handles that it has got
 		_ = fs.closeHandle(r, (*fuse.CreateOut)(answer).Fh, lcfs.Ino(entry.NodeId))
+	} else if err != nil && op == "open" {
+		_ = fs.closeHandle(r, (*fuse.OpenOut)(answer).Fh, r.ino())
 	}
 	if kind := lcfs.KindOf(err); err == nil || kind == lcfs.NoSpace || kind == lcfs.Quota {
 		return err
