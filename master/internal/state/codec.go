@@ -127,6 +127,8 @@ func str[T ~string](c *codec, p *T) {
 	u16(c, &n)
 	if !c.reading {
 		c.out = append(c.out, (*p)[:n]...)
+	} else if n > maxText { // no release has written that
+		c.in.Fail()
 	} else {
 		*p = T(c.in.Take(int(n)))
 	}

@@ -198,7 +198,9 @@ func (k *OpenChunk) fields(c *codec) {
 	c.fixed(k.VID[:])
 	list(c, &k.Servers, func(s *lcfs.ServerID) { str(c, s) })
 	if c.more(k.Replicas != 0) {
-		u8(c, &k.Replicas)
+		if u8(c, &k.Replicas); k.Replicas == 0 { // no writer stores it, and a command has one encoding
+			c.in.Fail()
+		}
 	}
 }
 

@@ -491,6 +491,8 @@ func FuzzEntry(f *testing.F) {
 	for _, r := range projectRecords() {
 		f.Add(encode(nil, r))
 	}
+	tooLong := be.AppendUint16([]byte{version, 9: byte(kindTakeSnapshot)}, maxText+1)
+	f.Add(append(tooLong, make([]byte, maxText+2)...))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		e, err := parseEntry(b)
 		if err != nil {
