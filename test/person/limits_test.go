@@ -60,13 +60,9 @@ func TestFullDisk(t *testing.T) {
 		must(t, os.Remove(name))
 	}
 	cluster.Wait(t, "room for new files", func() error { return os.WriteFile(point+"/after", block, 0o644) })
-	again := 0
-	cluster.Wait(t, "room for half as many files", func() error { // the space comes back chunk by chunk
-		if again += len(fill(fmt.Sprint("second", again, "-"))); again < len(names)/2 {
-			return fmt.Errorf("%d files fitted at first, %d after all were deleted", len(names), again)
-		}
-		return nil
-	})
+	if again := fill("second"); len(again) < len(names)/2 {
+		t.Errorf("%d files fitted at first, %d after all were deleted", len(names), len(again))
+	}
 	wantContent(t, point+"/before", "before")
 	h.run(t, "umount", point)
 	h.run(t, "mount", point, "--data-dir", "@/disk/data") // with no room left
