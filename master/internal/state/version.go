@@ -17,9 +17,11 @@ const (
 	Release3 = ClusterVersion(kindAdoptReplica)
 	// Release4 adds projects.
 	Release4 = ClusterVersion(kindExpireReservation)
+	// Release5 changes the effect of commands: see docs/FORMATS.md.
+	Release5 = ClusterVersion(kindRelease5)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release4
+	NewestVersion = Release5
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
