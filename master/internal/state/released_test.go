@@ -11,10 +11,11 @@ import (
 
 // TestReleasedStores opens a store of each format that a released master can leave behind, and
 // restores its raft snapshot. The code of the commit in the file's name wrote both, after a run of
-// its own workload. Both must give the same rows, and must reach the newest format.
+// a workload. Both must give the same rows, and must reach the newest format.
 func TestReleasedStores(t *testing.T) {
 	for name, format := range map[string]uint8{
 		"1-cf5c48d": 0, "2-815ecf3": versionedSys, "3-815ecf3": snapshotSys, "4-815ecf3": indexedSys,
+		"5-bc2561e6": codedSys, "6-bc2561e6": projectSys,
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join("testdata", "released", name)
