@@ -34,6 +34,7 @@ type Cluster struct {
 	Mounts []string // mount points of the processes mount-1, mount-2 …
 
 	workers map[int]string // the names of the mounts by their workers' ids, at the last Arm
+	shared  bool           // several tests use the cluster; see Main
 
 	root     string // of the source tree
 	guard    *exec.Cmd
@@ -87,6 +88,7 @@ func Main(m *testing.M, config Config, use func(*Cluster)) int {
 	c, err := Start(config)
 	status := 1
 	if err == nil {
+		c.shared = true
 		use(c)
 		status = m.Run()
 	}
@@ -216,14 +218,16 @@ func (c *Cluster) startGuard() error {
 	return c.guard.Start()
 }
 
-// Close unmounts, stops every process and removes the data. It fails if it had to kill a process.
+// Close unmounts, stops every process and removes the data. It fails if it had to kill a process,
+// or if a mount has undone a change or begun a new session without ExpectUndo.
 func (c *Cluster) Close() error {
+	findUndo := WatchLogs(filepath.Join(c.Dir, "log", "*.log"))
 	err := errors.Join(c.lifeline.Close(), c.guard.Wait())
 	if err != nil {
 		said, _ := os.ReadFile(c.said.Name())
 		err = fmt.Errorf("stop the cluster: %w\n%s", err, said)
 	}
-	return errors.Join(err, c.said.Close(), os.Remove(c.said.Name()))
+	return errors.Join(err, findUndo(), c.said.Close(), os.Remove(c.said.Name()))
 }
 
 func (c *Cluster) up(args ...string) error {

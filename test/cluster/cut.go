@@ -36,9 +36,10 @@ func (c *Cluster) separate(mounts int) error {
 }
 
 // Cut makes the kernel drop all packets from and to a mount, until join is called. The cluster
-// needs Config.Apart.
+// needs Config.Apart. Cut implies ExpectUndo.
 func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	t.Helper()
+	c.ExpectUndo(t, mount)
 	group, err := os.Open(filepath.Join(c.Dir, "run", mount+".group"))
 	if err != nil {
 		t.Fatal(err)

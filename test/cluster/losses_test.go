@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -68,5 +69,10 @@ func TestLosses(t *testing.T) {
 	must(t, err)
 	if string(got) != "FROM" {
 		t.Errorf("read %q", got)
+	}
+	log, err := os.ReadFile(filepath.Join(c.Dir, "log", "mount-1.log"))
+	must(t, err)
+	if FindUndo("mount-1", strings.ReplaceAll(string(log), beginExpecting, "")) == nil {
+		t.Error("a test that does not expect this loss would pass")
 	}
 }

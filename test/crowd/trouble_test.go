@@ -50,7 +50,7 @@ func strike(t *testing.T, c *cluster.Cluster, rnd *rand.Rand) {
 		time.Sleep(pause)
 		return
 	}
-	c.Signal(t, victim, syscall.SIGSTOP)
+	cluster.Stop(t, c.Worker(t, victim))
 	time.Sleep(pause)
 	c.Signal(t, victim, syscall.SIGCONT)
 }

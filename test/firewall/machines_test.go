@@ -135,6 +135,9 @@ func (c *machines) spawn(name string, cmd *exec.Cmd) *process {
 }
 
 func (c *machines) end() {
+	if err := cluster.WatchLogs(c.Dir("mount-*.log"))(); err != nil {
+		c.t.Error(err)
+	}
 	for name := range c.processes {
 		c.Kill(name)
 	}

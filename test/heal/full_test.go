@@ -18,6 +18,7 @@ func TestFullDisk(t *testing.T) {
 	disk := t.TempDir()
 	SmallDisk(t, disk, "1g")
 	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: disk})
+	w.ExpectUndo(t, "mount-1")
 	ballast := filepath.Join(disk, "ballast")
 	for _, restart := range []bool{false, true} {
 		w.Must(w.Write(fmt.Sprint("before", restart), 1<<20, 0, nil))

@@ -98,6 +98,7 @@ func (m *Machine) boot(t testing.TB) {
 		}
 	})
 	m.pid, m.off = cmd.Process.Pid, off
+	t.Cleanup(func() { m.findUndo(t) })
 }
 
 // guardScript waits for its stdin to end, and removes the control group $0 as soon as the processes

@@ -28,7 +28,10 @@ type Config struct {
 
 // Machine is one machine in the test's network.
 type Machine struct {
-	Name  string
+	Name string
+	// ExpectsUndo is set by a test that makes a mount here undo changes or begin a new session.
+	ExpectsUndo bool
+
 	frame int             // the process that keeps its files and its network
 	pid   int             // of its systemd
 	off   <-chan struct{} // closed when that systemd has ended
@@ -90,6 +93,20 @@ func (m *Machine) waitForBoot(t testing.TB) {
 		return err
 	})
 	m.Run(t, "systemctl is-system-running --wait")
+}
+
+// findUndo fails the test if a mount has undone a change or begun a new session. Services log to
+// the journal, and other mounts to files.
+func (m *Machine) findUndo(t testing.TB) {
+	select {
+	case <-m.off:
+		return
+	default:
+	}
+	logs, _ := m.command("bash", "-c", "journalctl -q -o cat; cat /var/log/lcfs/*.log").Output() // files may be missing
+	if err := cluster.FindUndo("a mount on "+m.Name, string(logs)); err != nil && !m.ExpectsUndo {
+		t.Error(err)
+	}
 }
 
 // Reboot shuts the machine down as 'systemctl poweroff' does, and starts it again with the same

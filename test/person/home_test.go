@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"lcfs/test/cluster"
 )
 
 // home is a directory in which a person works: data, keys, mount points.
@@ -18,6 +20,8 @@ type home struct {
 	dir string
 	env []string
 	as  []string // what runs lcfs as another user
+	// expectsUndo is set by a test that makes a mount undo changes or begin a new session.
+	expectsUndo bool
 }
 
 // guardScript waits for its stdin to end, then unmounts what is below $1, ends the processes whose
@@ -52,12 +56,19 @@ func newHome(t *testing.T) *home {
 	guard.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	must(t, guard.Start())
 	must(t, r.Close())
+	h := &home{dir: dir, env: []string{"LCFS_DATA_DIR=" + dir + "/data", "LCFS_STATE_DIR=" + dir + "/keys"}}
 	t.Cleanup(func() {
+		// The guard ends all mounts at once, also those that need the cluster of another.
+		undone := cluster.WatchLogs("/var/log/lcfs/mount"+strings.ReplaceAll(dir, "/", "-")+"-*",
+			dir+"/.local/state/lcfs/mount-*.log")()
+		if undone != nil && !h.expectsUndo {
+			t.Error(undone)
+		}
 		if err := errors.Join(w.Close(), guard.Wait()); err != nil {
 			t.Errorf("clean up: %v\n%s", err, said.String())
 		}
 	})
-	return &home{dir: dir, env: []string{"LCFS_DATA_DIR=" + dir + "/data", "LCFS_STATE_DIR=" + dir + "/keys"}}
+	return h
 }
 
 // command prepares lcfs ARGS… in the home; @ stands for its directory.

@@ -185,6 +185,9 @@ func (r *rig) end() {
 	}
 	_ = l.cmd.Process.Signal(syscall.SIGTERM)
 	<-l.ended
+	if err := cluster.FindUndo("the last mount", l.said()); err != nil {
+		r.Error(err)
+	}
 }
 
 // TestMount cuts the power under a mount with a cluster of its own, also while that is made.

@@ -116,6 +116,7 @@ func TestMapping(t *testing.T) {
 	copy(mem[100:], "stored")
 	copy(want[100:], "stored")
 	r.wantErr("msync of stored bytes", unix.Msync(mem, unix.MS_SYNC), nil)
+	r.ExpectUndo(t, "mount-1")
 	copy(mem[size+100:], "refused")
 	r.wantErr("msync of a hole", unix.Msync(mem, unix.MS_SYNC), unix.EDQUOT)
 	r.Must(unix.Munmap(mem))
