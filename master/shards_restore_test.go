@@ -108,6 +108,31 @@ func TestRestoreWithShards(t *testing.T) {
 	}
 }
 
+// TestRemovalAfterRestore removes a file while a server is away whose whole replica has become a
+// shard after the backup. The order to erase the replica must reach the shard.
+func TestRemovalAfterRestore(t *testing.T) {
+	t.Parallel()
+	w := newCodingWard(t, 4)
+	id := w.write(codedSize, true)
+	w.reach(id, "0 0")
+	var file bytes.Buffer
+	if err := admin.Backup(w.m.self, &file); err != nil {
+		t.Fatal(err)
+	}
+	whole := w.row(id)
+	coded := w.row(w.convert(id, "1 2 3"))
+	both := slices.IndexFunc(coded.Replicas, func(r state.Replica) bool { return whole.Replica(r.Server) != nil })
+	away := w.server(string(coded.Replicas[both].Server))
+	w.restore(&file)
+	w.unlink(id)
+	waitFor(t, "the chunk's end", func() bool { return w.row(id).State == state.ChunkDoomed })
+	w.start(slices.Index(w.servers, away))
+	waitFor(t, "the server's report", func() bool { return len(w.row(id).Replicas) < len(whole.Replicas) })
+	if left := slices.Concat(w.glob(away, "chunks/*/*"), w.glob(away, "quarantine/*")); len(left) > 0 {
+		t.Errorf("the server keeps %q", left)
+	}
+}
+
 // restore stops all servers and starts a master from a backup.
 func (w codingWard) restore(backup *bytes.Buffer) {
 	w.t.Helper()

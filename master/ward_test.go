@@ -265,6 +265,14 @@ func (w *ward) change(path string, f func(b []byte) []byte) {
 // the chunk.
 func (w *ward) remove(chunk uint64) {
 	w.t.Helper()
+	w.unlink(chunk)
+	waitFor(w.t, "the chunk to be gone",
+		func() bool { return len(w.mount.get(&wire.Get{Chunks: []uint64{chunk}}).Chunks) == 0 })
+}
+
+// unlink deletes the file of a chunk.
+func (w *ward) unlink(chunk uint64) {
+	w.t.Helper()
 	w.chunks = slices.DeleteFunc(w.chunks, func(id uint64) bool { return id == chunk })
 	made := w.made[chunk]
 	root, _ := w.mount.inode(lcfs.RootIno)
@@ -272,6 +280,4 @@ func (w *ward) remove(chunk uint64) {
 	root.V++
 	file.V++
 	w.mount.must(commit(&meta.Commit{Inodes: []meta.Inode{root, file}, Removed: made.Dentries}))
-	waitFor(w.t, "the chunk to be gone",
-		func() bool { return len(w.mount.get(&wire.Get{Chunks: []uint64{chunk}}).Chunks) == 0 })
 }

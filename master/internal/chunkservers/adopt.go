@@ -29,6 +29,7 @@ func (c *Stream) adoptAll(d *differences) bool {
 				if h := found[id]; waits[n] != nil && waits[n]() == nil {
 					adopted[id] = true
 					delete(found, id)
+					delete(d.successors, id)
 					c.all.repair.CheckSoon(id)
 				} else if h.origin != nil {
 					if k := c.all.chunk(id); h.isStray(&k, c.id) {

@@ -22,10 +22,14 @@ type differences struct {
 	lost    bool // the server has lost bytes for which it had given a receipt
 	unknown map[lcfs.ChunkID]held
 	other   map[lcfs.ChunkID]held // the state has a replica on the server, with another epoch or shard
+	// the epochs of replicas that have replaced the state's replica after the backup from which the
+	// masters were restored, and have no bytes that the state lacks
+	successors map[lcfs.ChunkID]lcfs.Epoch
 }
 
 func newDifferences() *differences {
-	return &differences{unknown: map[lcfs.ChunkID]held{}, other: map[lcfs.ChunkID]held{}}
+	return &differences{unknown: map[lcfs.ChunkID]held{}, other: map[lcfs.ChunkID]held{},
+		successors: map[lcfs.ChunkID]lcfs.Epoch{}}
 }
 
 // compare adds to d the replicas of closed chunks that the server lacks or that differ from the
@@ -33,7 +37,8 @@ func newDifferences() *differences {
 // in the given ranges, or in all ranges if ranges is nil.
 func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *differences) {
 	all := i.c.all
-	newest := lcfs.Epoch(uint64(all.term.Cluster().Incarnation)<<48 | i.applied)
+	incarnation := all.term.Cluster().Incarnation
+	newest := lcfs.Epoch(uint64(incarnation)<<48 | i.applied)
 	i.eachChunk(ranges, func(chunk *state.Chunk) {
 		h, has := found[chunk.ID]
 		delete(found, chunk.ID)
@@ -45,6 +50,9 @@ func (i *inventory) compare(found map[lcfs.ChunkID]held, ranges []uint64, d *dif
 		}
 		if has && chunk.State == state.ChunkClosed && (h.epoch != r.Epoch || h.shard != r.Shard) {
 			d.other[chunk.ID] = h
+		}
+		if h.epoch > r.Epoch && state.BeforeIncarnation(h.epoch, incarnation) && h.length <= chunk.Length {
+			d.successors[chunk.ID] = h.epoch
 		}
 		if chunk.State != state.ChunkClosed || r.Epoch > newest {
 			return
@@ -103,7 +111,7 @@ func (i *inventory) conclude(d *differences) {
 		i.c.push(&wire.Order{Body: &wire.Order_Distrust{Distrust: &wire.Distrust{}}})
 	}
 	all.mu.Lock()
-	i.c.compared = true
+	i.c.compared, i.c.successors = true, d.successors
 	all.mu.Unlock()
 	all.log.Info("chunkserver takes orders", "server", i.c.id)
 	all.term.Wake()

@@ -29,7 +29,8 @@
 // lost, or the masters were restored from a backup. The leader adopts such a replica as GOOD, a
 // shard together with its code, before the server takes orders (adopt.go). A shard that the row
 // cannot name is a stray. It is neither replaced by a shard nor quarantined while the chunk may
-// need it (strays.go).
+// need it (strays.go). A replica that is not adopted may have a later epoch than the row. The order
+// to erase the row's replica then erases this successor, unless it is longer than the chunk.
 //
 // # Invariants
 //

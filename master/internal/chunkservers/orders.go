@@ -119,11 +119,15 @@ func (c *Stream) Finalize(k *state.Chunk, epoch lcfs.Epoch) bool {
 	return c.order(k.ID, order{epoch: epoch}, func() *wire.Order { return c.all.finalizeOrder(k, epoch) })
 }
 
-// Erase orders the server to delete a replica.
+// Erase orders the server to delete a replica. The server keeps a replica with a later epoch, so
+// the order names the epoch of the successor if there is one.
 func (c *Stream) Erase(e *state.EraseOrder) bool {
+	c.all.mu.Lock()
+	upTo := max(e.Epoch, c.successors[e.Chunk])
+	c.all.mu.Unlock()
 	return c.order(e.Chunk, order{epoch: e.Epoch}, func() *wire.Order {
 		return &wire.Order{Body: &wire.Order_Erase{Erase: &wire.Erase{Chunk: uint64(e.Chunk), Salt: e.Salt[:],
-			Epoch: uint64(e.Epoch)}}}
+			Epoch: uint64(upTo)}}}
 	})
 }
 

@@ -69,6 +69,8 @@ func (c *Stream) readReport(r *wire.Report) outcome {
 		cmd = c.finishGrowth(r, task)
 	case r.Kind != 0:
 		cmd = c.failed(r, chunk, epoch)
+	case r.GetErased() != nil && task.id != 0: // the report may name a successor's epoch
+		cmd = &state.ConfirmErase{Chunk: chunk, Server: c.id, Epoch: task.epoch}
 	}
 	return outcome{chunk, cmd, task}
 }

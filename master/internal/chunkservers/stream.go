@@ -41,6 +41,8 @@ type Stream struct {
 	lastOrder uint64
 	orders    map[lcfs.ChunkID]*order // at most one per chunk
 	strays    map[lcfs.ChunkID]held   // see strays.go
+	// of differences.successors, those that are not adopted; see Erase
+	successors map[lcfs.ChunkID]lcfs.Epoch
 }
 
 // Serve serves the stream of one chunkserver until the stream or the term ends. a is the server's
