@@ -27,7 +27,8 @@ func TestPromises(t *testing.T) {
 		{"names", promiseNames}, {"write", promiseWrite}, {"open", promiseOpen}, {"append", promiseAppend},
 		{"append by fcntl", promiseAppendLater}, {"readdir", promiseReaddir},
 		{"rewinddir", promiseRewind},
-		{"mmap", promiseMmap}, {"locks", promiseLocks}, {"removed directory", promiseRemoved},
+		{"mmap", promiseMmap}, {"locks", promiseLocks}, {"end after a cut", promiseEnd},
+		{"removed directory", promiseRemoved},
 	} {
 		t.Run(line.name, func(t *testing.T) {
 			here := filepath.Join(c.Mounts[0], line.name)
@@ -313,6 +314,43 @@ func count(path string) error {
 	}
 	_, err = f.WriteAt([]byte(fmt.Sprint(n+1)), 0)
 	return err
+}
+
+// promiseEnd lengthens a file in each way, and has the other mount shorten it under a lock. The next
+// holder of the lock finds the new end.
+func promiseEnd(t *testing.T, here, there string) {
+	const long, short = 9000, 10
+	must(t, os.WriteFile(filepath.Join(here, "source"), make([]byte, long), 0o644))
+	source, err := os.Open(filepath.Join(here, "source"))
+	must(t, err)
+	defer source.Close()
+	write := func(f *os.File) error { _, err := f.Write(make([]byte, long)); return err }
+	for name, lengthen := range map[string]func(*os.File) error{
+		"write":     write,
+		"truncate":  func(f *os.File) error { return f.Truncate(long) },
+		"fallocate": func(f *os.File) error { return unix.Fallocate(int(f.Fd()), 0, 0, long) },
+		"copy": func(f *os.File) error {
+			_, err := unix.CopyFileRange(int(source.Fd()), new(int64), int(f.Fd()), nil, long, 0)
+			return err
+		},
+		"append": func(f *os.File) error {
+			end, err := os.OpenFile(f.Name(), os.O_WRONLY|os.O_APPEND, 0)
+			must(t, err)
+			return errors.Join(write(end), end.Close())
+		},
+	} {
+		f, err := os.Create(filepath.Join(here, name))
+		must(t, err)
+		must(t, errors.Join(lengthen(f), f.Sync()))
+		cutter, err := os.OpenFile(filepath.Join(there, name), os.O_RDWR, 0)
+		must(t, err)
+		must(t, errors.Join(unix.Flock(int(cutter.Fd()), unix.LOCK_EX), cutter.Truncate(short), cutter.Close()))
+		must(t, unix.Flock(int(f.Fd()), unix.LOCK_EX))
+		if end, err := f.Seek(0, io.SeekEnd); err != nil || end != short {
+			t.Errorf("after %s and a cut, the end is at %d, %v; want %d", name, end, err, short)
+		}
+		must(t, f.Close())
+	}
 }
 
 func promiseRemoved(t *testing.T, here, there string) {

@@ -194,6 +194,27 @@ func TestMmap(t *testing.T) {
 	wantAt(t, again, size-10, "mapped")
 }
 
+// TestSeekBesideMapping looks for data and holes through a descriptor that is older than the stores.
+func TestSeekBesideMapping(t *testing.T) {
+	f := create(t, "mapped")
+	const step, size = 64 << 10, 4 << 20
+	must(t, f.Truncate(size))
+	reader, err := os.Open(f.Name())
+	must(t, err)
+	defer reader.Close()
+	mem, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, err)
+	defer func() { must(t, unix.Munmap(mem)) }()
+	mem[2*step] = 1
+	if off, err := unix.Seek(int(reader.Fd()), 0, unix.SEEK_DATA); err != nil || off > 2*step {
+		t.Errorf("the first data lies at %d, %v; want it at %d or before", off, err, 2*step)
+	}
+	copy(mem, bytes.Repeat([]byte{1}, 4*step)) // fills one hole, and the start of the next
+	if off, err := unix.Seek(int(reader.Fd()), 0, unix.SEEK_HOLE); err != nil || off < 4*step || off == size {
+		t.Errorf("the first hole lies at %d, %v; want it at %d or soon after", off, err, 4*step)
+	}
+}
+
 // TestMappedHole stores into holes through a mapping, and keeps the mapping. A program that copies
 // the file meanwhile must find the bytes.
 func TestMappedHole(t *testing.T) {

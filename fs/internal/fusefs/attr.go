@@ -84,6 +84,8 @@ func (fs *filesystem) setattr(r *request) error {
 	if c.Size == nil || !fs.files.handles.mappable(a.Ino) {
 		// otherwise the kernel may have pages to write back, and holds them until this answer
 		fs.dropOld(r, &a)
+	} else {
+		fs.files.handles.grow(a.Ino, uint64(a.Size))
 	}
 	r.attr(&a)
 	return nil

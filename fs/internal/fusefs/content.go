@@ -25,6 +25,7 @@ type content struct {
 	reach   atomic.Int64    // the kernel has no page of a file from this offset on
 	readers []*reader       // threads that have read the file
 	telling sync.Mutex      // held while the kernel is notified that another mount has changed the file
+	refused atomic.Int64    // refused writes whose pages dropRefused has yet to drop
 	record  handover.Record // zero for a directory. Words: the inode, told.size.
 }
 
@@ -81,11 +82,16 @@ func (h *handles) forgetClosed() {
 // does a program that has found the page earlier: see leavePages.
 //
 // The kernel ignores the attributes in an answer if, since its request, it has written to the file
-// or got a notification about it. So refresh sends the larger size in a notification, too.
+// or got a notification about it. So refresh sends the larger size in a notification, too. Only an
+// answer can lower the size, so a shorter file gets no notification. refresh must therefore know
+// every size that the kernel has: see cut and grow.
 func (h *handles) refresh(r *request, a *ops.Attr) {
 	now := shown{a.Read, a.Size}
 	c, before, old := h.told(a.Ino, now)
 	if c == nil || before == now || !a.IsFile() {
+		return
+	}
+	if now.size < before.size && !old { // a write of this mount has overtaken the request
 		return
 	}
 	if now.size >= before.size && (old || a.Trust == 0) { // otherwise the kernel itself has extended the file
@@ -127,6 +133,38 @@ func (h *handles) cut(ino lcfs.Ino, size int64) {
 	defer h.mu.Unlock()
 	if c := h.content[ino]; c != nil {
 		c.tell(shown{c.told.read, min(c.told.size, size)})
+	}
+}
+
+// grow records that the answer to a program's change raises the kernel's size of a file to end, if
+// the file was shorter.
+func (h *handles) grow(ino lcfs.Ino, end uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if c := h.content[ino]; c != nil && c.told.size < int64(end) {
+		c.tell(shown{c.told.read, int64(end)})
+	}
+}
+
+// dropRefused makes the kernel drop its pages of a file after a write has failed or was short. The
+// kernel has put all bytes of the write into the pages, and may keep them.
+//
+// The write may hold a page locked until its answer, so another goroutine sends the notification.
+// The next read or open does not depend on that goroutine: it finds the pages marked as stale.
+func (h *handles) dropRefused(conn *conn, ino lcfs.Ino) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	c := h.content[ino]
+	if c == nil {
+		return
+	}
+	c.state, c.told.read = unknown, unknown
+	if c.refused.Add(1) == 1 {
+		conn.running.Go(func() {
+			for n := int64(1); n > 0; n = c.refused.Add(-n) {
+				conn.invalidate(ino, 0)
+			}
+		})
 	}
 }
 

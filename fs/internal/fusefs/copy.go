@@ -40,6 +40,9 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 	if err == nil && to.syncs {
 		err = f.vol.FsyncFile(r.call, to.File)
 	}
+	if err == nil && n > 0 {
+		f.handles.grow(to.Ino, in.OffOut+uint64(n))
+	}
 	result[fuse.WriteOut](r).Size = uint32(n)
 	return err
 }

@@ -89,10 +89,26 @@ func (f *files) readFile(r *request) (err error) {
 	return err
 }
 
+// write answers a WRITE, and records its effect on the kernel's size and pages of the file.
 func (f *files) write(r *request) error {
 	in := args[fuse.WriteIn](r)
+	n, err := f.writeBytes(r, in)
+	if in.WriteFlags&fuse.WRITE_CACHE == 0 {
+		if n > 0 {
+			f.handles.grow(r.ino(), in.Offset+uint64(n))
+		}
+		if n < in.Size {
+			f.handles.dropRefused(r.conn, r.ino())
+		}
+	}
+	result[fuse.WriteOut](r).Size = n
+	return err
+}
+
+// writeBytes returns how many bytes of a WRITE the volume has accepted: none after an error.
+func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	if uint64(in.Size)+uint64(unsafe.Sizeof(*in)) > uint64(r.length()) {
-		return unix.EINVAL
+		return 0, unix.EINVAL
 	}
 	file := f.handles.file(in.Fh)
 	// the write-back of a mapped page, for which the kernel uses any handle of the file
@@ -108,7 +124,7 @@ func (f *files) write(r *request) error {
 		file.Heard = nil // report no earlier loss: the kernel would not retry, and the page would be lost
 	}
 	if err := f.dropPrivileges(r, r.ino(), in.WriteFlags&fuse.WRITE_KILL_SUIDGID != 0, direct); err != nil {
-		return err
+		return 0, err
 	}
 	p := r.in[unsafe.Sizeof(*in):][:in.Size]
 	n := len(p)
@@ -127,15 +143,14 @@ func (f *files) write(r *request) error {
 		err = write()
 	}
 	if err != nil {
-		return err
+		return 0, err
 	}
 	if direct && in.Flags&unix.O_DSYNC != 0 { // O_SYNC has this bit too; other writes are followed by a FSYNC
 		if err := f.vol.FsyncFile(r.call, file); err != nil {
-			return err
+			return 0, err
 		}
 	}
-	result[fuse.WriteOut](r).Size = uint32(n)
-	return nil
+	return uint32(n), nil
 }
 
 // dropPrivileges removes the privileges that a changed file must lose: with ids its setuid and
@@ -217,10 +232,14 @@ func (f *files) fallocate(r *request) error {
 		return err
 	}
 	err := f.vol.Allocate(r.call, r.ino(), in.Mode, lcfs.Range{Off: int64(in.Offset), Len: int64(in.Length)})
-	if err == nil {
-		r.changed(false, r.ino())
+	if err != nil {
+		return err
 	}
-	return err
+	if in.Mode&unix.FALLOC_FL_KEEP_SIZE == 0 {
+		f.handles.grow(r.ino(), in.Offset+in.Length)
+	}
+	r.changed(false, r.ino())
+	return nil
 }
 
 // lseek finds data and holes.

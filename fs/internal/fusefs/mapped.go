@@ -127,11 +127,14 @@ func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
 	return err == nil && !holes
 }
 
-// seek is like ops.Volume.Seek, but reports no holes through a handle that may have a writable
-// mapping.
+// seek is like ops.Volume.Seek, but never reports a hole in which a mapping has stored bytes.
+// Through a handle that may itself have a writable mapping, it reports no holes at all.
 func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error) {
-	if !f.handles.open(fh).maps {
+	if !f.handles.mappable(r.ino()) {
 		return f.vol.Seek(r.call, r.ino(), off, hole)
+	}
+	if !f.handles.open(fh).maps {
+		return f.seekMapped(r, off, hole)
 	}
 	a, err := f.vol.GetAttr(r.call, r.ino())
 	switch {
@@ -143,4 +146,26 @@ func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error)
 		return a.Size, nil
 	}
 	return off, nil
+}
+
+// seekMapped makes the kernel write back the pages in a hole before the answer relies on that hole.
+// The pages of the file's data stay in the kernel's cache.
+func (f *files) seekMapped(r *request, off int64, hole bool) (int64, error) {
+	for {
+		start, err := f.vol.Seek(r.call, r.ino(), off, true)
+		if err != nil || !hole && start > off {
+			return off, err
+		}
+		end, err := f.vol.Seek(r.call, r.ino(), start, false)
+		if lcfs.KindOf(err) == lcfs.RangeInvalid {
+			end = lcfs.MaxFileSize + 1
+		} else if err != nil {
+			return 0, err
+		}
+		r.Done() // another reader must answer the writes
+		r.conn.dropPages(r.ino(), start, end-start)
+		if found, err := f.vol.Seek(r.call, r.ino(), off, hole); err != nil || !hole || found < end {
+			return found, err
+		}
+	}
 }

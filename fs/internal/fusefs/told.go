@@ -97,21 +97,26 @@ func (r *request) changed(dir bool, inos ...lcfs.Ino) {
 // pages are locked, and the kernel would wait for that request.
 func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 	if off < 0 {
-		c.notify(invalidation(ino, off), 0)
+		c.notify(invalidation(ino, off, 0), 0)
 	} else {
-		c.notifyPages(invalidation(ino, off), 0)
+		c.dropPages(ino, off, 0)
 	}
 }
 
+// dropPages makes the kernel drop the pages that hold n bytes of a file from off on; n = 0 stands
+// for all the rest. The kernel first writes dirty pages back, and waits for the answers.
+func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(invalidation(ino, off, n), 0) }
+
 // invalidateNames makes the kernel ask again for the attributes and the names of a directory. No
 // request keeps the pages of a directory locked.
-func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(invalidation(dir, 0), 0) }
+func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(invalidation(dir, 0, 0), 0) }
 
-func invalidation(ino lcfs.Ino, off int64) []byte {
+func invalidation(ino lcfs.Ino, off, n int64) []byte {
 	out := struct {
 		fuse.OutHeader
 		fuse.NotifyInvalInodeOut
-	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_INODE}, fuse.NotifyInvalInodeOut{Ino: uint64(ino), Off: off}}
+	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_INODE},
+		fuse.NotifyInvalInodeOut{Ino: uint64(ino), Off: off, Length: n}}
 	out.OutHeader.Length = uint32(unsafe.Sizeof(out))
 	return bytesOf(&out)
 }
