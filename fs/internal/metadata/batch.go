@@ -6,13 +6,33 @@ import (
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/seal"
 	"lcfs/pkg/wire"
 )
 
-// A batch is sent early when it has this many rows or bytes, well below the limits of a command.
+// One Tx adds at most this many rows and bytes to a batch. A step of a copy or a truncation has the
+// most rows. A new directory that inherits two access control lists has the most bytes.
 const (
-	batchRows  = 2000
-	batchBytes = 160 << 10
+	changeRows  = 2048
+	changeBytes = 2*lcfs.MaxXattr + 4<<10
+)
+
+// A batch is sent early when it has more rows or bytes than this, because another Tx might not fit
+// into its command.
+const (
+	batchRows  = lcfs.MaxCommandRows - changeRows
+	batchBytes = lcfs.MaxCommand - changeBytes
+)
+
+// The bytes of a command's parts, without sealed names and values.
+var (
+	emptyBytes  = len(new(meta.Commit).Append(nil))
+	inodeBytes  = len(new(meta.Inode).Append(nil)) + seal.AuthSize + 8 // with its number in Held
+	dentryBytes = len(new(meta.Dentry).Append(nil)) + seal.TagSize
+	cutBytes    = len((&meta.Commit{Cut: make([]meta.ExtentKey, 1)}).Append(nil)) - emptyBytes
+	extentBytes = len((&meta.Commit{Extents: make([]meta.FileExtent, 1)}).Append(nil)) - emptyBytes
+	windowBytes = len(new(meta.Window).Append(nil)) + seal.WindowAuthSize
+	xattrBytes  = len(new(meta.Xattr).Append(nil))
 )
 
 // batch collects changes for one Commit. A row that changes twice is sent once. Guarded by DB.mu.
@@ -22,7 +42,8 @@ type batch struct {
 	extents map[meta.ExtentKey]change[meta.Extent]
 	xattrs  map[xattrKey]change[meta.Xattr]
 	chunks  []meta.ChunkCommit
-	size    int // estimate of the bytes in names, extents and xattrs
+	windows int // number of window records
+	size    int // at least the bytes of the rows in names, extents and xattrs
 
 	held []uint64      // inodes that the command declares open
 	sent uint64        // moment of sending
@@ -70,10 +91,16 @@ func (b *batch) name(dir lcfs.Ino, name string, before, after meta.Dentry) {
 	k := nameKey{dir, name}
 	c, ok := b.names[k]
 	if !ok {
-		c.before, c.had = before, before.Ino != 0
-		b.size += 100 + len(after.Name)
+		if c.before, c.had = before, before.Ino != 0; c.had {
+			b.size += dentryBytes + len(before.Name)
+		}
 	}
-	c.after, c.has = after, after.Ino != 0
+	if c.has {
+		b.size -= dentryBytes + len(c.after.Name)
+	}
+	if c.after, c.has = after, after.Ino != 0; c.has {
+		b.size += dentryBytes + len(after.Name)
+	}
 	b.names[k] = c
 }
 
@@ -83,7 +110,7 @@ func (b *batch) xattr(row meta.Xattr, had bool) {
 	if !ok {
 		c.had = had
 	}
-	b.size += len(row.Name) + len(row.Value) + 16
+	b.size += xattrBytes + len(row.Name) + len(row.Value)
 	c.after, c.has = row, row.Value != nil
 	b.xattrs[k] = c
 }
@@ -94,7 +121,7 @@ func (b *batch) extent(ino lcfs.Ino, e *meta.Extent, add bool) {
 	c, ok := b.extents[k]
 	if !ok {
 		c.had = !add
-		b.size += 64
+		b.size += cutBytes + extentBytes
 	}
 	if c.has = add; add {
 		c.after = *e
@@ -104,9 +131,15 @@ func (b *batch) extent(ino lcfs.Ino, e *meta.Extent, add bool) {
 
 func (b *batch) empty() bool { return len(b.touched) == 0 && len(b.chunks) == 0 }
 
-func (b *batch) full() bool {
-	rows := len(b.touched) + 2*len(b.names) + 2*len(b.extents) + len(b.xattrs)
-	return rows > batchRows || b.size+260*len(b.touched) > batchBytes
+func (b *batch) full() bool { return b.mostRows() > batchRows || b.mostBytes() > batchBytes }
+
+// mostRows and mostBytes return upper bounds for the command of a batch of the journal.
+func (b *batch) mostRows() int {
+	return len(b.touched) + 2*len(b.names) + 2*len(b.extents) + b.windows + len(b.xattrs)
+}
+
+func (b *batch) mostBytes() int {
+	return emptyBytes + inodeBytes*len(b.touched) + windowBytes*b.windows + b.size
 }
 
 // commit builds the Commit, with new versions and authenticators for all inodes that the batch
@@ -114,12 +147,11 @@ func (b *batch) full() bool {
 func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
 	cmd := &wire.Command{}
-	skipped := map[lcfs.Ino]bool{}
+	skipped := b.shortLived(known)
 	buf := make([]byte, 0, 256)
 	for _, n := range b.touched {
 		ino := n.Rec.Ino
-		if n.Rec.Nlink == 0 && known.opens.handles(ino) == 0 && n.Rec.V == 0 {
-			skipped[ino] = true // created and removed before the masters heard of it
+		if skipped[ino] {
 			n.gone = true
 			known.leases.end(ino)
 			continue
@@ -141,8 +173,26 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 	}
 	b.held = cmd.Held
 	b.rows(c, skipped)
-	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.size+260*len(b.touched)+64))}
+	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.mostBytes()))}
 	return cmd
+}
+
+// shortLived returns the inodes that were created and removed before the masters heard of them. It
+// leaves out a directory whose lease covers a surviving inode: a new leader refuses a batch unless
+// the sender's leases cover all of it.
+func (b *batch) shortLived(known *cache) map[lcfs.Ino]bool {
+	inos := map[lcfs.Ino]bool{}
+	for _, n := range b.touched {
+		if n.Rec.Nlink == 0 && n.Rec.V == 0 && known.opens.handles(n.Rec.Ino) == 0 {
+			inos[n.Rec.Ino] = true
+		}
+	}
+	for _, n := range b.touched {
+		if home := n.Rec.Home(); inos[home] && !inos[n.Rec.Ino] && known.leases.held[home] != nil {
+			delete(inos, home)
+		}
+	}
+	return inos
 }
 
 func (b *batch) rows(c *meta.Commit, skipped map[lcfs.Ino]bool) {

@@ -318,6 +318,7 @@ func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
 	rec.Flags |= FlagWindows
 	if !slices.Contains(n.resealed, i) {
 		n.resealed = append(n.resealed, i)
+		tx.b.windows++
 	}
 	w := n.windows.of[i]
 	if k := tx.v.sealer(n); !sameEpoch(w.key, k) {

@@ -31,6 +31,13 @@ func (s opens) handles(ino lcfs.Ino) int {
 	return 0
 }
 
+// keeps reports whether a handle keeps the masters from freeing an inode. A handle whose Open is
+// still under way does not.
+func (s opens) keeps(ino lcfs.Ino) bool {
+	o := s[ino]
+	return o != nil && o.firm
+}
+
 // hold counts a handle. n is the inode, nil if it is not in memory.
 func (s opens) hold(ino lcfs.Ino, n *Node) *open {
 	o := s[ino]

@@ -101,7 +101,8 @@ func (tx *Tx) KernelTrust() time.Duration {
 	return max(0, min(tx.kernel, tx.v.master.Trust()))
 }
 
-// Inode returns the node of an inode. Kind Stale if it does not exist.
+// Inode returns the node of an inode. Kind Stale if it does not exist. For a Tx that writes, an
+// inode without a name and without a handle does not exist: the masters may free it at any moment.
 func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n := tx.v.nodes[ino]
 	if ch := tx.v.pending(n); ch != nil {
@@ -118,7 +119,7 @@ func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 		return nil, tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, ino) })
 	}
 	n.used = true
-	if n.gone || !tx.v.opens.survives(n) {
+	if n.gone || !tx.v.opens.survives(n) || tx.writes && n.Rec.Nlink == 0 && !tx.v.opens.keeps(ino) {
 		return nil, &lcfs.Error{Op: "find", Kind: lcfs.Stale, Ino: ino}
 	}
 	tx.use(n)

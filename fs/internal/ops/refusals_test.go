@@ -1,0 +1,103 @@
+package ops_test
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// TestChangeOfRemovedInode changes inodes that have lost their last name and handle. The masters
+// may have freed them, so no such change may get into a batch with the changes of other programs.
+func TestChangeOfRemovedInode(t *testing.T) {
+	w := newWorld(t)
+	m := w.mount(t, false)
+	m.alone()
+	file, dir := m.create(t, lcfs.RootIno, "f", meta.TypeFile), m.create(t, lcfs.RootIno, "d", meta.TypeDir)
+	unnamed, _, err := m.Tmpfile(bg, lcfs.RootIno, meta.TypeFile, ops.Caller{}, false)
+	must(t, err)
+	must(t, m.names.Flush(bg))
+	must(t, m.Unlink(bg, lcfs.RootIno, "f"))
+	must(t, m.Rmdir(bg, lcfs.RootIno, "d"))
+	m.Release(unnamed.Ino)
+	must(t, m.names.Flush(bg))
+
+	for _, ino := range []lcfs.Ino{file, dir, unnamed.Ino} {
+		_, err := m.SetAttr(bg, ino, ops.Change{Mode: new(uint32)})
+		wantKind(t, "chmod", err, lcfs.Stale)
+		wantKind(t, "setxattr", m.SetXattr(bg, ino, "user.a", []byte("b"), 0), lcfs.Stale)
+	}
+	_, err = m.Link(bg, unnamed.Ino, lcfs.RootIno, "linked")
+	wantKind(t, "link", err, lcfs.Stale)
+	m.create(t, lcfs.RootIno, "other", meta.TypeDir)
+	must(t, m.names.Flush(bg))
+}
+
+// TestLeasesCoverBatch moves a new file out of a new directory, and removes the directory in the
+// same batch. A new leader accepts the batch only if the mount still has the lease on the file.
+func TestLeasesCoverBatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t).mount(t, false)
+		m.conn.SetTrust(time.Hour)
+		m.names.Grant([]lcfs.Ino{lcfs.RootIno}, true)
+		dir := m.create(t, lcfs.RootIno, "d", meta.TypeDir)
+		file := m.create(t, dir, "f", meta.TypeFile)
+		must(t, m.Rename(bg, dir, "f", lcfs.RootIno, "f", 0))
+		must(t, m.Rmdir(bg, lcfs.RootIno, "d"))
+		must(t, m.names.Flush(bg))
+		if !m.names.Owns(file) {
+			t.Error("no lease has covered the file in its batch")
+		}
+	})
+}
+
+// TestBatchesFit fills batches with the longest changes. The clock stands still meanwhile, so only
+// its size ends a batch.
+func TestBatchesFit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t).mount(t, false)
+		m.alone()
+		name := func(i int) string { return strings.Repeat("n", lcfs.MaxName-3) + fmt.Sprintf("%03d", i) }
+		files := []lcfs.Ino{m.create(t, lcfs.RootIno, "a", meta.TypeFile), m.create(t, lcfs.RootIno, "b", meta.TypeFile)}
+		for i := range 600 {
+			_, err := m.Link(bg, files[i%2], lcfs.RootIno, name(i))
+			must(t, err)
+		}
+		must(t, m.names.Flush(bg))
+		for i := 0; i < 600; i += 2 {
+			must(t, m.Rename(bg, lcfs.RootIno, name(i), lcfs.RootIno, name(i+1), ops.RenameExchange))
+		}
+		must(t, m.SetXattr(bg, files[0], "user.a", make([]byte, lcfs.MaxXattr), 0))
+		must(t, m.names.Flush(bg))
+
+		dir := m.create(t, lcfs.RootIno, "d", meta.TypeDir|0o755)
+		must(t, m.SetACL(bg, dir, "system.posix_acl_default", longestACL(), false))
+		for i := range 10 {
+			for _, ino := range files {
+				must(t, m.SetXattr(bg, ino, "user.a", make([]byte, lcfs.MaxXattr-rand.IntN(8<<10)), 0))
+			}
+			m.create(t, dir, name(i), meta.TypeDir|0o755)
+			must(t, m.names.Flush(bg))
+		}
+	})
+}
+
+func longestACL() []byte {
+	const owner, user, group, mask, other = 0x01, 0x02, 0x04, 0x10, 0x20
+	list := binary.LittleEndian.AppendUint32(nil, 2)
+	add := func(tag uint64) { list = binary.LittleEndian.AppendUint64(list, uint64(len(list))<<32|7<<16|tag) }
+	for add(owner); len(list)+4*8 <= lcfs.MaxXattr; {
+		add(user)
+	}
+	add(group)
+	add(mask)
+	add(other)
+	return list
+}
