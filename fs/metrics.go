@@ -14,6 +14,7 @@ import (
 type Metrics struct {
 	tally                         *tally.Metrics
 	connected, unwritten, cache   *prometheus.Desc
+	waiting                       *prometheus.Desc
 	takeovers, takenOver, crashed *prometheus.Desc
 
 	mu     sync.Mutex
@@ -33,6 +34,7 @@ func NewMetrics() *Metrics {
 		connected: metric("connected", "0 if the masters have not answered for 8 s: programs wait then."),
 		unwritten: metric("unwritten_bytes", "Bytes that programs have written and the servers do not have yet."),
 		cache:     metric("cache_bytes", "Memory for what was read, beside the kernel's page cache."),
+		waiting:   metric("waiting_bytes", "Memory of the kernel's requests that wait. At its limit, all calls wait."),
 		takeovers: metric("takeovers_total", "Times that a new process took the mount over."),
 		takenOver: metric("last_takeover_timestamp_seconds", "When the previous process ended; absent if there was none."),
 		crashed:   metric("last_takeover_crashed", "1 if the previous process crashed, 0 if it was replaced on request.")}
@@ -41,7 +43,8 @@ func NewMetrics() *Metrics {
 // Describe lists all metrics.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.tally.Describe(ch)
-	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache, m.takeovers, m.takenOver, m.crashed} {
+	for _, d := range []*prometheus.Desc{m.connected, m.unwritten, m.cache, m.waiting, m.takeovers, m.takenOver,
+		m.crashed} {
 		ch <- d
 	}
 }
@@ -50,6 +53,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.mu.Lock()
 	sum, connected, unwritten, cache := m.gone, 1.0, int64(0), int64(0)
+	var waiting int64
 	for v := range m.mounts {
 		sum.Add(v.tally.Sum())
 		if v.session.Trust() < 0 {
@@ -57,13 +61,16 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		w, c, _ := v.data.Memory()
 		unwritten, cache = unwritten+w, cache+c
+		if srv := v.kernel.Load(); srv != nil {
+			waiting += srv.WaitingBytes()
+		}
 	}
 	takeover := m.takeover
 	m.mu.Unlock()
 	m.tally.Collect(&sum, ch)
 	m.collectTakeover(&takeover, ch)
 	for d, n := range map[*prometheus.Desc]float64{m.connected: connected, m.unwritten: float64(unwritten),
-		m.cache: float64(cache)} {
+		m.cache: float64(cache), m.waiting: float64(waiting)} {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, n)
 	}
 }

@@ -50,7 +50,9 @@ func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
 	}
 	return fusefs.Config{Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options,
 		Debug: o.Debug, Tally: &v.tally, CutOff: func() bool { return v.session.Trust() < -cutOffAfter },
-		Log: v.cfg.Log, Holder: v.cfg.Holder, Shared: v.shared, Fault: v.cfg.Fault}
+		MemoryLimit:     v.cfg.MemoryLimit / 4,
+		WaitsForServers: func() bool { return v.session.Trust() <= 0 || v.data.Busy() },
+		Log:             v.cfg.Log, Holder: v.cfg.Holder, Shared: v.shared, Fault: v.cfg.Fault}
 }
 
 // KernelOption reports whether the kernel itself implements an option of mount(8).

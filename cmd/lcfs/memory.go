@@ -42,14 +42,15 @@ func smallLimit(group int64) int64 {
 	return 0
 }
 
-// limitHeap sets Go's memory limit for the worker of a mount. limit is --memory-limit, or 0. Dirty
-// data lies in shared memory, which Go does not count.
+// limitHeap sets Go's memory limit for the worker of a mount. limit is --memory-limit, or 0. Go
+// does not count the shared memory, where dirty data takes up to a quarter of the limit, and waiting
+// requests an eighth.
 func limitHeap(limit int64) {
-	const defaultDirty = 128 << 20 // half of the default of fs.Config.MemoryLimit
+	const defaultShared = defaultMemory / 8 * 3
 	if limit > 0 {
-		debug.SetMemoryLimit(limit - limit/4)
+		debug.SetMemoryLimit(limit / 8 * 5)
 	} else if group := debug.SetMemoryLimit(-1); group < math.MaxInt64 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(max(group-defaultDirty, group/2))
+		debug.SetMemoryLimit(max(group-defaultShared, group/2))
 	}
 }
 

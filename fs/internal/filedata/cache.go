@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"container/list"
+	"context"
 	"sync"
 
 	"lcfs/fs/internal/chunkio"
@@ -16,7 +17,7 @@ const segmentBlocks = 32
 // cache holds opened blocks. A chunk's content never changes, so a block is never stale.
 type cache struct {
 	pool  *buf.Pool
-	limit int64 // bytes; exceeded only by segments in use
+	limit int64 // bytes; exceeded only by segments in use; see overfull
 	block int   // plaintext in a full block
 
 	mu      sync.Mutex
@@ -24,6 +25,7 @@ type cache struct {
 	regions map[blockKey]*segment // ciphertext, by start offset; guarded by mu
 	used    int64                 // guarded by mu
 	lru     list.List             // of *segment, most recently used first; guarded by mu
+	room    chan struct{}         // closed when the cache is no longer overfull; nil without waiters; guarded by mu
 }
 
 // blockKey identifies a block as an extent does. It includes the epoch, so that a block opened for
@@ -58,6 +60,31 @@ func (c *cache) size() int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.used
+}
+
+// overfull reports whether the segments in use exceed the limit by half. The caller holds mu.
+func (c *cache) overfull() bool { return c.used > c.limit+c.limit/2 }
+
+// crowded returns nil if new segments may be fetched, and otherwise a channel to wait for.
+func (c *cache) crowded() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.room == nil && c.overfull() {
+		c.room = make(chan struct{})
+	}
+	return c.room
+}
+
+// await waits until new segments may be fetched. The caller must hold no segment.
+func (c *cache) await(ctx context.Context) error {
+	for room := c.crowded(); room != nil; room = c.crowded() {
+		select {
+		case <-room:
+		case <-ctx.Done():
+			return lcfs.E("read", lcfs.Interrupted, ctx.Err())
+		}
+	}
+	return nil
 }
 
 // get returns the segment with block i of an extent's run. If there is none, get creates a segment
@@ -133,6 +160,10 @@ func (c *cache) free(s *segment) {
 	c.used -= int64(cap(s.buf))
 	c.pool.Put(s.buf)
 	s.buf = nil
+	if c.room != nil && !c.overfull() {
+		close(c.room)
+		c.room = nil
+	}
 }
 
 // loaded publishes a segment's content, or the error of its fetch.

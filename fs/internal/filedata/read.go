@@ -90,6 +90,9 @@ func (d *Data) committed(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, 
 // gather is like committed, but the caller supplies the extents.
 func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent, rest, look []lcfs.Range,
 	off int64, dst []byte) (err error) {
+	if err := d.cache.await(ctx); err != nil {
+		return err
+	}
 	parts := make([]part, 0, len(dst)/int(d.block)+2)
 	defer func() {
 		for _, p := range parts {
@@ -236,6 +239,9 @@ func (d *Data) load(s *segment) {
 	d.cache.loaded(s, err)
 }
 
+// Busy reports whether data is on its way to or from the servers.
+func (d *Data) Busy() bool { return d.mem.now() > 0 || len(d.loads) > 0 }
+
 // prefetch starts to fetch the blocks of the range look. Only reads that wait for these blocks see
 // errors.
 func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
@@ -252,7 +258,8 @@ func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
 		from := int64(e.Skip) + c.Off - e.Off
 		last := int((from + c.Len - 1) / d.block)
 		for b := int(from / d.block); b <= last; {
-			if len(d.loads) == maxLoads { // many small extents: reads have priority over the prefetch
+			// with many small extents or slow servers, reads have priority over the prefetch
+			if len(d.loads) == maxLoads || d.cache.crowded() != nil {
 				return
 			}
 			s, load := d.cache.get(e, origin, b, last)

@@ -13,7 +13,8 @@ import (
 //
 // A read into a missing page fails in a process that is being killed, and the program gets EIO. So
 // a buffer for reading has all its pages. Thousands of requests may wait, though. A short request
-// therefore moves to a small record, and gives the buffer back when it begins to wait.
+// therefore moves to a small record, and gives the buffer back when it begins to wait. A longer
+// request does the same while many others wait; at other times the copy would only cost time.
 
 // shortRequest is the size of the small record, in bytes. It fits a rename with the longest names.
 const shortRequest = 1 << 10
@@ -78,10 +79,14 @@ func (p *inBuffers) newShort() handover.Record {
 }
 
 // took prepares a request of n bytes that has just been read into r.buffer.
-func (r *request) took(n int) {
+func (r *request) took(n int, c *conn) {
 	r.in, r.spareBuffer = r.buffer.b, nil
-	if n <= shortRequest {
+	switch {
+	case n <= shortRequest:
 		r.in, r.spareBuffer = r.short.Body(), r.buffer
 		copy(r.in, r.buffer.b[:n])
+	case n <= maxWrite/2 && c.budget.tight():
+		r.fitted = c.buffers.shared.Put(handover.Request, r.buffer.b[:n])
+		r.in, r.spareBuffer = r.fitted.Body(), r.buffer
 	}
 }

@@ -74,10 +74,15 @@
 //   - Requests keep coming faster than they are answered. Up to GOMAXPROCS goroutines read then,
 //     and leave when no request is pending.
 //
-// So there is one goroutine for each waiting request, and the kernel bounds those requests: one for
-// each thread of a program, and 64 in the background. Operations may wait for the masters and for
-// one another, but the next request is always read. If an operation waits without calling Done, a
-// new reader starts within a second.
+// So there is one goroutine for each waiting request. Operations may wait for the masters and for
+// one another, and the next request is read all the same. If an operation waits without calling
+// Done, a new reader starts within a second.
+//
+// Only memory stops the readers: the waiting requests have a budget (budget.go). The kernel has one
+// queue for all requests, so all calls wait while that budget is spent. The mount then asks the
+// kernel for interrupts every second. Waits for locks do not count. Any other request that may
+// depend on a later one cannot block the mount for ever either: if the servers are not the cause,
+// the readers go on after ten seconds.
 //
 // # The next process
 //

@@ -33,6 +33,9 @@ type request struct {
 
 	buffer *inBuffer       // for the next read; nil: it was given back
 	short  handover.Record // see shortRequest
+	fitted handover.Record // a copy of a longer request, or zero; see took
+
+	written int // bytes of the longest result so far, whose pages stay in memory
 
 	came     time.Time  // when it was read
 	kind     tally.Kind // the kind under which the tally counts it
@@ -120,6 +123,9 @@ type call struct {
 	brief  bool   // the request does not wait for unreachable masters; see cutOff
 	firm   bool   // the previous process may have made the change, so no interrupt ends the request
 
+	cost     int64  // the bytes of memory that the request keeps if it waits
+	oldPages []byte // the part of request.out that earlier answers have filled, without the first page
+
 	note        *handover.Note // nil: no process takes over
 	ownNote     handover.Note
 	spareBuffer *inBuffer     // the request needs this buffer no longer, and gives it back if it waits
@@ -169,6 +175,14 @@ func (c *call) waited() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.done != nil
+}
+
+// interrupt records that a signal came for the waiting request. The caller holds conn.mu.
+func (c *call) interrupt() {
+	c.interrupted = true
+	if c.eager {
+		c.cancel()
+	}
 }
 
 func (c *call) cancel() {

@@ -95,7 +95,7 @@ func (in *inherited) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Po
 func (c *conn) inheritRequests() map[uint64]*inherited {
 	open := map[uint64]*inherited{}
 	records := c.buffers.shared.Inherited(handover.Request)
-	// A short request may be in two records, and the copy into the small one may be unfinished.
+	// A request may be in two records, and the copy into the smaller one may be unfinished.
 	slices.SortFunc(records, func(a, b handover.Record) int { return cmp.Compare(len(b.Body()), len(a.Body())) })
 	for _, r := range records {
 		in := &inherited{record: r, in: r.Body()[min(r.Word(0), uint64(len(r.Body()))):]}
@@ -119,14 +119,20 @@ func expectsAnswer(opcode uint32) bool {
 	return !slices.Contains([]uint32{0, opForget, opBatchForget, opInterrupt, opNotifyReply}, opcode)
 }
 
-// isOpen asks the kernel whether a request still waits for its answer. The question is an answer to
-// the request's interrupt, whose number is odd. If the request was interrupted, the kernel sends
-// the INTERRUPT again; the previous process may have read the first one. See fuse_dev_do_write.
+// isOpen asks the kernel whether a request still waits for its answer. If the request was
+// interrupted, the kernel sends the INTERRUPT again; the previous process may have read the first one.
 func (c *conn) isOpen(unique uint64) bool {
+	err := c.askAgain(unique)
+	return err == nil || err == unix.EINVAL
+}
+
+// askAgain asks the kernel to repeat a request's interrupt, whose number is odd. The error is EINVAL
+// if the request is open and not interrupted. See fuse_dev_do_write.
+func (c *conn) askAgain(unique uint64) error {
 	h := fuse.OutHeader{Status: -int32(unix.EAGAIN), Unique: unique | 1}
 	h.Length = uint32(unsafe.Sizeof(h))
 	_, err := unix.Write(c.fd, bytesOf(&h))
-	return err == nil || err == unix.EINVAL // EINVAL: open, and not interrupted
+	return err
 }
 
 // Resume begins to serve an inherited mount, with the requests that are open. fault says that the

@@ -20,6 +20,7 @@ const (
 	opSilent = 3 // waits and does not ask for Done
 	opLocks  = 4 // fails if a close may be on its way that was before it
 	opLast   = 5 // waits for such closes
+	opEager  = 6 // is opWaits for a lock
 )
 
 // kernel plays the other side of /dev/fuse on a socket.
@@ -52,6 +53,9 @@ func newKernel(t *testing.T) *kernel {
 		switch args[fuse.InHeader](r).Opcode {
 		case opInterrupt:
 			return k.conn.interrupt(r)
+		case opEager:
+			r.eager = true
+			fallthrough
 		case opWaits:
 			done := r.Done()
 			k.wait <- struct{}{}
