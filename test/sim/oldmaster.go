@@ -20,6 +20,8 @@ func onlyMasterGoesBack(s *simulation) {
 		w.Doubt()
 		working.Go(func() {
 			for w.mount.keeps() && w.Step() == nil {
+				// A step takes next to no virtual time: without pauses, seconds write gigabytes.
+				time.Sleep(time.Duration(w.rnd.ExpFloat64() * float64(20*time.Millisecond)))
 			}
 		})
 	}
