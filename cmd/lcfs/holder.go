@@ -36,6 +36,7 @@ func (o *mountOptions) runHolder(cmd *cobra.Command) error {
 	holder.SetName(holderName)
 	liftLimits(io.Discard) // the worker warns
 	cfg := holder.Config{Command: commandWith(holderFlag), Background: o.readyFD > 0, Log: newLog(cmd),
+		Room: processRoom,
 		Started: func() {
 			if o.readyFD > 0 {
 				unix.Close(o.readyFD)

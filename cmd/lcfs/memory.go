@@ -1,6 +1,7 @@
 package main
 
 import (
+	"iter"
 	"math"
 	"os"
 	"path/filepath"
@@ -54,33 +55,63 @@ func limitHeap(limit int64) {
 	}
 }
 
-// groupLimit returns the lowest memory limit, in bytes, of the control groups in /proc/PID/cgroup
-// and their ancestors. It returns math.MaxInt64 if there is no limit.
+// processRoom returns the bytes that this process's control groups have left.
+func processRoom() int64 {
+	groups, _ := os.ReadFile("/proc/self/cgroup") // without the file there is no limit
+	return groupRoom("/sys/fs/cgroup", string(groups))
+}
+
+// groupLimit returns the lowest limit of limitedGroups, or math.MaxInt64 if there is none.
 func groupLimit(root, groups string) int64 {
 	least := int64(math.MaxInt64)
-	for line := range strings.Lines(groups) {
-		part := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(part) < 3 {
-			continue
-		}
-		top, file := root, "memory.max"
-		if part[1] == "memory" { // version 1
-			top, file = filepath.Join(root, "memory"), "memory.limit_in_bytes"
-		} else if part[1] != "" {
-			continue
-		}
-		for at := filepath.Join("/", part[2]); ; at = filepath.Dir(at) {
-			b, err := os.ReadFile(filepath.Join(top, at, file))
-			if n, bad := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && bad == nil {
-				least = min(least, n)
-			}
-			if at == "/" {
-				break
-			}
-		}
-	}
-	if least >= 1<<60 { // version 1 reports "no limit" as a huge number
-		return math.MaxInt64
+	for _, limit := range limitedGroups(root, groups) {
+		least = min(least, limit)
 	}
 	return least
+}
+
+// groupRoom is like groupLimit, less the anonymous and shared memory of each group.
+func groupRoom(root, groups string) int64 {
+	least := int64(math.MaxInt64)
+	for dir, room := range limitedGroups(root, groups) {
+		stat, _ := os.ReadFile(filepath.Join(dir, "memory.stat"))
+		used := map[string]int64{}
+		for line := range strings.Lines(string(stat)) {
+			name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+			used[name], _ = strconv.ParseInt(value, 10, 64)
+		}
+		// version 2 has the first two names, and version 1 the others
+		least = min(least, room-max(used["anon"]+used["shmem"], used["total_rss"]+used["total_shmem"]))
+	}
+	return least
+}
+
+// limitedGroups yields the directory and the memory limit, in bytes, of those control groups in
+// /proc/PID/cgroup and their ancestors that have a limit.
+func limitedGroups(root, groups string) iter.Seq2[string, int64] {
+	const none = 1 << 60 // version 1 reports "no limit" as a huge number
+	return func(yield func(string, int64) bool) {
+		for line := range strings.Lines(groups) {
+			part := strings.SplitN(strings.TrimSpace(line), ":", 3)
+			if len(part) < 3 {
+				continue
+			}
+			top, file := root, "memory.max"
+			if part[1] == "memory" { // version 1
+				top, file = filepath.Join(root, "memory"), "memory.limit_in_bytes"
+			} else if part[1] != "" {
+				continue
+			}
+			for at := filepath.Join("/", part[2]); ; at = filepath.Dir(at) {
+				b, _ := os.ReadFile(filepath.Join(top, at, file))
+				n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
+				if err == nil && n < none && !yield(filepath.Join(top, at), n) {
+					return
+				}
+				if at == "/" {
+					break
+				}
+			}
+		}
+	}
 }

@@ -13,6 +13,8 @@ func TestGroupLimit(t *testing.T) {
 	for path, limit := range map[string]string{
 		"memory/a/memory.limit_in_bytes":   "536870912\n",
 		"memory/a/b/memory.limit_in_bytes": "9223372036854771712\n",
+		"memory/a/memory.stat":             "rss 1\ntotal_cache 9000\ntotal_rss 300\ntotal_shmem 20\n",
+		"c/d/memory.stat":                  "anon 300\nfile 9000\nshmem 20\n",
 		"c/memory.max":                     "max\n",
 		"c/d/memory.max":                   "1000000\n",
 	} {
@@ -35,6 +37,12 @@ func TestGroupLimit(t *testing.T) {
 	} {
 		if got := groupLimit(root, groups); got != want {
 			t.Errorf("%q: %d, want %d", groups, got, want)
+		}
+		if want < math.MaxInt64 {
+			want -= 320
+		}
+		if got := groupRoom(root, groups); got != want {
+			t.Errorf("%q: room for %d, want %d", groups, got, want)
 		}
 	}
 }

@@ -36,6 +36,8 @@
 //     previous binary again, and tells it why.
 //   - Starts keep failing. The holder waits longer each time, and finally ends (pace.go). That
 //     closes the kernel connections, so programs get errors and do not hang.
+//   - Memory is short. The OOM killer takes the worker before the holder (oom.go). The holder waits
+//     longer each time, and does not end.
 //   - The holder is told to stop. It tells the worker. During a pause it starts a worker that only
 //     flushes and unmounts.
 //   - A holder in the foreground dies. The worker dies with it, as supervisors expect of the

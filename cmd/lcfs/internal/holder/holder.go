@@ -33,7 +33,9 @@ type Config struct {
 	Manager    io.Writer // the service manager; nil = none
 	// Started is called once the first worker has inherited this process's files and directory.
 	Started func()
-	Log     *slog.Logger
+	// Room returns the bytes that this process's control groups have left; nil = no limit.
+	Room func() int64
+	Log  *slog.Logger
 
 	startLimit time.Duration // 0 = startLimit
 }
@@ -49,6 +51,8 @@ type holder struct {
 	served   bool      // some worker has served
 	stop     func()    // has the same effect as the end of Run's context
 	dumps    chan os.Signal
+
+	workerScore int // see exemptHolder
 
 	mu      sync.Mutex
 	writing map[int]int // notifications under way, by mount
@@ -80,7 +84,7 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	h := &holder{cfg: cfg, binary: binary, trial: noFile, stop: stop, dumps: make(chan os.Signal, 1),
-		writing: map[int]int{}}
+		writing: map[int]int{}, workerScore: exemptHolder()}
 	signal.Notify(h.dumps, syscall.SIGQUIT, syscall.SIGABRT)
 	defer signal.Stop(h.dumps)
 	defer h.abortWrites()
@@ -95,6 +99,9 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 		}
 		h.record(s)
 		wait, again := p.next(time.Now(), s.served, s.fault(), ctx.Err() != nil)
+		if s.starved && ctx.Err() == nil {
+			wait, again = p.starve(time.Now(), s.served), true
+		}
 		if !again {
 			return 0, fmt.Errorf("its worker keeps failing: %s", s.outcome())
 		}
@@ -104,6 +111,9 @@ func run(ctx context.Context, cfg Config, first func(context.Context, *holder) *
 		select {
 		case <-time.After(wait):
 		case <-ctx.Done():
+		}
+		if s.starved {
+			h.awaitRoom(ctx)
 		}
 	}
 }
@@ -235,6 +245,9 @@ func (h *holder) accept(s *worker) {
 		_, _ = unix.Setsid()
 	}
 	h.served, s.served = true, time.Now()
+	if !s.adopted {
+		h.rank(s)
+	}
 	close(s.serving)
 }
 

@@ -12,6 +12,8 @@ const (
 	longestWait, startPatience = 5 * time.Second, time.Minute
 	// The same while workers serve and fail at once. Programs may still make progress then.
 	longestFaultWait, faultPatience = time.Second, 5 * time.Minute
+	// Memory counts as short until a worker has served for this long.
+	fedAfter = 10 * time.Second
 )
 
 // pace decides when the next worker starts, and when the holder gives up.
@@ -20,6 +22,20 @@ type pace struct {
 	since     time.Time // of the first of these failures
 	unserved  time.Time // since when no worker has served
 	lastTries int       // workers that have ended since the holder was told to stop
+	starved   int       // workers that have lacked memory, in quick succession
+}
+
+// starve takes note of a worker that has ended now for lack of memory, after next. The holder
+// waits longer each time, but never gives up: memory may come back, and the unwritten data would not.
+func (p *pace) starve(now, served time.Time) (wait time.Duration) {
+	if !served.IsZero() && now.Sub(served) >= fedAfter {
+		p.starved = 0
+	}
+	p.failures, p.unserved = 0, now
+	if p.starved++; p.starved == 1 {
+		return 0
+	}
+	return min(firstWait<<min(p.starved-2, 10), longestWait)
 }
 
 // next takes note of a worker that has ended now. served is zero if the worker never served.

@@ -2,11 +2,10 @@ package holder
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -30,6 +29,7 @@ type worker struct {
 	replaced bool      // it has asked for another binary, with the note in request
 	request  []byte
 	final    bool // it needs no successor
+	starved  bool // it could not be started for lack of memory, or the OOM killer seems to have ended it
 	status   syscall.WaitStatus
 }
 
@@ -40,9 +40,9 @@ func (h *holder) newWorker(ctx context.Context) *worker {
 
 // start starts the next worker.
 func (h *holder) start(ctx context.Context) *worker {
-	s := h.newWorker(ctx)
+	s, kills := h.newWorker(ctx), countOOMKills()
 	if err := h.spawn(s); err != nil {
-		s.failure = err.Error()
+		s.failure, s.starved = err.Error(), errors.Is(err, syscall.ENOMEM)
 		close(s.gone)
 		return s
 	}
@@ -50,6 +50,7 @@ func (h *holder) start(ctx context.Context) *worker {
 	go func() {
 		defer close(exited)
 		s.status = wait(s.process)
+		s.starved = s.status.Signal() == syscall.SIGKILL && countOOMKills() > kills
 		// A child of the worker may still have the other end. Messages that were sent stay
 		// readable.
 		_ = s.socket.CloseWrite()
@@ -92,7 +93,7 @@ func (h *holder) spawn(s *worker) error {
 		return err
 	}
 	s.socket = ours
-	preferAsVictim(s.process.Pid)
+	h.rank(s)
 	return nil
 }
 
@@ -109,16 +110,6 @@ func (h *holder) execute(s *worker, fd int) (*os.Process, error) {
 		attr.Sys.Pdeathsig = syscall.SIGKILL
 	}
 	return os.StartProcess(fmt.Sprint("/proc/self/fd/", binary), h.cfg.Command(fd), attr)
-}
-
-// preferAsVictim makes the OOM killer choose a process before this one, even while both are equally
-// small. A process that is exempt stays so.
-func preferAsVictim(pid int) {
-	const exempt, highest = -1000, 1000
-	ours, _ := os.ReadFile("/proc/self/oom_score_adj")
-	if n, err := strconv.Atoi(strings.TrimSpace(string(ours))); err == nil && n > exempt && n < highest {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", pid), []byte(strconv.Itoa(n+1)), 0)
-	}
 }
 
 // adopt takes the parent of this process for the present worker.
