@@ -217,7 +217,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			Fault: v.cfg.Fault,
 		},
 		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.keeper.Lost, Log: v.cfg.Log, Now: v.session.Now,
-		Shared: v.shared, Fault: v.cfg.Fault,
+		LostPages: v.session.LostPages, Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.past.Join(v.data)
 	v.rooms.Join(v.data, func() { metadata.SendJournal(v.names) })

@@ -123,6 +123,25 @@ func TestRefused(t *testing.T) {
 	}
 }
 
+// TestShortNotes lets the process die before and after a write of a part of its request.
+func TestShortNotes(t *testing.T) {
+	m := handovertest.New(t)
+	var note handover.Note
+	note.Begin(m.Memory, 2)
+	note.Shorten(3)
+	for _, want := range []bool{false, true} {
+		next := m.Heir(t).Note(2)
+		_, made := next.Change()
+		if p := next.Clip([]byte("whole")); made != want || string(p) != "who" || next.IsUnknown() {
+			t.Errorf("the note leaves %q, is made: %v, is unknown: %v", p, made, next.IsUnknown())
+		}
+		note.Made(7)
+	}
+	if note.Unknown(); !m.Heir(t).Note(2).IsUnknown() {
+		t.Error("the count hides an unknown outcome")
+	}
+}
+
 func TestNotes(t *testing.T) {
 	m := handovertest.New(t)
 	var notes [3]handover.Note

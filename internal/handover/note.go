@@ -18,8 +18,17 @@ type Note struct {
 	memory  *Memory // nil: the request is over
 	request uint64
 	ino     lcfs.Ino
-	record  Record // words: request, ino, whether the outcome is unknown
+	record  Record
 }
+
+// The words of a madeChange. A record with a count is there before the change. A release that
+// knows no count finds the outcome unknown, and so reports no wrong one.
+const (
+	noteRequest = iota
+	noteIno     // 0 beside a count: the change is not made yet
+	noteUnknown
+	noteCount // see Shorten; 0: none
+)
 
 // NoteKey is the key under which a context has its *Note.
 type NoteKey struct{}
@@ -51,7 +60,33 @@ func (n *Note) Made(ino lcfs.Ino) {
 	defer n.mu.Unlock()
 	if n.ino = ino; !n.record.Exists() {
 		n.record = n.memory.Put(madeChange, nil, n.request, uint64(ino))
+	} else {
+		n.record.Set(noteIno, uint64(ino))
 	}
+}
+
+// Shorten records that the change is a write of only the first count bytes of the request. Call it
+// before the change.
+func (n *Note) Shorten(count int) {
+	if n == nil {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.record.Replace(n.memory.Put(madeChange, nil, n.request, 0, 1, uint64(count)))
+}
+
+// Clip returns the part of a request's bytes that Shorten has left, in any process.
+func (n *Note) Clip(p []byte) []byte {
+	if n == nil {
+		return p
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if count := n.record.Word(noteCount); count != 0 {
+		return p[:min(count, uint64(len(p)))]
+	}
+	return p
 }
 
 // Unknown records that nobody can tell any more whether the request's change is made. The request
@@ -66,7 +101,7 @@ func (n *Note) Unknown() {
 func (n *Note) IsUnknown() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.record.Word(2) != 0
+	return n.record.Word(noteUnknown) != 0 && n.record.Word(noteCount) == 0
 }
 
 // Sent says of an inherited Note that a command without a result carries the request's change.
@@ -83,7 +118,7 @@ func (n *Note) Change() (ino lcfs.Ino, made bool) {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.ino, n.record.Exists()
+	return n.ino, n.record.Exists() && (n.record.Word(noteCount) == 0 || n.record.Word(noteIno) != 0)
 }
 
 // End is called once the kernel has the answer. Later calls of Made record nothing.
@@ -96,8 +131,8 @@ func (n *Note) End() {
 
 func (m *Memory) inheritNotes() {
 	for _, r := range m.Inherited(madeChange) {
-		n := m.Note(r.Word(0))
-		n.ino = lcfs.Ino(r.Word(1))
+		n := m.Note(r.Word(noteRequest))
+		n.ino = lcfs.Ino(r.Word(noteIno))
 		n.record.Replace(r)
 	}
 }

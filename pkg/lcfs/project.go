@@ -16,6 +16,9 @@ const (
 	MaxProjectDepth = 8      // projects inside one another
 	MaxProjectLabel = 128    // bytes
 	MaxQuota        = 1 << 60
+	// MaxOverdraft is by how many bytes a project may exceed its quota for data that a mount cannot
+	// refuse any more. Another number would give commands in the masters' log another effect.
+	MaxOverdraft = 64 << 20
 )
 
 // NewProjectID returns a random number of 48 bits. Masters of earlier releases store any number

@@ -1837,14 +1837,15 @@ func (x *Welcome) GetLane() []byte {
 type KeepAlive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Now           int64                  `protobuf:"varint,1,opt,name=now,proto3" json:"now,omitempty"`
-	Pending       uint32                 `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`     // commands without a result, for `lcfs status`
-	Oldest        uint64                 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`       // age of the first of them in ms
-	Returning     bool                   `protobuf:"varint,4,opt,name=returning,proto3" json:"returning,omitempty"` // the mount is returning leases, and the flush before that takes time
-	Tally         *Tally                 `protobuf:"bytes,5,opt,name=tally,proto3" json:"tally,omitempty"`          // operations of programs since the last KeepAlive
-	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`       // when the mount last saved undone changes in lost+found, 0: never
-	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`     // the number of those changes
-	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`  // chunkservers to which the mount cannot connect, at most 64
-	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`    // missing: the mount still has its first process
+	Pending       uint32                 `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`                       // commands without a result, for `lcfs status`
+	Oldest        uint64                 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`                         // age of the first of them in ms
+	Returning     bool                   `protobuf:"varint,4,opt,name=returning,proto3" json:"returning,omitempty"`                   // the mount is returning leases, and the flush before that takes time
+	Tally         *Tally                 `protobuf:"bytes,5,opt,name=tally,proto3" json:"tally,omitempty"`                            // operations of programs since the last KeepAlive
+	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`                         // when the mount last saved undone changes in lost+found, 0: never
+	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`                       // the number of those changes
+	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`                    // chunkservers to which the mount cannot connect, at most 64
+	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`                      // missing: the mount still has its first process
+	LostPages     int64                  `protobuf:"varint,10,opt,name=lost_pages,json=lostPages,proto3" json:"lost_pages,omitempty"` // when the mount last lost stores through a mapping for lack of room, 0: never
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -1949,6 +1950,13 @@ func (x *KeepAlive) GetTakeover() *Takeover {
 		return x.Takeover
 	}
 	return nil
+}
+
+func (x *KeepAlive) GetLostPages() int64 {
+	if x != nil {
+		return x.LostPages
+	}
+	return 0
 }
 
 // Takeover says when and why the mount's present process took over from the previous one.
@@ -3603,6 +3611,7 @@ type ReserveRoom struct {
 	Keep          *Amount                `protobuf:"bytes,2,opt,name=keep,proto3" json:"keep,omitempty"`
 	Need          *Amount                `protobuf:"bytes,3,opt,name=need,proto3" json:"need,omitempty"`
 	Want          *Amount                `protobuf:"bytes,4,opt,name=want,proto3" json:"want,omitempty"`
+	Overdraw      bool                   `protobuf:"varint,5,opt,name=overdraw,proto3" json:"overdraw,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3663,6 +3672,13 @@ func (x *ReserveRoom) GetWant() *Amount {
 		return x.Want
 	}
 	return nil
+}
+
+func (x *ReserveRoom) GetOverdraw() bool {
+	if x != nil {
+		return x.Overdraw
+	}
+	return false
 }
 
 type Reservation struct {
@@ -3738,6 +3754,7 @@ func (x *Reservation) GetReplicas() uint32 {
 type MakeRoom struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Project       uint64                 `protobuf:"varint,1,opt,name=project,proto3" json:"project,omitempty"`
+	Waited        uint32                 `protobuf:"varint,2,opt,name=waited,proto3" json:"waited,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3775,6 +3792,13 @@ func (*MakeRoom) Descriptor() ([]byte, []int) {
 func (x *MakeRoom) GetProject() uint64 {
 	if x != nil {
 		return x.Project
+	}
+	return 0
+}
+
+func (x *MakeRoom) GetWaited() uint32 {
+	if x != nil {
+		return x.Waited
 	}
 	return 0
 }
@@ -9741,7 +9765,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
 	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
 	"\x04lane\x18\n" +
-	" \x01(\fR\x04lane\"\x92\x02\n" +
+	" \x01(\fR\x04lane\"\xb1\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -9751,7 +9775,10 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06undone\x18\x06 \x01(\x03R\x06undone\x12\x18\n" +
 	"\achanges\x18\a \x01(\rR\achanges\x12\x1c\n" +
 	"\tunreached\x18\b \x03(\tR\tunreached\x12-\n" +
-	"\btakeover\x18\t \x01(\v2\x11.lcfs.v1.TakeoverR\btakeover\"t\n" +
+	"\btakeover\x18\t \x01(\v2\x11.lcfs.v1.TakeoverR\btakeover\x12\x1d\n" +
+	"\n" +
+	"lost_pages\x18\n" +
+	" \x01(\x03R\tlostPages\"t\n" +
 	"\bTakeover\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
@@ -9886,19 +9913,21 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\"4\n" +
 	"\x06Amount\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x14\n" +
-	"\x05files\x18\x02 \x01(\x03R\x05files\"\x96\x01\n" +
+	"\x05files\x18\x02 \x01(\x03R\x05files\"\xb2\x01\n" +
 	"\vReserveRoom\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\x12#\n" +
 	"\x04keep\x18\x02 \x01(\v2\x0f.lcfs.v1.AmountR\x04keep\x12#\n" +
 	"\x04need\x18\x03 \x01(\v2\x0f.lcfs.v1.AmountR\x04need\x12#\n" +
-	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\"\x84\x01\n" +
+	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\x12\x1a\n" +
+	"\boverdraw\x18\x05 \x01(\bR\boverdraw\"\x84\x01\n" +
 	"\vReservation\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.lcfs.v1.AmountR\x04held\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\bR\x06others\x12\x1c\n" +
 	"\tunlimited\x18\x03 \x01(\bR\tunlimited\x12\x1a\n" +
-	"\breplicas\x18\x04 \x01(\rR\breplicas\"$\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\"<\n" +
 	"\bMakeRoom\x12\x18\n" +
-	"\aproject\x18\x01 \x01(\x04R\aproject\" \n" +
+	"\aproject\x18\x01 \x01(\x04R\aproject\x12\x16\n" +
+	"\x06waited\x18\x02 \x01(\rR\x06waited\" \n" +
 	"\bRoomMade\x12\x14\n" +
 	"\x05again\x18\x01 \x01(\bR\x05again\"&\n" +
 	"\n" +

@@ -80,6 +80,24 @@ func TestTakeover(t *testing.T) {
 	r.wantCounted("p")
 }
 
+// TestShortAppend kills the worker when the masters have answered its commit of an append that fits only in
+// part. The program gets the short count, and the file gets the bytes once.
+func TestShortAppend(t *testing.T) {
+	const quota = 200
+	r := newRigIn(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Faults: true}))
+	r.project("create", "p", "--quota", quota)
+	r.put(0, "p/log", 0)
+	r.open(1, "p/log", os.O_RDONLY) // so that no mount gets a write lease
+	log, line := r.open(0, "p/log", os.O_WRONLY|os.O_APPEND), r.random(quota+300)
+	r.Arm(t, "journal.answered")
+	if n, err := unix.Write(int(log.Fd()), line); n != quota {
+		t.Errorf("the append returns %d, %v", n, err)
+	}
+	r.Victim(t, "journal.answered")
+	r.Must(log.Close())
+	r.wantContent("p/log", line[:quota])
+}
+
 // TestLeaderKilled kills the leader shortly before the project is full.
 func TestLeaderKilled(t *testing.T) {
 	const quota, old = 4*mib + 17, mib + 1

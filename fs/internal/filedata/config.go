@@ -38,10 +38,12 @@ type Config struct {
 	// Keep receives the lost bytes of a file, in order to salvage them; nil = they are dropped.
 	// Keep may be called with locks held, including those of package metadata. It must neither
 	// block nor call back.
-	Keep   func(*Lost)
-	Losses *losses.Log  // records failed writes; nil = a private log
-	Log    *slog.Logger // nil = none
-	Now    func() time.Time
-	Shared *handover.Memory // holds the uncommitted bytes, for the next process; nil = none
-	Fault  *fault.Set       // point: filedata.copied
+	Keep func(*Lost)
+	// LostPages is called, like Keep, when stores through a mapping are lost for lack of room; nil = none.
+	LostPages func()
+	Losses    *losses.Log  // records failed writes; nil = a private log
+	Log       *slog.Logger // nil = none
+	Now       func() time.Time
+	Shared    *handover.Memory // holds the uncommitted bytes, for the next process; nil = none
+	Fault     *fault.Set       // point: filedata.copied
 }

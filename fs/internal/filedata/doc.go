@@ -12,6 +12,10 @@
 // The jobs in flight for one file never overlap, so they may be committed in any order. Bytes that
 // a program overwrites meanwhile stay dirty until their older version is committed.
 //
+// A job that fails loses the file's uncommitted bytes (lost.go). The exception is a file with pages
+// from a mapping, on a full cluster: its bytes become dirty again, while all such files together
+// have at most three quarters of the memory for dirty data (mapped.go).
+//
 // # Reading
 //
 // A read takes dirty bytes first, then bytes in flight, then extents (read.go). The order matters,

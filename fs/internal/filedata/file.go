@@ -36,6 +36,11 @@ type file struct {
 	replicas uint8 // as of the last write: see WithReplicas
 	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
+	// see mapped.go
+	mapped  bool      // the file has got pages from a mapping
+	waiting int64     // the memory of the file, while it has bytes that have found no room
+	failed  time.Time // when bytes last found no room
+
 	record handover.Record // see inherit.go
 }
 

@@ -33,6 +33,7 @@ type Data struct {
 	regions regionCounts
 	mem     budget       // memory of dirty data and data in flight
 	dirty   atomic.Int64 // bytes that no flush has taken
+	waiting atomic.Int64 // the sum of file.waiting
 	kept    atomic.Int64 // bytes held in Lost values
 	piece   int64        // sequential writes are flushed in pieces that end at multiples of piece
 	block   int64        // plaintext in a full block
@@ -59,6 +60,9 @@ func New(cfg Config) *Data {
 	}
 	if cfg.Losses == nil {
 		cfg.Losses = losses.New()
+	}
+	if cfg.LostPages == nil {
+		cfg.LostPages = func() {}
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
@@ -168,6 +172,7 @@ func (d *Data) put(f *file) {
 	if f.pins == 0 && f.clean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
 		f.record.Drop()
+		f.setWaiting(0)
 	}
 }
 

@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"context"
+	"slices"
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/internal/handover"
@@ -35,8 +36,8 @@ func (d *Data) Flush(ctx context.Context, inos ...lcfs.Ino) error {
 
 // WriteOut waits until all earlier writes to these files are durable and committed. Without inos,
 // it covers all files. If a write cannot be committed, WriteOut drops it and all other dirty data
-// of its file, and records the loss in Config.Losses. If ctx ends first (Kind Interrupted), no data
-// is lost.
+// of its file, and records the loss in Config.Losses. No data is lost if ctx ends first (Kind
+// Interrupted), or if bytes wait in memory for room (Kind NoSpace; see WriteMapped).
 func (d *Data) WriteOut(ctx context.Context, inos ...lcfs.Ino) error {
 	if len(inos) == 0 {
 		return d.WriteOutIf(ctx, func(lcfs.Ino) bool { return true })
@@ -91,24 +92,32 @@ func putAll(files []*file) {
 	}
 }
 
-// flush waits until the bytes that are dirty in these files now are committed or lost.
-func (d *Data) flush(ctx context.Context, files []*file) error {
+// flush waits until the bytes that are dirty in these files now are committed, are lost, or wait
+// for room.
+func (d *Data) flush(ctx context.Context, files []*file) (waiting error) {
 	// The first round skips bytes whose older version is still in flight. The second round takes
 	// them.
 	for left, round := true, 0; left && round < 2; round++ {
-		left = false
+		left, waiting = false, nil
 		var wait []*job
 		for _, f := range files {
 			f.mu.Lock()
-			left = f.take(everything, chunkio.Job{Wait: true, Attend: true}) || left
+			if f.rests() {
+				waiting = errWaiting(f.ino)
+			} else {
+				left = f.take(everything, chunkio.Job{Wait: true, Attend: true}) || left
+			}
 			wait = f.under(wait, 0)
 			f.mu.Unlock()
 		}
 		if err := d.await(ctx, wait); err != nil {
 			return err
 		}
+		if i := slices.IndexFunc(wait, (*job).isWaiting); i >= 0 {
+			waiting = errWaiting(wait[i].Ino)
+		}
 	}
-	return nil
+	return waiting
 }
 
 // under appends the jobs in flight that reach beyond offset from. The caller holds mu.
@@ -210,17 +219,24 @@ func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return nil
 	}
 	defer d.put(f)
-	f.mu.Lock()
-	f.drop(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
-	f.run = lcfs.Range{}
-	wait := f.under(nil, size)
-	f.mu.Unlock()
-	return d.await(ctx, wait)
+	for {
+		f.mu.Lock()
+		f.drop(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
+		f.run = lcfs.Range{}
+		wait := f.under(nil, size)
+		f.mu.Unlock()
+		if err := d.await(ctx, wait); err != nil || !slices.ContainsFunc(wait, (*job).isWaiting) {
+			return err
+		}
+	}
 }
 
 // Forget drops the dirty data and the recorded losses of a deleted inode.
 func (d *Data) Forget(ino lcfs.Ino) {
-	change(d, ino, func(f *file) { f.drop(everything) })
+	change(d, ino, func(f *file) {
+		f.mapped = false
+		f.drop(everything)
+	})
 	d.cfg.Losses.Forget(ino)
 	d.writer.Deleted()
 }

@@ -19,6 +19,7 @@ const (
 	fileMtime   // file.mtime
 	fileRequest // the request that is appending; 0: none
 	fileEnd     // the end of the file before that request
+	fileMapped  // file.mapped
 )
 
 // The words of a handover.Buffer, and of a handover.Cut.
@@ -111,6 +112,7 @@ func (d *Data) Inherit() error {
 		f := d.get(lcfs.Ino(r.Word(fileIno)), true)
 		defer d.put(f)
 		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
+		f.mapped = r.Word(fileMapped) != 0
 		copy(f.fid[:], r.Body())
 		files[r.Order()] = f
 	}

@@ -54,8 +54,7 @@ func (f *file) keep(why error) {
 	if f.d.cfg.Keep == nil || f.unmade {
 		return
 	}
-	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Full: lcfs.KindOf(why) == lcfs.NoSpace ||
-		lcfs.KindOf(why) == lcfs.Quota}
+	l := &Lost{Ino: f.ino, FID: f.fid, Mtime: f.mtime, Full: lacksRoom(why)}
 	for _, it := range f.dirty.All() {
 		l.Parts = append(l.Parts, Part{it.Off, bytesOf(it)})
 		l.Size += it.Len
@@ -84,6 +83,10 @@ func (f *file) keep(why error) {
 	}
 	slices.SortFunc(l.Parts, func(a, b Part) int { return cmp.Compare(a.Off, b.Off) })
 	f.d.cfg.Keep(l)
+}
+
+func lacksRoom(err error) bool {
+	return lcfs.KindOf(err) == lcfs.NoSpace || lcfs.KindOf(err) == lcfs.Quota
 }
 
 // Drop releases the memory of l.

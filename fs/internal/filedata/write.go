@@ -85,10 +85,12 @@ func (f *file) stream(off, n int64) {
 // job is a part of a file on its way into a chunk.
 type job struct {
 	chunkio.Job
-	size int64
-	end  int64         // of the last run
-	kept bool          // file.keep has passed a copy to Config.Keep
-	done chan struct{} // closed when the file knows the outcome
+	size     int64
+	end      int64         // of the last run
+	kept     bool          // file.keep has passed a copy to Config.Keep
+	reported bool          // file.lose has reported the job as lost
+	waits    bool          // the bytes have found no room, and are dirty again; set before done is closed
+	done     chan struct{} // closed when the file knows the outcome
 }
 
 // take hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes whose
@@ -174,12 +176,18 @@ func (f *file) lose(why error) {
 	f.d.cfg.Losses.Add(f.ino, &lcfs.Error{Op: "write back", Kind: lcfs.KindOf(why), Ino: f.ino, Err: why})
 	f.keep(why)
 	f.drop(everything)
+	for j := range f.jobs {
+		j.reported = true
+	}
+	if f.mapped && lacksRoom(why) {
+		f.d.cfg.LostPages()
+	}
 }
 
 // done handles the outcome of a job.
 func (f *file) done(j *job, err error) {
 	f.mu.Lock()
-	if err != nil {
+	if j.waits = f.mayWait(j, err); err != nil && !j.waits {
 		f.lose(err)
 		f.d.cfg.Log.Error("data lost", "ino", f.ino, "err", err)
 	}
@@ -187,7 +195,14 @@ func (f *file) done(j *job, err error) {
 	for i := range j.Runs {
 		runs[i] = rangeOf(&j.Runs[i])
 	}
-	freed := f.release(f.flushing.CutAll(runs))
+	over := f.flushing.CutAll(runs)
+	if j.waits {
+		over = f.putBack(over)
+	}
+	freed := f.release(over)
+	if f.waiting > 0 {
+		f.setWaiting(min(f.waiting, f.memory()))
+	}
 	delete(f.jobs, j)
 	f.mu.Unlock()
 	f.d.mem.add(-freed)

@@ -33,8 +33,8 @@ func ClaimRoom(tx *Tx, n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 		return need, nil
 	}
 	return lcfs.Amount{}, tx.fetch(func(ctx context.Context) (err error) {
-		if w.claim, ok, err = all.Ask(ctx, id, need); !ok && err == nil {
-			w.claim, err = all.Take(ctx, id, need)
+		if w.claim, ok, err = all.Ask(ctx, id, rooms.Need{Amount: need}); !ok && err == nil {
+			w.claim, err = all.Take(ctx, id, rooms.Need{Amount: need})
 		}
 		w.full = !w.claim.Covers(need)
 		return err

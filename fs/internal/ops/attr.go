@@ -34,7 +34,7 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 	if c.Mtime != nil && !v.names.Owns(ino) {
 		// commit first: otherwise other mounts would see this mtime both without and with the new
 		// bytes
-		if err := v.data.WriteOut(ctx, ino); err != nil {
+		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
 			return a, err
 		}
 	}

@@ -161,6 +161,9 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 	if err := f.Heard.Write(); err != nil {
 		return 0, err
 	}
+	if f.Append {
+		p = handover.NoteOf(ctx).Clip(p)
+	}
 	if _, appended := made(ctx); appended && f.Append {
 		n = len(p)
 	} else {
@@ -179,11 +182,9 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 // accept claims room and takes the bytes. The claim comes first, because the return of a lease
 // waits for appends, and must not wait for room.
 func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
-	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))})
+	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))}, false)
 	defer claim.EndWrite(f.Ino)
-	if claim.Project != 0 {
-		ctx = filedata.WithReplicas(ctx, o.quotas.rooms.Replicas(claim.Project))
-	}
+	ctx = o.quotas.withReplicas(ctx, claim)
 	switch {
 	case err != nil:
 		return 0, err
@@ -192,10 +193,8 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 	case !f.Append:
 		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.names.Now())
 	}
-	if note := handover.NoteOf(ctx); note != nil && fits < int64(len(p)) {
-		// the next process would report all of p as written
-		note.Unknown()
-		ctx = context.WithValue(ctx, handover.NoteKey{}, (*handover.Note)(nil))
+	if fits < int64(len(p)) {
+		handover.NoteOf(ctx).Shorten(int(fits))
 	}
 	return int(fits), o.append(ctx, f, p[:fits], &claim)
 }

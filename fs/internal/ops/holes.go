@@ -30,7 +30,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return err
 	}
 	if _, _, dirty := v.data.Pending(ino); dirty {
-		if err := v.data.WriteOut(ctx, ino); err != nil {
+		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
 			// the new size must not be committed before these bytes
 			return err
 		}
@@ -180,10 +180,26 @@ func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
 // Seek finds the next data or hole at or after off, like lseek(2) with SEEK_DATA and SEEK_HOLE.
 // Kind RangeInvalid stands for ENXIO: there is none.
 func (v *Volume) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
-	if err := v.data.WriteOut(ctx, ino); err != nil {
+	if err := v.data.WriteOut(ctx, ino); waitsForRoom(err) {
+		return v.seekDense(ctx, ino, off, hole)
+	} else if err != nil {
 		return 0, err
 	}
 	return v.seek(ctx, ino, off, hole)
+}
+
+// seekDense is like Seek, but sees no holes.
+func (in *inodes) seekDense(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
+	a, err := in.GetAttr(ctx, ino)
+	switch {
+	case err != nil:
+		return 0, err
+	case off < 0 || off >= a.Size:
+		return 0, &lcfs.Error{Op: "seek", Kind: lcfs.RangeInvalid, Ino: ino}
+	case hole:
+		return a.Size, nil
+	}
+	return off, nil
 }
 
 // seek is Seek for a file without uncommitted data.

@@ -131,6 +131,9 @@ func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 // Unlock releases locks. The next holder sees the data that was written under them.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	err := h.files.commit(ctx, l.Ino)
+	if waitsForRoom(err) {
+		err = nil
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	leased := h.leased(ctx, &l, false)

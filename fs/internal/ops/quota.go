@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync/atomic"
 
+	"lcfs/fs/internal/filedata"
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/rooms"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -38,8 +40,9 @@ func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
 }
 
 // claim claims room for a write to r. fits is how many bytes from the start of r have room. The
-// caller ends the claim.
-func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim, fits int64, err error) {
+// caller ends the claim. overdraw is as in rooms.Need.
+func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c rooms.Claim, fits int64,
+	err error) {
 	id, err := q.projectOf(ctx, f)
 	if err != nil || id == 0 || q.rooms == nil {
 		return c, r.Len, err
@@ -54,7 +57,7 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim,
 			return c, 0, err
 		}
 	}
-	if c, ok, err = q.rooms.Ask(ctx, id, sizeOf(holes)); ok || err != nil {
+	if c, ok, err = q.rooms.Ask(ctx, id, rooms.Need{Amount: sizeOf(holes), Overdraw: overdraw}); ok || err != nil {
 		return c, r.Len, err
 	}
 	// bytes that replace the file's own dirty data need no room either
@@ -62,7 +65,7 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range) (c rooms.Claim,
 		holes, err = q.holes(ctx, f, r)
 	}
 	if err == nil {
-		c, err = q.rooms.Take(ctx, id, sizeOf(holes))
+		c, err = q.rooms.Take(ctx, id, rooms.Need{Amount: sizeOf(holes), Overdraw: overdraw})
 	}
 	return c, fitting(r, holes, c.Bytes), err
 }
@@ -121,12 +124,30 @@ func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
 }
 
 // WriteMapped is like Write, for pages that a program has changed through a mapping. The program
-// took these bytes for accepted, so a refusal by the quota counts as a loss of the file.
+// takes these bytes for accepted, and the kernel does not send them again. So they may overdraw the
+// quotas, and wait in memory on a full cluster. WriteMapped reports no earlier loss, and a refusal
+// counts as a loss of the file.
 func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
-	err := v.Write(ctx, f, off, p)
-	if lcfs.KindOf(err) == lcfs.Quota {
-		v.defragmenter.log.Error("data lost", "ino", f.Ino, "err", err)
-		v.losses.Add(f.Ino, &lcfs.Error{Op: "write back", Kind: lcfs.Quota, Ino: f.Ino, Err: err})
+	r := lcfs.Range{Off: off, Len: int64(len(p))}
+	claim, fits, err := v.quotas.claim(ctx, f, r, true)
+	defer claim.EndWrite(f.Ino)
+	switch {
+	case lcfs.KindOf(err) == lcfs.NoSpace: // the quota may well have room: the commit decides
+	case err != nil:
+		return err
+	case fits < r.Len:
+		err := metadata.Full(claim.Project)
+		v.data.RefuseMapped(f.Ino, err)
+		return err
 	}
-	return err
+	v.space.written.Store(true)
+	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim), f.Ino, f.FID, off, p, v.names.Now())
+}
+
+// withReplicas returns the context for a write under a claim; see filedata.WithReplicas.
+func (q quotas) withReplicas(ctx context.Context, c rooms.Claim) context.Context {
+	if c.Project == 0 {
+		return ctx
+	}
+	return filedata.WithReplicas(ctx, q.rooms.Replicas(c.Project))
 }

@@ -72,6 +72,10 @@ func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply,
 	return room, err
 }
 
+// waitsForRoom reports whether a flush has left bytes in memory because the cluster is full. No
+// bytes are lost then, and programs learn of the lack of room from fsync and close.
+func waitsForRoom(flushed error) bool { return lcfs.KindOf(flushed) == lcfs.NoSpace }
+
 // countWithin is how long a report on projects waits for the mount's pending changes.
 const countWithin = time.Second
 

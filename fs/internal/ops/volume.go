@@ -95,26 +95,26 @@ func (v *Volume) StatFS(ctx context.Context) (*wire.StatFSReply, error) { return
 
 // Persist waits until earlier writes to these files, and all changes of names and attributes, are
 // durable or lost. Without inos it covers all files. Programs still get the error of a loss from
-// their own calls.
+// their own calls. Kind NoSpace may mean that bytes wait in memory for room.
 func (v *Volume) Persist(ctx context.Context, inos ...lcfs.Ino) error {
 	return errors.Join(v.data.WriteOut(ctx, inos...), v.names.Flush(ctx))
 }
 
-// Leave persists all files of a mount that is ending. It returns the losses that no program has
-// been told of.
-func (v *Volume) Leave(ctx context.Context) error {
-	err := v.Persist(ctx)
-	if lcfs.KindOf(err) == lcfs.Interrupted {
-		return err
+// persistAll is like Persist, but takes the losses from a call of report.
+func (v *Volume) persistAll(ctx context.Context, report func() error) error {
+	data, names := v.data.WriteOut(ctx), v.names.Flush(ctx)
+	if lcfs.KindOf(data) == lcfs.Interrupted || lcfs.KindOf(names) == lcfs.Interrupted {
+		return errors.Join(data, names)
 	}
-	return v.losses.Unheard()
+	if data != nil {
+		return errors.Join(data, report())
+	}
+	return report()
 }
 
+// Leave persists all files of a mount that is ending. It returns the losses that no program has
+// been told of.
+func (v *Volume) Leave(ctx context.Context) error { return v.persistAll(ctx, v.losses.Unheard) }
+
 // SyncAll persists all files, and returns the losses since its last call.
-func (v *Volume) SyncAll(ctx context.Context) error {
-	err := v.Persist(ctx)
-	if lcfs.KindOf(err) == lcfs.Interrupted {
-		return err
-	}
-	return v.losses.Sync()
-}
+func (v *Volume) SyncAll(ctx context.Context) error { return v.persistAll(ctx, v.losses.Sync) }

@@ -61,26 +61,34 @@ func (rs *Rooms) Scarce(id lcfs.ProjectID) bool {
 	return r != nil && r.scarce
 }
 
+// Need is the room for which an operation asks the masters.
+type Need struct {
+	lcfs.Amount
+	// Overdraw lets the bytes exceed the quotas by a fixed amount. The masters add no spare room
+	// from that amount, so no other operation gets any of it.
+	Overdraw bool
+}
+
 // Ask is like Try, but asks the masters for free room if the spare room is too small.
-func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (c Claim, ok bool, err error) {
-	if c, ok := rs.Try(id, need); ok {
+func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim, ok bool, err error) {
+	if c, ok := rs.Try(id, need.Amount); ok {
 		return c, true, nil
 	}
 	r, leave := rs.use(id)
 	defer leave()
-	return rs.request(ctx, r, request{need: need})
+	return rs.request(ctx, r, request{need: need.Amount, overdraw: need.Overdraw})
 }
 
 // Take claims room after Ask has failed. It flushes the mount's changes in the project, and has the
 // leader recall other mounts' room and free removed files. If the project is full even then, the
 // claim has the room that is left for this mount, which may be none.
-func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) (Claim, error) {
-	if c, ok := rs.Try(id, need); ok {
+func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need Need) (Claim, error) {
+	if c, ok := rs.Try(id, need.Amount); ok {
 		return c, nil
 	}
 	r, leave := rs.use(id)
 	defer leave()
-	q, waited := request{need: need, exact: true}, time.Duration(0)
+	q, waited := request{need: need.Amount, overdraw: need.Overdraw, exact: true}, time.Duration(0)
 	expected, _ := rs.expectations(r)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
 		if err := rs.flush(ctx, r); err != nil {
@@ -92,7 +100,7 @@ func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need lcfs.Amount) 
 		}
 		_, released := rs.expectations(r)
 		began := rs.master.Clock()
-		again, err := rs.master.MakeRoom(ctx, id)
+		again, err := rs.master.MakeRoom(ctx, id, waited)
 		if err == nil {
 			err = sleep(ctx, pause)
 		}

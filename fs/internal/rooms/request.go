@@ -16,10 +16,11 @@ const (
 
 // request describes one ReserveRoom.
 type request struct {
-	need  lcfs.Amount // for the operation that waits; zero: the request only returns room
-	exact bool        // give up the spare room, and ask for none
-	freed bool        // the leader has freed the removed files, so less than need may be all there is
-	last  bool        // the operation takes less than its need in any case
+	need     lcfs.Amount // for the operation that waits; zero: the request only returns room
+	exact    bool        // give up the spare room, and ask for none
+	freed    bool        // the leader has freed the removed files, so less than need may be all there is
+	overdraw bool        // as in Need
+	last     bool        // the operation takes less than its need in any case
 }
 
 // request replaces the reservation, and claims room for q. ok says that the claim is final.
@@ -50,7 +51,7 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, error) {
 	sent := rs.master.Clock()
 	rs.mu.Lock()
-	if q.exact || sent >= r.trusted {
+	if q.exact || q.overdraw || sent >= r.trusted {
 		r.spare = lcfs.Amount{}
 	}
 	session, pending, spare, taken, step := rs.session, r.claimed, r.spare, r.taken, r.nextStep(q)
@@ -62,7 +63,7 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	need := keep.Add(q.need)
 	want := need.Max(pending.Add(q.need).Add(step))
 	result, err := rs.master.Do(ctx, &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: &wire.ReserveRoom{
-		Project: uint64(r.id), Keep: onWire(keep), Need: onWire(need), Want: onWire(want)}}})
+		Project: uint64(r.id), Keep: onWire(keep), Need: onWire(need), Want: onWire(want), Overdraw: q.overdraw}}})
 	answer := result.GetReservation()
 	if lcfs.KindOf(err) == lcfs.Unsupported { // older masters store any number, and have no projects
 		answer = &wire.Reservation{Unlimited: true}

@@ -28,7 +28,7 @@ var (
 // Master is the part of the session that this package uses. Package session documents the methods.
 type Master interface {
 	Do(context.Context, *wire.Command) (*wire.Result, error)
-	MakeRoom(context.Context, lcfs.ProjectID) (again bool, err error)
+	MakeRoom(_ context.Context, _ lcfs.ProjectID, waited time.Duration) (again bool, err error)
 	FindRuling(context.Context, ...lcfs.ProjectID) ([]lcfs.ProjectID, error)
 	FindReplicas(context.Context, lcfs.ProjectID) (uint8, error)
 	Clock() time.Duration

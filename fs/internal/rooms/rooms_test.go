@@ -56,7 +56,7 @@ func (w *world) Do(_ context.Context, c *wire.Command) (*wire.Result, error) {
 	return r, nil
 }
 
-func (w *world) MakeRoom(context.Context, lcfs.ProjectID) (bool, error) {
+func (w *world) MakeRoom(context.Context, lcfs.ProjectID, time.Duration) (bool, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.used, w.removed = w.used-w.removed, 0
@@ -93,9 +93,9 @@ func (w *world) WriteOut(ctx context.Context, _ ...lcfs.Ino) error {
 
 // write returns how many of n bytes were accepted.
 func (w *world) write(n int64) int64 {
-	c, ok, err := w.rooms.Ask(w.t.Context(), project, lcfs.Amount{Bytes: n})
+	c, ok, err := w.rooms.Ask(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
 	if !ok && err == nil {
-		c, err = w.rooms.Take(w.t.Context(), project, lcfs.Amount{Bytes: n})
+		c, err = w.rooms.Take(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
 	}
 	if err != nil {
 		w.t.Error(err)
@@ -164,7 +164,7 @@ func TestSpareRoomEnds(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1<<30)
-			open, _, _ := w.rooms.Ask(t.Context(), project, lcfs.Amount{Bytes: 1})
+			open, _, _ := w.rooms.Ask(t.Context(), project, Need{Amount: lcfs.Amount{Bytes: 1}})
 			defer open.End()
 			end(w)
 			if _, ok := w.rooms.Try(project, lcfs.Amount{Bytes: 1}); ok {

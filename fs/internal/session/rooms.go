@@ -12,9 +12,11 @@ import (
 func (cs *calls) Clock() time.Duration { return cs.clock() }
 
 // MakeRoom asks the leader to recall the reservations that compete with a project, and to free
-// removed files. again says that the leader has not finished.
-func (cs *calls) MakeRoom(ctx context.Context, id lcfs.ProjectID) (again bool, err error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_MakeRoom{MakeRoom: &wire.MakeRoom{Project: uint64(id)}}})
+// removed files, for an operation that has waited so long. again says that the leader has not
+// finished.
+func (cs *calls) MakeRoom(ctx context.Context, id lcfs.ProjectID, waited time.Duration) (again bool, err error) {
+	request := &wire.MakeRoom{Project: uint64(id), Waited: uint32(waited.Milliseconds())}
+	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_MakeRoom{MakeRoom: request}})
 	return d.GetRoomMade().GetAgain(), err
 }
 

@@ -154,6 +154,7 @@ type Session struct {
 		at      int64
 		changes uint32
 	}
+	lostPages atomic.Int64 // the time of the last call of LostPages
 
 	takeoverOf lcfs.SessionID // the session that reports Config.Takeover
 }

@@ -45,7 +45,8 @@ func level(value string) string {
 
 // shared has the topics that all machines with mounts, or all projects, share. The topic of one
 // machine has the machine's name appended, and that of one project its id.
-var shared = map[string]bool{"mount ": true, "takeover ": true, "undone ": true, "project ": true, "quota ": true}
+var shared = map[string]bool{"mount ": true, "takeover ": true, "undone ": true, "stores ": true,
+	"project ": true, "quota ": true}
 
 // topic returns the name under which the rate limit counts an event.
 func topic(e *state.Event) string {

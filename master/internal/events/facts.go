@@ -78,6 +78,7 @@ func (s *ClusterView) facts(known map[string]string, now time.Time) []fact {
 		f.takeovers()
 	}
 	f.undone()
+	f.lostPages()
 	f.snapshots()
 	f.projects()
 	f.settings()
@@ -262,7 +263,26 @@ func (f *facts) undone() {
 			event: event("undone", "", place, "%s had to undo %s: what they were is in lost+found", place,
 				some(uint64(u.Changes), "change"))})
 	}
-	for _, subject := range f.subjects("undone") {
+	f.forgetOld("undone", there)
+}
+
+// lostPages adds the stores through mappings for which mounts had no room.
+func (f *facts) lostPages() {
+	there := map[string]bool{}
+	for place, at := range f.LostPages {
+		subject := "stores " + place
+		there[subject] = true
+		f.list = append(f.list, fact{subject: subject, value: strconv.FormatInt(at, 10),
+			event: event("stores-lost", "", place, "%s lost bytes that programs had stored through memory mappings: "+
+				"a project or the cluster is full, and the mount's log names the files", place)})
+	}
+	f.forgetOld("stores", there)
+}
+
+// forgetOld ends the subjects of a kind whose value is a time, a month after that time, unless they
+// are still there.
+func (f *facts) forgetOld(kind string, there map[string]bool) {
+	for _, subject := range f.subjects(kind) {
 		at, _ := strconv.ParseInt(f.known[subject], 10, 64)
 		if !there[subject] && f.now.Sub(time.Unix(0, at)) > 30*24*time.Hour {
 			f.list = append(f.list, fact{subject: subject})

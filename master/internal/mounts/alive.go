@@ -33,7 +33,7 @@ func (t *mountStream) keptAlive(id uint64, k *wire.KeepAlive) {
 	k.Unreached = nil
 	t.recordTakeover(k.Takeover, k.Now)
 	k.Takeover = nil
-	t.tellUndone(k)
+	t.recordLosses(k)
 	t.told.Store(k)
 	t.heard.Store(time.Now().UnixNano())
 	if answer && t.beats.Add(1) <= maxAlive { // with more, the quorum is not answering

@@ -178,9 +178,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		m.Body = &state.DeleteProject{ID: lcfs.ProjectID(b.DeleteProject.Project)}
 		err = q.t.checkManager(c.Seq, &b.DeleteProject.Project)
 	case *wire.Command_ReserveRoom:
-		r := b.ReserveRoom
-		m.Body = &state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountOf(r.Keep), Need: amountOf(r.Need),
-			Want: amountOf(r.Want)}
+		m.Body = q.t.reserveRoom(b.ReserveRoom)
 	default:
 		err = lcfs.Errorf("read command", lcfs.Unsupported, "%T is not known here", c.Body)
 	}

@@ -19,7 +19,8 @@ const (
 func (all *Mounts) MountEvents() status.MountEvents {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return status.MountEvents{Ended: maps.Clone(all.events.Ended), Undone: maps.Clone(all.events.Undone)}
+	return status.MountEvents{Ended: maps.Clone(all.events.Ended), Undone: maps.Clone(all.events.Undone),
+		LostPages: maps.Clone(all.events.LostPages)}
 }
 
 // keep adds an event. If the map is full, keep first drops all earlier events.
@@ -30,16 +31,24 @@ func keep[V any](events map[string]V, key string, v V) {
 	events[key] = v
 }
 
-// tellUndone records a new undo. The mount reports its latest undo in every keep-alive.
-func (t *mountStream) tellUndone(k *wire.KeepAlive) {
-	if k.Undone == t.told.Load().GetUndone() {
+// recordLosses records a new undo, and a new loss of mapped pages. The mount reports the latest of
+// each in every keep-alive.
+func (t *mountStream) recordLosses(k *wire.KeepAlive) {
+	before := t.told.Load()
+	undone, lostPages := k.Undone != before.GetUndone(), k.LostPages != before.GetLostPages()
+	if !undone && !lostPages {
 		return
 	}
 	var s state.Session
 	t.term.View(func(v *state.View) { s, _ = v.Session(t.sid) })
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	keep(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+	if undone {
+		keep(t.all.events.Undone, s.Place(), status.Undone{At: k.Undone, Changes: k.Changes})
+	}
+	if lostPages {
+		keep(t.all.events.LostPages, s.Place(), k.LostPages)
+	}
 }
 
 // recordTakeover stores the takeover that a mount reports in every keep-alive. The mount's clock

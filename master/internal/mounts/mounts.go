@@ -119,7 +119,8 @@ type Mounts struct {
 func New(c Config) (*Mounts, error) {
 	all := &Mounts{cfg: c, term: c.Term, log: c.Term.Log, opens: sessions.NewOpens(), locks: locks.New(),
 		byID: map[lcfs.SessionID]*mountStream{}, tallies: tallies{of: map[lcfs.SessionID]*status.Tally{}},
-		events:  status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{}},
+		events: status.MountEvents{Ended: map[string]string{}, Undone: map[string]status.Undone{},
+			LostPages: map[string]int64{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
 		rounds: map[lcfs.ProjectID]*freeRound{},

@@ -8,6 +8,7 @@ import (
 
 	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -19,6 +20,8 @@ const (
 	returnLimit = 2 * time.Second
 	returnPoll  = 10 * time.Millisecond
 	recallAgain = time.Second // least time between two recalls of a reservation that is not renewed
+	// twice as long as a mount keeps a file open that a rename has replaced
+	replacedFor = 4 * time.Second
 )
 
 func amountOf(a *wire.Amount) lcfs.Amount {
@@ -34,6 +37,19 @@ func (t *mountStream) reservesInVain(c *wire.Command) (yes bool) {
 	return yes
 }
 
+// reserveRoom returns the command for a request. There is no overdraft while an older master runs.
+func (t *mountStream) reserveRoom(r *wire.ReserveRoom) (k state.Command) {
+	plain := state.ReserveRoom{Project: lcfs.ProjectID(r.Project), Keep: amountOf(r.Keep), Need: amountOf(r.Need),
+		Want: amountOf(r.Want)}
+	k = &plain
+	t.term.View(func(v *state.View) {
+		if r.Overdraw && v.ClusterVersion() >= state.Release5 {
+			k = &state.OverdrawRoom{ReserveRoom: plain}
+		}
+	})
+	return k
+}
+
 // reservationOf returns the answer to a ReserveRoom, or nil if the state has refused the command.
 func reservationOf(r *state.Result) *wire.Reservation {
 	switch held := r.Held(); r.Kind {
@@ -46,7 +62,7 @@ func reservationOf(r *state.Result) *wire.Reservation {
 }
 
 // answerMakeRoom answers a MakeRoom from a goroutine of its own.
-func (t *mountStream) answerMakeRoom(id uint64, project lcfs.ProjectID) {
+func (t *mountStream) answerMakeRoom(id uint64, request *wire.MakeRoom) {
 	answer := func(again bool) {
 		t.out.push(&wire.Down{Id: id, Body: &wire.Down_RoomMade{RoomMade: &wire.RoomMade{Again: again}}})
 	}
@@ -62,7 +78,8 @@ func (t *mountStream) answerMakeRoom(id uint64, project lcfs.ProjectID) {
 	t.term.Streams.Go(func() {
 		ctx, cancel := context.WithTimeout(t.ctx, makeRoomLimit)
 		defer cancel()
-		done := t.all.makeRoom(ctx, t.sid, project)
+		done := t.all.makeRoom(ctx, t.sid, lcfs.ProjectID(request.Project),
+			time.Duration(request.Waited)*time.Millisecond)
 		t.makingRoom.Add(-1)
 		answer(!done)
 	})
@@ -70,8 +87,9 @@ func (t *mountStream) answerMakeRoom(id uint64, project lcfs.ProjectID) {
 
 // makeRoom recalls the reservations that compete with a session's reservation in a project, and
 // frees the removed files under the same quotas. It does not wait for the mounts, and reports
-// whether it has done the rest.
-func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcfs.ProjectID) (done bool) {
+// whether it has done the rest. waited is as in wire.MakeRoom.
+func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcfs.ProjectID,
+	waited time.Duration) (done bool) {
 	var rivals []state.Reservation
 	var widest lcfs.ProjectID // the outermost project with a quota
 	var orphans bool
@@ -93,10 +111,32 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 	round := all.nextRound(widest)
 	select {
 	case <-round.over:
-		return done && round.complete
+		return done && round.complete && (waited >= replacedFor || !all.holdsReplaced(widest, sid, project))
 	case <-ctx.Done():
 		return false
 	}
+}
+
+// holdsReplaced reports whether a mount may be holding a file within a project only because a rename
+// has replaced it. It leaves out the files of one session in one project, which that mount knows
+// better.
+func (all *Mounts) holdsReplaced(within lcfs.ProjectID, sid lcfs.SessionID, project lcfs.ProjectID) (found bool) {
+	for after, more := lcfs.Ino(0), true; more && !found; {
+		all.term.View(func(v *state.View) {
+			page := v.Orphans(after, term.PageSize)
+			if more = len(page) == term.PageSize; more {
+				after = page[len(page)-1].Ino
+			}
+			page = slices.DeleteFunc(page, func(o state.Orphan) bool {
+				return o.Held == lcfs.SessionID{} || time.Since(time.Unix(0, o.Since)).Abs() > replacedFor
+			})
+			found = slices.ContainsFunc(orphansWithin(v, within, page), func(o state.Orphan) bool {
+				n, _ := v.Inode(o.Ino)
+				return o.Held != sid || n.Project() != project
+			})
+		})
+	}
+	return found
 }
 
 // enforceQuota recalls the reservations in a project if they exceed its quota, which may be new. It

@@ -80,6 +80,7 @@ var commands = [...]func() Command{
 	kindDeleteProject:       empty[DeleteProject],
 	kindReserveRoom:         empty[ReserveRoom],
 	kindExpireReservation:   empty[ExpireReservation],
+	kindOverdrawRoom:        empty[OverdrawRoom],
 }
 
 func empty[T any, P interface {
@@ -128,7 +129,7 @@ func parseEntry(b []byte) (e entry, err error) {
 func (m *SessionCommand) allowed() bool {
 	switch m.Body.(type) {
 	case *Commit, *OpenChunk, *CloseChunk, *NewRange, *PutKeyring, *EndSession, *CreateProject, *SetProject,
-		*DeleteProject, *ReserveRoom:
+		*DeleteProject, *ReserveRoom, *OverdrawRoom:
 		return true
 	}
 	return false

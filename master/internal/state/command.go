@@ -58,7 +58,7 @@ const (
 	kindDeleteProject
 	kindReserveRoom
 	kindExpireReservation
-	kindRelease5 // no command: the number of that cluster version
+	kindOverdrawRoom
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

@@ -36,6 +36,9 @@ func projectCommand(f []string, opt map[string]string) Command {
 		if k.Want = amountOf(opt["want"]); opt["want"] == "" {
 			k.Want = k.Need
 		}
+		if opt["overdraw"] != "" {
+			return &OverdrawRoom{*k}
+		}
 		return k
 	}
 	k := &SetProject{ID: id, Quota: amountOf(opt["quota"]), Label: strings.ReplaceAll(opt["label"], `\n`, "\n")}

@@ -1,6 +1,10 @@
 package state
 
-import "lcfs/pkg/lcfs"
+import (
+	"slices"
+
+	"lcfs/pkg/lcfs"
+)
 
 // Reservation is room in a project that only one session may use. The session's commits consume it.
 type Reservation struct {
@@ -21,11 +25,16 @@ type ReserveRoom struct {
 	Keep, Need, Want lcfs.Amount
 }
 
+// OverdrawRoom is like ReserveRoom, for bytes that no program can be refused any more. For Need, but
+// not for Want, each quota of bytes counts as larger by lcfs.MaxOverdraft.
+type OverdrawRoom struct{ ReserveRoom }
+
 // ExpireReservation deletes the reservation of a silent session. It does nothing if the session has
 // renewed the reservation since the leader read it.
 type ExpireReservation struct{ Reservation }
 
 func (*ReserveRoom) kind() kind       { return kindReserveRoom }
+func (*OverdrawRoom) kind() kind      { return kindOverdrawRoom }
 func (*ExpireReservation) kind() kind { return kindExpireReservation }
 
 func (r *Reservation) fields(c *codec) {
@@ -87,7 +96,8 @@ func Room(chain []Project) (unused, free lcfs.Amount) {
 	return unused.Max(lcfs.Amount{}), free.Max(lcfs.Amount{})
 }
 
-func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom) *Result {
+// reserve applies a ReserveRoom whose Need may exceed the quotas by beyond bytes.
+func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom, beyond int64) *Result {
 	chain := l.chain(k.Project)
 	if l.ruling(k.Project) == 0 {
 		return refuse(lcfs.NotFound, noProject)
@@ -99,15 +109,35 @@ func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom) *Result {
 	for i := range chain {
 		chain[i].Reserved = chain[i].Reserved.Sub(r.Held)
 	}
-	unused, free := Room(chain)
-	// A quota that was lowered takes back no room that the mount has promised.
-	free = free.Max(r.Held.Min(k.Keep)).Min(mostHeld)
-	unused = unused.Min(mostHeld)
+	unused, free := r.available(k, chain)
 	bytes, moreBytes := grant(k.Keep.Bytes, k.Need.Bytes, k.Want.Bytes, free.Bytes, unused.Bytes)
 	files, moreFiles := grant(k.Keep.Files, k.Need.Files, k.Want.Files, free.Files, unused.Files)
+	if beyond > 0 && bytes < k.Need.Bytes {
+		unused, free = r.available(k, widen(chain, beyond))
+		bytes, moreBytes = grant(k.Keep.Bytes, k.Need.Bytes, k.Need.Bytes, free.Bytes, unused.Bytes)
+	}
 	r.Renewed = l.now
 	l.hold(r, lcfs.Amount{Bytes: bytes, Files: files})
 	return &Result{First: lcfs.Ino(bytes), Count: uint32(files), More: moreBytes || moreFiles}
+}
+
+// available is Room for the command that replaces r. The totals of the chain do not include r.
+func (r *Reservation) available(k *ReserveRoom, chain []Project) (unused, free lcfs.Amount) {
+	unused, free = Room(chain)
+	// A quota that was lowered takes back no room that the mount has promised.
+	free = free.Max(r.Held.Min(k.Keep)).Min(mostHeld)
+	return unused.Min(mostHeld), free
+}
+
+// widen returns a copy of a chain with larger quotas of bytes.
+func widen(chain []Project, by int64) []Project {
+	chain = slices.Clone(chain)
+	for i := range chain {
+		if quota := &chain[i].Quota; quota.Bytes > 0 {
+			quota.Bytes += by
+		}
+	}
+	return chain
 }
 
 // grant applies the rule of ReserveRoom to bytes or to files.

@@ -147,7 +147,9 @@ func (t *tx) body(k *SessionCommand) *Result {
 	case *DeleteProject:
 		return ledger{&t.history}.delete(b.ID)
 	case *ReserveRoom:
-		return ledger{&t.history}.reserve(k.SID, b)
+		return ledger{&t.history}.reserve(k.SID, b, 0)
+	case *OverdrawRoom:
+		return ledger{&t.history}.reserve(k.SID, &b.ReserveRoom, lcfs.MaxOverdraft)
 	}
 	panic("state: a mount's command that parseEntry let through")
 }

@@ -17,8 +17,8 @@ const (
 	Release3 = ClusterVersion(kindAdoptReplica)
 	// Release4 adds projects.
 	Release4 = ClusterVersion(kindExpireReservation)
-	// Release5 changes the effect of commands: see docs/FORMATS.md.
-	Release5 = ClusterVersion(kindRelease5)
+	// Release5 adds overdrafts, and changes the effect of commands: see docs/FORMATS.md.
+	Release5 = ClusterVersion(kindOverdrawRoom)
 
 	// NewestVersion is the highest version that this master supports.
 	NewestVersion = Release5

@@ -1,0 +1,105 @@
+package filedata
+
+import (
+	"context"
+	"time"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ranges"
+)
+
+// A program gets no error from a store through a mapping, and the kernel writes each changed page
+// back only once. So a file with such pages keeps its bytes when the cluster has no room: they
+// become dirty again, and wait.
+
+// restAfter is how long a flush leaves waiting bytes alone after they have found no room. Programs
+// flush at each unlock, and each try takes up to a second.
+const restAfter = time.Second
+
+// WriteMapped is like Write, for pages that a program has changed through a mapping. Until the file
+// is clean again, its bytes wait in memory if the cluster is full.
+func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
+	f := d.get(ino, true)
+	defer d.put(f)
+	f.mu.Lock()
+	f.wrote(fid, 0)
+	f.mapped = true
+	f.record.Set(fileMapped, 1)
+	f.mu.Unlock()
+	return d.Write(ctx, ino, fid, off, p, mtime)
+}
+
+// RefuseMapped records the loss of pages for which the caller has found no room.
+func (d *Data) RefuseMapped(ino lcfs.Ino, why error) {
+	d.cfg.Log.Error("data lost", "ino", ino, "err", why)
+	d.cfg.Losses.Add(ino, &lcfs.Error{Op: "write back", Kind: lcfs.KindOf(why), Ino: ino, Err: why})
+	d.cfg.LostPages()
+}
+
+// mayWait reports whether the bytes of a failed job may wait. If so, the file's memory counts as
+// waiting. A quarter of the budget never waits, so that other writes find memory. The caller holds
+// mu.
+func (f *file) mayWait(j *job, why error) bool {
+	if !f.mapped || j.reported || lcfs.KindOf(why) != lcfs.NoSpace {
+		return false
+	}
+	if f.setWaiting(f.memory()) > f.d.mem.limit/4*3 {
+		f.setWaiting(0)
+		return false
+	}
+	return true
+}
+
+// setWaiting sets file.waiting, and returns the sum for all files. The caller holds mu, or the last
+// pin.
+func (f *file) setWaiting(n int64) (sum int64) {
+	n, f.waiting = n-f.waiting, n
+	return f.d.waiting.Add(n)
+}
+
+// memory returns the size of the file's buffers. The caller holds mu.
+func (f *file) memory() (sum int64) {
+	seen := map[*buffer]bool{}
+	for _, m := range [...]*ranges.Map[piece]{&f.dirty, &f.flushing} {
+		for _, it := range m.All() {
+			if b := it.Value.buf; !seen[b] {
+				seen[b], sum = true, sum+int64(cap(b.b))
+			}
+		}
+	}
+	return sum
+}
+
+// putBack makes the pieces of a failed job dirty again. It returns the parts that programs have
+// overwritten meanwhile. The caller holds mu.
+func (f *file) putBack(failed []ranges.Item[piece]) (outdated []ranges.Item[piece]) {
+	f.failed = f.d.cfg.Now()
+	if f.dirty.Len() == 0 {
+		f.since = f.failed
+	}
+	for _, it := range failed {
+		var left ranges.Map[piece]
+		left.Put(it.Range, it.Value)
+		for _, newer := range f.dirty.Touching(it.Range) {
+			outdated = append(outdated, left.Cut(newer.Range)...)
+		}
+		for _, it := range left.All() {
+			f.dirty.Put(it.Range, it.Value)
+			f.d.dirty.Add(it.Len)
+		}
+	}
+	return outdated
+}
+
+// isWaiting reports whether the bytes of a job that is done are dirty again.
+func (j *job) isWaiting() bool { return j.waits }
+
+// rests reports whether the file has bytes that have just found no room. The caller holds mu.
+func (f *file) rests() bool {
+	return f.waiting > 0 && f.dirty.Len() > 0 && f.d.cfg.Now().Sub(f.failed) < restAfter
+}
+
+// errWaiting is the error of a flush that leaves bytes waiting.
+func errWaiting(ino lcfs.Ino) error {
+	return lcfs.Errorf("flush", lcfs.NoSpace, "stores through a mapping of inode %d wait in memory for room", ino)
+}
