@@ -26,6 +26,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		return nil, err
 	}
 	var after moment = v.ops
+	bytes := [2]readable{{before.Rows(), before}, {v.names, v.ops}}
 	first, last := before.Number, uint64(0)
 	if to == "" {
 		err = v.ops.Persist(ctx) // the list of changed inodes comes from the masters
@@ -33,6 +34,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		err = e
 	} else {
 		after, first, last = s, min(first, s.Number), max(first, s.Number)
+		bytes[1] = readable{s.Rows(), s}
 	}
 	if err != nil || first == last {
 		return nil, err
@@ -45,7 +47,8 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	if err != nil {
 		return nil, err
 	}
-	return diff.Compare(ctx, before, after, changed, dirs)
+	same := func(ctx context.Context, a Attr) (bool, error) { return sameBytes(ctx, bytes, a) }
+	return diff.Compare(ctx, before, after, same, changed, dirs)
 }
 
 // standing returns the directory that path names at each of two moments, or 0 where there is none.

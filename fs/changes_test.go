@@ -67,6 +67,46 @@ func TestDiffLinked(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
+// TestDiffSameTime writes to files, and gives them their old mtime back. Only the bytes can tell
+// which of them have changed.
+func TestDiffSameTime(t *testing.T) {
+	const far = 1 << 40
+	v := open(t, newConfig(t))
+	write := func(ino lcfs.Ino, off int64, text string) {
+		f, err := v.ops.Open(bg, ino, false)
+		must(t, err)
+		defer v.ops.Release(ino)
+		must(t, v.ops.Write(bg, f, off, []byte(text)))
+		_, err = v.ops.SetAttr(bg, ino, ops.Change{Mtime: new(int64)})
+		must(t, err)
+	}
+	later := map[string]struct {
+		off  int64
+		text string
+	}{"start": {0, "S"}, "hole": {far / 2, "h"}, "end": {far, "E"}, "same bytes": {far, "end"}, "only dated": {}}
+	inos := map[string]lcfs.Ino{}
+	for name := range later {
+		inos[name] = store(t, v, name, "start")
+		write(inos[name], far, "end")
+	}
+	must(t, v.Sync(bg))
+	snapshot(t, v, "before")
+	for name, w := range later {
+		write(inos[name], w.off, w.text)
+	}
+	want := []Difference{{What: diff.Changed, Path: "end"}, {What: diff.Changed, Path: "hole"},
+		{What: diff.Changed, Path: "start"}}
+	for _, to := range []string{"", "after"} {
+		if to != "" {
+			snapshot(t, v, to)
+		}
+		if got, err := v.Diff(bg, "before", to, "/"); err != nil || !slices.Equal(got, want) {
+			t.Errorf("up to %q: %+v, %v; want %+v", to, got, err, want)
+		}
+	}
+	must(t, v.Close(bg))
+}
+
 // explain checks that differences name each path that is not the same before and after.
 func explain(t *testing.T, before, after map[string]string, list []Difference) {
 	t.Helper()

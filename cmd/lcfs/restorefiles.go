@@ -33,6 +33,7 @@ type restoreFiles struct {
 	now         time.Time
 	interactive bool
 	lacking     map[string]bool // errors for the projects that the snapshot lacks
+	compared    treecopy.Comparisons
 }
 
 func restoreFilesCommand() *cobra.Command {
@@ -93,7 +94,7 @@ func (r *restoreFiles) run(ctx context.Context, paths []string) error {
 		}
 		all = append(all, f)
 	}
-	r.lacking = map[string]bool{}
+	r.lacking, r.compared = map[string]bool{}, treecopy.Comparisons{}
 	if err := r.restore(ctx, all); err != nil || len(r.lacking) == 0 {
 		return err
 	}
@@ -199,7 +200,7 @@ func (r *restoreFiles) pass(ctx context.Context, all []found, plan treecopy.Plan
 	r.skipLacking(c)
 	const kept = ".until-"
 	now := r.now.Format("2006-01-02_15.04.05")
-	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Kept: kept, Now: now}
+	restorer := &treecopy.Restorer{Copier: c, Dry: dry, Plan: plan, Compared: r.compared, Kept: kept, Now: now}
 	restorer.Told = func(o treecopy.Outcome, path string) {
 		counts[o]++
 		if n := changes(counts); o == treecopy.Stays || !dry || n > shown && !r.dry {

@@ -32,7 +32,7 @@ var layers = []struct {
 	{folders: []string{"pkg/keys", "internal/status"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp"}, sealed: true},
 }
 
 // soleImporters names, for libraries that shape the code around them, the only folders that may

@@ -53,6 +53,7 @@ func TestRestoreFiles(t *testing.T) {
 	h.run(t, "restore-files", point+"/docs", "--from", "0m", "--yes")
 	h.shell(t, `diff -r "$1/docs" "$2/was"`, point, h.dir)
 	h.run(t, "restore-files", point+"/docs", "--from", "latest", "--dry-run")
+	restoreSameTime(t, h, point)
 	for _, c := range []struct{ path, from, want string }{
 		{"/docs", "2001-01-01", "find a snapshot: no snapshot was taken up to 2001-01-01 23:59; choose one by its name: "},
 		{"/docs", "nonsense", `find a snapshot: no snapshot has the name "nonsense", and that is not a time; choose one by its name: `},
@@ -69,6 +70,21 @@ func TestRestoreFiles(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	h.run(t, "umount", point)
+}
+
+// restoreSameTime overwrites a file in docs, and gives the file its old time back.
+func restoreSameTime(t *testing.T, h *home, point string) {
+	t.Helper()
+	h.run(t, "snapshot", "create", "good")
+	h.shell(t, `set -e; cd "$1/docs"; printf ONE 1<>a; touch -r .snapshots/good/a a; chmod 600 b`, point)
+	if says := h.run(t, "snapshot", "diff", "good", "now", point); !strings.Contains(says, "docs/a\n") {
+		t.Errorf("snapshot diff does not list the file:\n%s", says)
+	}
+	const want = "0 brought back, 1 replaced, 1 with mode and owner of then, 1 as they were"
+	if says := h.run(t, "restore-files", point+"/docs", "--from", "good", "--yes"); !strings.Contains(says, want) {
+		t.Errorf("it does not say %q, but\n%s", want, says)
+	}
+	h.shell(t, `test "$(cat "$1/docs/a")" = one`, point)
 }
 
 // interruptQuestion presses Ctrl-C when a command asks for confirmation.

@@ -22,6 +22,10 @@ type Moment interface {
 	GetXattr(ctx context.Context, ino lcfs.Ino, name string) ([]byte, error)
 }
 
+// SameBytes reports whether a regular file has the same bytes at both moments, at which it has the
+// same size.
+type SameBytes func(context.Context, ops.Attr) (bool, error)
+
 // The values of Change.What.
 const (
 	Added   = "added"
@@ -51,19 +55,21 @@ type name struct {
 }
 
 type comparison struct {
-	moments [2]Moment
-	changed map[lcfs.Ino]struct{}
-	visit   map[lcfs.Ino]struct{} // directories with a change below them; nil: search all
-	only    [2][]name             // names that exist only before, and only after
-	out     []Change
+	moments   [2]Moment
+	sameBytes SameBytes
+	changed   map[lcfs.Ino]struct{}
+	visit     map[lcfs.Ino]struct{} // directories with a change below them; nil: search all
+	only      [2][]name             // names that exist only before, and only after
+	out       []Change
 }
 
 // Compare returns the differences between two moments below a directory, sorted by their paths,
 // which are relative to it. dirs has the directory's inode at each moment, or 0 where it does not
 // exist. changed must include every inode whose record, content or names differ.
-func Compare(ctx context.Context, before, after Moment, changed map[lcfs.Ino]struct{},
+func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, changed map[lcfs.Ino]struct{},
 	dirs [2]lcfs.Ino) ([]Change, error) {
-	c := &comparison{moments: [2]Moment{before, after}, changed: changed, visit: map[lcfs.Ino]struct{}{}}
+	c := &comparison{moments: [2]Moment{before, after}, sameBytes: sameBytes, changed: changed,
+		visit: map[lcfs.Ino]struct{}{}}
 	if err := c.plan(ctx); err != nil {
 		return nil, err
 	}
@@ -269,8 +275,15 @@ func (c *comparison) differs(ctx context.Context, ino lcfs.Ino) (bool, error) {
 		}
 	}
 	a, b := &attrs[0], &attrs[1]
-	return a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Size != b.Size ||
-		!a.IsDir() && a.Mtime != b.Mtime || !maps.Equal(extended[0], extended[1]), nil
+	if a.Mode != b.Mode || a.UID != b.UID || a.GID != b.GID || a.Size != b.Size ||
+		!a.IsDir() && a.Mtime != b.Mtime || !maps.Equal(extended[0], extended[1]) {
+		return true, nil
+	}
+	if !a.IsFile() || a.Ctime == b.Ctime {
+		return false, nil
+	}
+	same, err := c.sameBytes(ctx, *a) // a program may have set the mtime back
+	return !same, err
 }
 
 // match finds the moves among the names that exist at only one moment. It reports the remaining

@@ -155,7 +155,8 @@ func TestCompare(t *testing.T) {
 			now++
 			after.change(rnd, changed, now)
 		}
-		got, err := Compare(t.Context(), before, after, changed, root)
+		noBytes := func(context.Context, ops.Attr) (bool, error) { return true, nil }
+		got, err := Compare(t.Context(), before, after, noBytes, changed, root)
 		if err != nil {
 			t.Fatal(err)
 		}

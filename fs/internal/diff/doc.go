@@ -9,6 +9,9 @@
 // changed file has left that directory or has several names, no record says where its names are,
 // and Compare searches all directories.
 //
+// A file with the same attributes at both moments may still have other bytes. Compare has them
+// compared if the file's ctime differs.
+//
 // An inode that appears in another place was moved. Compare compares the content of a moved
 // directory as if the directory had not moved. A directory that exists at only one moment is
 // reported with all of its content.

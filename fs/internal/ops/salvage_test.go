@@ -155,6 +155,7 @@ func TestSalvageCopies(t *testing.T) {
 	m.write(t, target, 0, "there before")
 	m.write(t, within.Ino, 0, "abcdefghij")
 	must(t, m.SyncAll(bg))
+	mtime := m.attr(t, target).Mtime
 
 	m.conn.Hold()
 	made := m.create(t, root, "new", meta.TypeFile|0o600)
@@ -164,6 +165,8 @@ func TestSalvageCopies(t *testing.T) {
 		must(t, err)
 		m.Release(to)
 	}
+	_, err := m.SetAttr(bg, target, ops.Change{Mtime: &mtime}) // size and time then show no change
+	must(t, err)
 	m.copy(t, within, 5, within, 2, 3)
 	m.end()
 	must(t, m.keeper.Save(bg))

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -61,7 +62,7 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 		}
 		same, err := k.same(ctx, is, lost)
 		if lost == nil && len(s.Windows) > 0 { // it had received extents of another file
-			same = is.Size == s.Rec.Size && is.Mtime == s.Rec.Mtime
+			same, err = k.sameExtents(ctx, is, s)
 		}
 		switch {
 		case err != nil:
@@ -137,6 +138,25 @@ func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Los
 				return false, nil
 			}
 			off, rest = off+int64(n), rest[n:]
+		}
+	}
+	return true, nil
+}
+
+// sameExtents reports whether a file has the extents that programs saw after a copy: only the
+// masters' answer was lost. Size and mtime do not prove that, as a program may set the mtime back.
+func (k *Salvager) sameExtents(ctx context.Context, is meta.Inode, s metadata.Seen) (bool, error) {
+	if is.V == 0 || is.Size != s.Rec.Size || is.Mtime != s.Rec.Mtime {
+		return false, nil
+	}
+	for i, seen := range s.Windows {
+		window := lcfs.Range{Off: int64(i) * lcfs.WindowSize, Len: lcfs.WindowSize}
+		_, now, err := ops.ReadExtents(ctx, k.names.View, is.Ino, window)
+		if lcfs.KindOf(err) == lcfs.Interrupted {
+			return false, err
+		}
+		if err != nil || !slices.Equal(now, seen) {
+			return false, nil
 		}
 	}
 	return true, nil

@@ -6,6 +6,9 @@
 // times, modes, access control lists and other extended attributes. It preserves owners if the user
 // may give files away.
 //
+// A restore trusts that a file is unchanged only if it is the same inode with the same time of
+// change. If only size and time of modification are the same, it compares the bytes (same.go).
+//
 // A path is resolved once. From then on a Dir holds each directory open, and all names are relative
 // to a Dir. A file or directory is opened only if it is still the inode that was examined. So a
 // user who changes the tree meanwhile cannot redirect a copy that root runs.

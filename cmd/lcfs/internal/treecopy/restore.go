@@ -3,7 +3,6 @@ package treecopy
 import (
 	"context"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -29,7 +28,8 @@ type Restorer struct {
 	Kept, Now string
 	Told      func(o Outcome, path string)
 	// Plan is filled by a dry run. A real run with the same Plan makes only the planned changes.
-	Plan Plan
+	Plan     Plan
+	Compared Comparisons // may be nil
 }
 
 // Plan holds the changes that a dry run has reported.
@@ -171,16 +171,20 @@ func (r *Restorer) one(ctx context.Context, from place, now *Dir) error {
 			return err
 		}
 	}
-	switch {
-	case is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR:
+	if is != nil && from.Mode&types == unix.S_IFDIR && is.Mode&types == unix.S_IFDIR {
 		err := r.both(from, now, is, func(past, now *Dir) error { return r.All(ctx, past, now) })
 		if err != nil || permitted(from, is) {
 			return err
 		}
 		return r.permit(from, now, is)
-	case is != nil && same(from, now, from.name, is) && !permitted(from, is):
+	}
+	same := is != nil && r.same(ctx, from, place{dir: now, name: from.name, Stat_t: is})
+	switch {
+	case ctx.Err() != nil: // the comparison may be incomplete
+		return nil
+	case same && !permitted(from, is):
 		return r.permit(from, now, is)
-	case is != nil && same(from, now, from.name, is):
+	case same:
 		r.Told(Stays, now.path(from.name))
 		return nil
 	case is != nil:
@@ -222,23 +226,6 @@ func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
 	return nil
 }
 
-// same reports whether the present file has the same content as the file in the snapshot, judging
-// by type, size and modification time.
-func same(from place, now *Dir, name string, is *unix.Stat_t) bool {
-	if from.Mode&unix.S_IFMT != is.Mode&unix.S_IFMT || from.Size != is.Size || from.Rdev != is.Rdev {
-		return false
-	}
-	switch from.Mode & unix.S_IFMT {
-	case unix.S_IFREG:
-		return from.Mtim == is.Mtim
-	case unix.S_IFLNK:
-		a, err := os.Readlink(from.dir.at(from.name))
-		b, other := os.Readlink(now.at(name))
-		return err == nil && other == nil && a == b
-	}
-	return true
-}
-
 // replace creates the old file under the name that the present file is to get, and then exchanges
 // the two, so that the name always exists. A directory is exchanged empty, and filled afterwards.
 func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.Stat_t) error {
@@ -252,7 +239,7 @@ func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.S
 	kept, dir := from.name+r.Kept+r.Now, int(now.f.Fd())
 	var made *Dir
 	var err error
-	if left := r.leftover(from, now); left != "" {
+	if left := r.leftover(ctx, from, now); left != "" {
 		err = now.fail("rename", left, unix.Renameat2(dir, left, dir, kept, unix.RENAME_NOREPLACE))
 	} else if from.Mode&unix.S_IFMT == unix.S_IFDIR {
 		if made, err = now.newDir(kept); err == nil {
@@ -278,13 +265,14 @@ func (r *Restorer) replace(ctx context.Context, from place, now *Dir, is *unix.S
 
 // leftover returns the name of a copy of the old file that a killed run created but did not
 // exchange, or "".
-func (r *Restorer) leftover(from place, now *Dir) string {
+func (r *Restorer) leftover(ctx context.Context, from place, now *Dir) string {
 	if from.Mode&unix.S_IFMT == unix.S_IFDIR || from.Nlink > 1 || r.Kept == "" {
 		return ""
 	}
 	for _, name := range now.with(r.Kept) {
 		if strings.HasPrefix(name, from.name+r.Kept) {
-			if is, err := now.stat(name); err == nil && is != nil && same(from, now, name, is) && permitted(from, is) {
+			if is, err := now.stat(name); err == nil && is != nil && permitted(from, is) &&
+				r.same(ctx, from, place{dir: now, name: name, Stat_t: is}) {
 				return name
 			}
 		}

@@ -2,10 +2,12 @@ package treecopy
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -77,5 +79,38 @@ func TestRestoreOnlyPlanned(t *testing.T) {
 	if want := map[string]bool{"": true, "/planned": true, "/sub": true, "/sub/moved": true, "/away": true,
 		"/away/moved": true}; !maps.Equal(got, want) {
 		t.Errorf("it made %v, not %v", got, want)
+	}
+}
+
+// TestRestoreSameTime restores sparse files whose sizes and times are those of the snapshot. A file
+// that an earlier run has kept must not pass for the old content either.
+func TestRestoreSameTime(t *testing.T) {
+	const far = 8 << 20
+	dir := t.TempDir()
+	write := func(name string, off int64, text string) {
+		must(t, os.MkdirAll(filepath.Dir(dir+name), 0o755))
+		f, err := os.OpenFile(dir+name, os.O_CREATE|os.O_WRONLY, 0o644)
+		must(t, err)
+		_, err = f.WriteAt([]byte(text), off)
+		must(t, errors.Join(err, f.Truncate(far), f.Close(), os.Chtimes(dir+name, time.Unix(1, 0), time.Unix(1, 0))))
+	}
+	for _, name := range []string{"same", "start", "hole"} {
+		write("/past/"+name, 0, "good")
+		write("/now/"+name, 0, "good")
+	}
+	write("/now/start", 0, "evil")
+	write("/now/start.kept-earlier", 0, "vile")
+	write("/now/hole", far/2, "evil")
+	for _, want := range []map[string]Outcome{
+		{"same": Stays, "start": Replaced, "hole": Replaced},
+		{"same": Stays, "start": Stays, "hole": Stays},
+	} {
+		got := map[string]Outcome{}
+		r := &Restorer{Copier: NewCopier(func(err error) { t.Error(err) }), Compared: Comparisons{}, Kept: ".kept",
+			Told: func(o Outcome, path string) { got[filepath.Base(path)] = o }}
+		must(t, r.All(context.Background(), open(t, dir+"/past"), open(t, dir+"/now")))
+		if !maps.Equal(got, want) {
+			t.Errorf("the outcomes are %v, not %v", got, want)
+		}
 	}
 }
