@@ -13,13 +13,18 @@ import (
 	"time"
 
 	"lcfs/internal/disktest"
+	"lcfs/pkg/lcfs"
 	"lcfs/test/cluster"
 )
 
 // TestFullDisk fills the disk on which the masters' state and all chunks lie, through the mount:
 // the program that writes is told, nothing else is lost, deleting works and makes room for more.
+//
+// Space goes and comes back in whole chunks, so the disk has room for several. The first round may
+// also take the reserve for compaction, which is good for one chunk.
 func TestFullDisk(t *testing.T) {
-	const size, piece = 256 << 20, 8 << 20
+	const size, piece = 384 << 20, 8 << 20
+	const perChunk = lcfs.MaxChunkSize / piece
 	h := newHome(t)
 	h.expectsUndo = true
 	image, disk := h.path("@/image"), h.path("@/disk")
@@ -46,7 +51,7 @@ func TestFullDisk(t *testing.T) {
 		return nil
 	}
 	names := fill("first")
-	if len(names) < 8 {
+	if len(names) < 3*perChunk {
 		t.Errorf("the disk of %d MiB was full after %d MiB", size>>20, len(names)*piece>>20)
 	}
 	wantContent(t, point+"/before", "before")
@@ -61,9 +66,18 @@ func TestFullDisk(t *testing.T) {
 		must(t, os.Remove(name))
 	}
 	cluster.Wait(t, "room for new files", func() error { return os.WriteFile(point+"/after", block, 0o644) })
-	if again := fill("second"); len(again) < len(names)/2 {
-		t.Errorf("%d files fitted at first, %d after all were deleted", len(names), len(again))
+	again := len(fill("second")) // at once: the mount must not refuse writes while space is being freed
+	if again < len(names)/2 {
+		t.Errorf("%d files fitted at first, %d after all were deleted", len(names), again)
 	}
+	tries := 0
+	cluster.Wait(t, "all space to come back", func() error {
+		if tries++; 1+again < len(names)-perChunk { // with the file "after"
+			again += len(fill(fmt.Sprint("later", tries, "-")))
+			return fmt.Errorf("%d files fitted at first, %d so far", len(names), 1+again)
+		}
+		return nil
+	})
 	wantContent(t, point+"/before", "before")
 	h.run(t, "umount", point)
 	h.run(t, "mount", point, "--data-dir", "@/disk/data") // with no room left
