@@ -48,6 +48,8 @@ func (o *mountOptions) explain(ctx context.Context, m *membership, f daemon.Fail
 		return fail("give the mount to its holder", f.Err, "")
 	case daemon.TakeOver:
 		return fail("take over "+f.At, f.Err, "")
+	case daemon.Serve:
+		return fail("serve "+f.At, f.Err, "mount again, and restart the programs that had files open there")
 	case daemon.RunCluster:
 		return fail("run the cluster in "+f.At, f.Err, "check its disk, then mount again")
 	}

@@ -24,7 +24,7 @@ func (o *mountOptions) startOrHold(ctx context.Context, log *slog.Logger, manage
 		if err := o.hold(ctx); err != nil {
 			return nil, err
 		}
-		say("the process that used %s has ended: mounting again", o.dataDir)
+		say("the process that used %s has ended, or has lost this mount: mounting again", o.dataDir)
 		daemon.RemoveDead(ctx, o.point)
 		if s, err = o.startOnceThere(ctx, log, manager, say); err != nil && ctx.Err() != nil {
 			return nil, errReleased // systemd stops both services
@@ -33,8 +33,9 @@ func (o *mountOptions) startOrHold(ctx context.Context, log *slog.Logger, manage
 	return s, err
 }
 
-// hold waits while another process serves the mount. It returns nil if that process has ended, and
-// errReleased after an unmount. When ctx ends, hold has the mount removed and flushed.
+// hold waits while another process serves the mount. It returns nil if that process has ended or
+// the kernel has aborted the mount, and errReleased after an unmount. When ctx ends, hold has the
+// mount removed and flushed.
 func (o *mountOptions) hold(ctx context.Context) error {
 	owner, q := daemon.Owner(context.WithoutCancel(ctx), o.dataDir), daemon.Request{Mount: o.point}
 	if owner == nil {

@@ -40,8 +40,9 @@ until they are gone.`,
 			if q.Path != "" {
 				return fail("unmount "+args[0], fmt.Errorf("the mount point is %s", q.Mount), "give that path")
 			}
-			var copies []daemon.Copy
-			err = post(cmd.Context(), p, "umount", q, &copies)
+			slow := sayIfSlow()
+			copies, err := p.Unmount(cmd.Context(), q.Mount)
+			slow.Stop()
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
 					"find it with 'fuser -vm "+args[0]+"'")

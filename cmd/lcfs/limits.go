@@ -3,6 +3,8 @@ package main
 import (
 	"fmt"
 	"io"
+	"os"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -32,6 +34,19 @@ func lift(resource int) uint64 {
 		_ = unix.Setrlimit(resource, &limit) // always allowed up to Max
 	}
 	return limit.Cur
+}
+
+// warnOfRequestTimeout names the setting with which Linux 6.14 and later limits the time of each
+// FUSE request. The maximum has precedence over the default.
+func warnOfRequestTimeout(say func(string, ...any)) {
+	for _, name := range []string{"max_request_timeout", "default_request_timeout"} {
+		value, _ := os.ReadFile("/proc/sys/fs/fuse/" + name) // an older kernel has no limit
+		if seconds := strings.TrimSpace(string(value)); seconds != "" && seconds != "0" {
+			say("lcfs: fs.fuse.%[1]s is %[2]s, so the kernel ends this mount if one program waits too long for a lock "+
+				"or for the servers; run 'sysctl fs.fuse.%[1]s=0', and mount again", name, seconds)
+			return
+		}
+	}
 }
 
 // storesFiles refuses to run a process that stores chunks or the masters' log if the limit on file

@@ -14,10 +14,15 @@ import (
 
 // post sends a request to the process behind a mount, and prints a hint if the answer takes long.
 func post(ctx context.Context, p *daemon.Client, name string, q daemon.Request, result any) error {
-	defer time.AfterFunc(10*time.Second, func() {
-		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
-	}).Stop()
+	defer sayIfSlow().Stop()
 	return ifOlder(p.Call(ctx, name, q, result))
+}
+
+// sayIfSlow returns a timer that tells the person about a request that takes long.
+func sayIfSlow() *time.Timer {
+	return time.AfterFunc(10*time.Second, func() {
+		fmt.Fprintln(os.Stderr, "lcfs: still working; if this does not end, see 'lcfs status' and the log of the mount")
+	})
 }
 
 // ifOlder adds a remedy if the process is of an earlier release. It returns other errors unchanged.

@@ -58,6 +58,7 @@ func (o *mountOptions) serve(cmd *cobra.Command) error {
 	if err := s.Resumable(); err != nil {
 		say("lcfs: this mount would not survive a crash or an upgrade: %v", err)
 	}
+	warnOfRequestTimeout(say)
 	o.serveMetrics(log, say)
 	if o.starter != nil {
 		if err := leave(); err != nil {

@@ -3,6 +3,9 @@ package fusefs
 import (
 	"errors"
 	"fmt"
+	"math"
+	"os"
+	"strings"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -47,9 +50,21 @@ func (c *conn) greet() error {
 	if in.Flags&fuse.CAP_INIT_EXT != 0 {
 		out.Flags, out.Flags2 = out.Flags|fuse.CAP_INIT_EXT, in.Flags2&wanted2
 	}
+	if out.Flags&fuse.CAP_INIT_EXT != 0 && hasDefaultTimeout() {
+		out.Flags2 |= in.Flags2 & (fuse.CAP_REQUEST_TIMEOUT >> 32)
+		out.RequestTimeout = math.MaxUint16 // seconds; 0 would choose the default
+	}
 	c.longSetxattr = out.Flags&fuse.CAP_SETXATTR_EXT != 0
 	c.mapsDirect = out.Flags2&wanted2 != 0
 	r.answer(fuse.OK)
 	c.order.note(r.unique)
 	return nil
+}
+
+// hasDefaultTimeout reports whether the kernel aborts a connection on which one request takes
+// longer than a default time. A program may wait for a lock for any time, so the mount then asks for
+// the longest limit that there is.
+func hasDefaultTimeout() bool {
+	seconds, err := os.ReadFile("/proc/sys/fs/fuse/default_request_timeout")
+	return err == nil && strings.TrimSpace(string(seconds)) != "0"
 }

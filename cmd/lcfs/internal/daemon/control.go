@@ -56,7 +56,8 @@ type Request struct {
 	Path  string `json:"path,omitempty"` // relative to the mount point
 
 	Show *Showing `json:"show,omitempty"` // for mount-as
-	// Again says that the previous worker has died over this request, and may have done it.
+	// Again says that the previous worker has died over this request, and may have done it. For
+	// umount, the caller may also have unmounted by itself.
 	Again bool `json:"again,omitempty"`
 
 	ID     string  `json:"id,omitempty"` // ID and Binary are for replace

@@ -27,10 +27,14 @@ const (
 	RunCluster                 // run the embedded cluster
 	Hold                       // give the holder what a successor needs
 	TakeOver                   // take a mount over from the previous worker
+	Serve                      // answer the kernel's requests
 )
 
 // errRequest means that a mount did not end in time.
 var errRequest = errors.New("a request does not end")
+
+// errAborted means that the kernel has ended a mount's connection, and has kept the mount.
+var errAborted = errors.New("the kernel has aborted the connection, as after 'umount -f' or a request timeout")
 
 // failed returns err as Config.Explain words it, or nil if err is nil. The caller must not hold mu.
 func (s *Server) failed(ctx context.Context, step Step, at string, err error) error {

@@ -3,9 +3,10 @@ package daemon
 import "context"
 
 // hold ties a mount to a request of the service that has asked for the mount. It returns
-// when the mount is over, and reports whether this process was told to stop. If the request ends
-// first, the service has stopped or died, and hold removes the mount.
-func (s *Server) hold(ctx context.Context, q Request) (stopped bool, err error) {
+// when the mount is over, and reports whether the service should mount again: this process was
+// told to stop, or the kernel has aborted the mount. If the request ends first, the service has
+// stopped or died, and hold removes the mount.
+func (s *Server) hold(ctx context.Context, q Request) (again bool, err error) {
 	m, err := s.at(q.Mount)
 	if err != nil && q.Again { // unmounted during the takeover
 		return s.told.Err() != nil, nil
@@ -15,10 +16,11 @@ func (s *Server) hold(ctx context.Context, q Request) (stopped bool, err error) 
 	}
 	select {
 	case <-m.gone:
+		again = m.aborted
 	case <-ctx.Done():
 		s.seize(m)
 	}
-	return s.told.Err() != nil, nil
+	return again || s.told.Err() != nil, nil
 }
 
 // release removes the mount at point even if programs use it, and returns when every mount that was

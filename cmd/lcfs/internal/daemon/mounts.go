@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -26,6 +27,8 @@ type mount struct {
 	seized sync.Once
 	gone   chan struct{} // closed when the final flush has ended
 	err    error         // valid once gone is closed
+	// aborted says that the kernel has ended the mount without an unmount; valid once gone is closed
+	aborted bool
 }
 
 // attachAs calls attach with the options of the request.
@@ -167,10 +170,15 @@ func claim(point string) (release func(), err error) {
 	return release, nil
 }
 
-// follow waits until a mount has been unmounted, for any reason, and flushes its pending changes.
+// follow waits until the kernel has ended a mount, for any reason, and flushes its pending changes.
 func (s *Server) follow(n int, m *mount) {
 	m.kernel.Wait()
 	s.decide(func(l *life) { l.gone(n) })
+	var abort error
+	if m.aborted = m.removeAborted(); m.aborted {
+		abort = s.failed(context.Background(), Serve, m.point, errAborted)
+		s.log.Error("the kernel has aborted the mount's connection; programs there get errors", "mount", m.point)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
 	defer cancel()
 	defer context.AfterFunc(s.told, func() { time.AfterFunc(stopLimit, cancel) })()
@@ -180,12 +188,22 @@ func (s *Server) follow(n int, m *mount) {
 	s.decide(func(l *life) {
 		delete(s.mounts, n)
 		s.flushed[m.point] = m.err
-		if s.err == nil {
-			s.err = err
-		}
+		s.err = cmp.Or(s.err, err, abort)
 		l.over(n)
 	})
 	close(m.gone)
+}
+
+// removeAborted removes a mount that has stayed at its mount point after the end of its connection,
+// and reports whether there was one. The connection itself does not tell an abort from an unmount.
+func (m *mount) removeAborted() bool {
+	const poll = 10 * time.Millisecond
+	for end := time.Now().Add(abortLimit); m.visible(); time.Sleep(poll) {
+		if time.Now().After(end) {
+			return detachIfDead(m.point) // the next mount there may have got the same device number
+		}
+	}
+	return false
 }
 
 // seize takes a mount away from the programs that use it.

@@ -23,6 +23,8 @@ const (
 	silenceLimit = 20 * time.Second
 	// how long an unmount waits for copies of the mount to go, as those of a short command do
 	copyLimit = 2500 * time.Millisecond
+	// how long an unmount may take to follow the abort of a connection, as it does in 'umount -f'
+	abortLimit = time.Second
 	// replaces flushLimit once the process is told to stop, because service managers and shutdowns
 	// kill slow processes
 	stopLimit = 40 * time.Second
