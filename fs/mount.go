@@ -77,30 +77,35 @@ func (m *Mount) Unmount() error {
 func (m *Mount) Abandon() { _ = m.srv.Detach() }
 
 // Seize removes the mount even if programs use it, and reports whether any did. Their pending and
-// later calls fail. Seize first writes back their dirty memory mappings, for at most patience. Call
-// it once. The mount's goroutines last until those programs let go, or the process exits.
+// later calls fail. Seize first writes back their dirty memory mappings, also in containers; if
+// that takes longer than patience, LostStores reports the loss. Call Seize once. The mount's
+// goroutines last until those programs let go, or the process exits.
 func (m *Mount) Seize(patience time.Duration) (used bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
+	// The first write-back is the fast one, as the mount is still in its place. The unmount then
+	// waits for the copies of the mount, whose containers may be stopping, too.
+	grace, cancel := context.WithTimeout(ctx, patience/4)
+	defer cancel()
 	unmounted := make(chan error, 1)
-	go func() { // both steps wait for the servers if there is much to write
-		err := m.srv.Unmount()
-		if err != nil {
-			_ = m.srv.WriteBack(ctx) // Close reports any loss
-		}
-		unmounted <- err
+	go func() {
+		_ = m.srv.WriteBack(grace) // the second one decides
+		unmounted <- m.srv.Unmount()
 	}()
 	select {
 	case err := <-unmounted:
 		if err == nil {
 			return false
 		}
-	case <-ctx.Done():
+	case <-grace.Done():
 	}
 	_ = m.srv.Detach() // fails if the mount has gone meanwhile
-	m.srv.Refuse()
+	m.srv.Refuse(m.srv.WriteBack(ctx) == nil)
 	return true
 }
+
+// LostStores returns an error if Seize could not write back all memory mappings. Call it after Wait.
+func (m *Mount) LostStores() error { return m.srv.LostStores() }
 
 // Device returns the mount's device number, as in the third field of /proc/self/mountinfo.
 func (m *Mount) Device() string { return m.srv.Device() }

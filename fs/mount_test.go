@@ -14,10 +14,12 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
+// mapped is the variable that makes TestMount call storeMapped.
+const mapped = "LCFS_TEST_MAPPED"
+
 // TestMount has programs use a mounted volume: names, attributes, contents, listings and locks. One
 // stores through a mapping, which the volume knows of after WriteBack.
 func TestMount(t *testing.T) {
-	const mapped = "LCFS_TEST_MAPPED"
 	if path := os.Getenv(mapped); path != "" {
 		storeMapped(t, path)
 		return
@@ -51,15 +53,7 @@ rm d/c && ! rmdir d 2>/dev/null && rm d/b e && rmdir d && ls`
 	}
 	wantCounted(t, v)
 
-	cmd = exec.Command(os.Args[0], "-test.run=^TestMount$")
-	cmd.Env = append(os.Environ(), mapped+"="+filepath.Join(dir, "mapped"))
-	in, err := cmd.StdinPipe()
-	must(t, err)
-	ready, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
-	_, err = ready.Read(make([]byte, 1))
-	must(t, err)
+	cmd, in := startMapping(t, filepath.Join(dir, "mapped"))
 	must(t, m.srv.WriteBack(bg))
 	a, err := v.ops.Lookup(bg, lcfs.RootIno, "mapped")
 	must(t, err)
@@ -78,6 +72,38 @@ rm d/c && ! rmdir d 2>/dev/null && rm d/b e && rmdir d && ls`
 	must(t, m.Unmount())
 	m.Wait()
 	must(t, v.Close(bg))
+}
+
+// TestSeizeInHaste leaves no time to write a mapping back. The mount reports that.
+func TestSeizeInHaste(t *testing.T) {
+	if _, err := os.Stat("/dev/fuse"); err != nil {
+		t.Skip("nothing can be mounted: ", err)
+	}
+	v, dir := open(t, newConfig(t)), t.TempDir()
+	m, err := v.Mount(dir, false, false)
+	must(t, err)
+	t.Cleanup(m.Abandon)
+	cmd, _ := startMapping(t, filepath.Join(dir, "mapped"))
+	if used := m.Seize(0); !used || m.LostStores() == nil {
+		t.Errorf("the mount was in use: %v; it reports %v", used, m.LostStores())
+	}
+	must(t, cmd.Process.Kill())
+	_ = cmd.Wait()
+	must(t, v.Close(bg))
+}
+
+// startMapping runs storeMapped in another process, and returns after the store.
+func startMapping(t *testing.T, path string) (cmd *exec.Cmd, in io.Closer) {
+	cmd = exec.Command(os.Args[0], "-test.run=^TestMount$")
+	cmd.Env = append(os.Environ(), mapped+"="+path)
+	in, err := cmd.StdinPipe()
+	must(t, err)
+	ready, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	_, err = ready.Read(make([]byte, 1))
+	must(t, err)
+	return cmd, in
 }
 
 // storeMapped stores to a file through a mapping, says so, and keeps it until standard input ends.

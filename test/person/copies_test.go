@@ -1,11 +1,15 @@
 package person
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 // TestUmountBesideContainer unmounts while another mount namespace has a copy of the mount. The
@@ -42,4 +46,44 @@ func TestUmountBesideContainer(t *testing.T) {
 	if got, err := os.ReadFile(point + "/last"); string(got) != "words" {
 		t.Errorf("after the unmount and a crash, the file holds %q, %v", got, err)
 	}
+}
+
+// TestMappedInBindMount stores through a mapping in a bind mount, as a program in a container does,
+// when no path leads through the mount point any more. A snapshot, lcfs sync and a stop keep the
+// stores. The file is closed, because a new process would close its copy and so write the pages back.
+func TestMappedInBindMount(t *testing.T) {
+	const size = 1 << 20
+	h := newHome(t)
+	point, pod := h.path("@/mnt"), h.path("@/pod")
+	mount, said := h.mountInForeground(t, point)
+	must(t, errors.Join(os.Mkdir(point+"/app", 0o755), os.Mkdir(pod, 0o755)))
+	must(t, unix.Mount(point+"/app", pod, "", unix.MS_BIND, ""))
+	other := h.mount(t, "other")
+	h.run(t, "umount", point)
+	f, err := os.Create(pod + "/db")
+	must(t, err)
+	must(t, errors.Join(f.Truncate(size), f.Sync()))
+	memory, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
+	must(t, errors.Join(err, f.Close()))
+	defer func() { must(t, unix.Munmap(memory)) }()
+	store := func(word string) string {
+		copy(memory, bytes.Repeat([]byte(word), size/len(word)))
+		return string(memory)
+	}
+
+	want := store("snap")
+	h.run(t, "snapshot", "create", "one")
+	wantContent(t, pod+"/.snapshots/one/db", want)
+
+	want = store("sync")
+	h.run(t, "sync", pod)
+	wantContent(t, other+"/app/db", want)
+
+	want = store("stop")
+	must(t, mount.Process.Signal(unix.SIGTERM))
+	if err := mount.Wait(); err != nil {
+		t.Errorf("the stop ends with %v, and says %s", err, said)
+	}
+	h.mount(t, "mnt")
+	wantContent(t, point+"/app/db", want)
 }

@@ -1,6 +1,8 @@
 package fusefs
 
 import (
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -182,6 +184,13 @@ func (h *handles) mappable(ino lcfs.Ino) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.maps[ino] > 0
+}
+
+// listMappable returns the files for which mappable is true.
+func (h *handles) listMappable() []lcfs.Ino {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return slices.Collect(maps.Keys(h.maps))
 }
 
 // counts updates maps when a handle is added (by = 1) or removed (by = -1). mu is held.

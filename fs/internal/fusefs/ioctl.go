@@ -21,7 +21,7 @@ func (fs *filesystem) ioctl(r *request) error {
 	if args[fuse.IoctlIn](r).Cmd != syncAll {
 		return unix.ENOSYS // the kernel turns this into the ENOTTY that programs expect
 	}
-	err := errors.Join(fs.syncer.writeBack(r.call), fs.vol.Leave(r.call))
+	err := errors.Join(fs.syncer.writeBack(r.call, r.conn), fs.vol.Leave(r.call))
 	if err != nil {
 		return err
 	}

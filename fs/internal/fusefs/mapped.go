@@ -3,7 +3,6 @@ package fusefs
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,60 +24,91 @@ const syncBatch = 1000
 // files. These processes find each file in the root directory under a hidden name: prefix and the
 // inode number.
 type syncer struct {
-	handles   *handles
-	dir       string   // where the volume is mounted
-	prefix    string   // of the hidden names
-	processes sync.Map // threads of the processes that writeBack has started
+	handles *handles
+	dir     string // where the volume was mounted
+	prefix  string // of the hidden names
+
+	mu sync.Mutex
+	// by thread, the files that the processes of syncFiles have synced so far
+	synced map[uint32][]lcfs.Ino
 }
 
 func newSyncer(dir string, h *handles) *syncer {
-	return &syncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-"}
+	return &syncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-", synced: map[uint32][]lcfs.Ino{}}
 }
 
-// find returns the file that a hidden name stands for. The names are only for writeBack, so they
+// writeBack waits until the kernel has written back all dirty mappings. The pages arrive as dirty
+// data, like any write. writeBack fails only if ctx has ended.
+//
+// The kernel writes a file back when a program syncs it. But no path may lead to the file, as when
+// only a container still has the mount. For each file that is not synced, writeBack makes the kernel
+// drop the pages. That is the second choice: the kernel writes one page at a time, and programs
+// have to read the file again.
+func (s *syncer) writeBack(ctx context.Context, c *conn) error {
+	ctx.Done() // if ctx is a request, another reader must answer the writes
+	for batch := range slices.Chunk(s.handles.listMappable(), syncBatch) {
+		synced := s.syncFiles(ctx, batch)
+		for _, ino := range batch {
+			if slices.Contains(synced, ino) {
+				continue
+			}
+			if err := ctx.Err(); err != nil {
+				return lcfs.E("write back", lcfs.Interrupted, err)
+			}
+			c.dropPages(ino, 0, 0)
+		}
+	}
+	return nil
+}
+
+// syncFiles has another process sync files, and returns the files that it has synced. This process
+// must not wait for the kernel while the kernel waits for its answers, because it could then not be
+// killed. The other process is told of no loss, because the loss would then count as reported and
+// programs would miss it.
+func (s *syncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
+	if device(s.dir) != s.handles.dev {
+		return nil
+	}
+	var paths []string
+	for _, ino := range files {
+		paths = append(paths, filepath.Join(s.dir, s.prefix+strconv.FormatUint(uint64(ino), 10)))
+	}
+	cmd := syncCommand(ctx, paths)
+	if cmd.Start() != nil {
+		return nil
+	}
+	_ = cmd.Wait() // only the kernel's requests show which files are synced
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer delete(s.synced, uint32(cmd.Process.Pid))
+	return s.synced[uint32(cmd.Process.Pid)]
+}
+
+// find returns the file that a hidden name stands for. The names are only for syncFiles, so they
 // work only for the user who runs this process.
 func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
 	if !ok || r.ino() != lcfs.RootIno || args[fuse.InHeader](r).Uid != uint32(os.Geteuid()) {
 		return 0, false
 	}
-	s.processes.Store(args[fuse.InHeader](r).Pid, nil)
+	s.mu.Lock()
+	if _, known := s.synced[r.thread]; !known {
+		s.synced[r.thread] = nil
+	}
+	s.mu.Unlock()
 	n, err := strconv.ParseUint(number, 10, 64)
 	return lcfs.Ino(n), err == nil && s.handles.mappable(lcfs.Ino(n))
 }
 
-// asks reports whether a request comes from a process that writeBack has started.
+// asks reports whether an FSYNC comes from a process of syncFiles, and if so records its file.
 func (s *syncer) asks(r *request) bool {
-	_, ours := s.processes.Load(args[fuse.InHeader](r).Pid)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	files, ours := s.synced[r.thread]
+	if ours {
+		s.synced[r.thread] = append(files, r.ino())
+	}
 	return ours
-}
-
-// writeBack waits until the kernel has written back all dirty mappings. The kernel does so when a
-// program syncs a file, and writeBack leaves that sync to another process. This process must not
-// wait for the kernel while the kernel waits for its answers, because it could then not be killed.
-// A notification to drop the pages would wait in the same way.
-//
-// The pages arrive as dirty data, like any write. The other process is told of no loss, because the
-// loss would then count as reported and programs would miss it.
-func (s *syncer) writeBack(ctx context.Context) error {
-	var paths []string
-	s.handles.mu.RLock()
-	for ino := range s.handles.maps {
-		paths = append(paths, filepath.Join(s.dir, s.prefix+strconv.FormatUint(uint64(ino), 10)))
-	}
-	s.handles.mu.RUnlock()
-	for batch := range slices.Chunk(paths, syncBatch) {
-		cmd := syncCommand(ctx, batch)
-		err := cmd.Run()
-		if cmd.Process != nil {
-			s.processes.Delete(uint32(cmd.Process.Pid))
-		}
-		if exit := (*exec.ExitError)(nil); err != nil && (ctx.Err() != nil || !errors.As(err, &exit)) {
-			// sync's own failures are harmless: a file was closed meanwhile, say
-			return lcfs.E("write back", lcfs.IO, err)
-		}
-	}
-	return nil
 }
 
 // syncName is the name under which this program does nothing but sync the files in its arguments.
@@ -96,7 +126,7 @@ func syncCommand(ctx context.Context, paths []string) *exec.Cmd {
 }
 
 // init does the work of a process from syncCommand. Every program that can mount gets it this way,
-// and Go runs init on the first thread, whose id writeBack knows.
+// and Go runs init on the first thread, whose id syncFiles knows.
 func init() {
 	if len(os.Args) == 0 || os.Args[0] != syncName {
 		return

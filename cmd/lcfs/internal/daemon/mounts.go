@@ -182,7 +182,7 @@ func (s *Server) follow(n int, m *mount) {
 	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
 	defer cancel()
 	defer context.AfterFunc(s.told, func() { time.AfterFunc(stopLimit, cancel) })()
-	m.err = m.volume.Close(ctx)
+	m.err = cmp.Or(m.volume.Close(ctx), m.kernel.LostStores())
 	m.shelf.Clear()
 	err := s.failed(ctx, Flush, m.point, m.err)
 	s.decide(func(l *life) {
