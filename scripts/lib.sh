@@ -122,12 +122,21 @@ closing() {
     { [ ${#tasks[@]} -gt 1 ] || ! grep -q '^State:[[:space:]]*[ZX]' "/proc/$1/status" 2>/dev/null; }
 }
 
+# need_test_tools installs the programs of the everyday tests.
 need_test_tools() {
-  PATH=$PATH:/usr/sbin need fusermount3=fuse3 spin=spin gcc=gcc git=git rsync=rsync sqlite3=sqlite3 setfattr=attr setfacl=acl tar=tar \
+  PATH=$PATH:/usr/sbin need fusermount3=fuse3 gcc=gcc git=git rsync=rsync sqlite3=sqlite3 setfattr=attr setfacl=acl tar=tar \
     flock=util-linux script=bsdutils ip=iproute2 mkfs.ext4=e2fsprogs mkfs.xfs=xfsprogs mkfs.btrfs=btrfs-progs \
-    mmdebstrap=mmdebstrap mandoc=mandoc perl=perl-base nft=nftables
-  if [ "${CI:-}" = true ]; then # large, and not packages everywhere: elsewhere their tests are skipped
-    need chromium=chromium
-    apt_options=--no-install-recommends need qemu-system-x86_64=qemu-system-x86
-  fi
+    mandoc=mandoc perl=perl-base
+}
+
+# need_small_test_tools installs the small programs of the other tests.
+need_small_test_tools() {
+  PATH=$PATH:/usr/sbin need spin=spin mmdebstrap=mmdebstrap nft=nftables
+}
+
+# need_all_test_tools also installs the large programs. Outside CI, a test is skipped if its large program is missing.
+need_all_test_tools() {
+  need_small_test_tools
+  need chromium=chromium
+  apt_options=--no-install-recommends need qemu-system-x86_64=qemu-system-x86 pg_ctlcluster=postgresql
 }
