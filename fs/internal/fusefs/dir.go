@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"unsafe"
@@ -11,6 +12,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
 
@@ -42,10 +44,14 @@ func (d *dirs) opendir(r *request) error {
 
 // dropOld makes the kernel drop the cached names of a directory, or the pages of a file, if another
 // mount may have changed them. It runs before each answer with attributes.
+//
+// After a notification the kernel ignores the answer, and checks permissions against the mode and
+// owner that it had. So a directory gets one notification for each change. Where no lease vouches
+// for its names, its ctime shows the changes.
 func (d *dirs) dropOld(r *request, a *ops.Attr) {
 	if !a.IsDir() {
 		d.handles.refresh(r, a)
-	} else if d.handles.stale(a.Ino, d.vol.Listing) {
+	} else if d.handles.stale(a.Ino, func(dir lcfs.Ino) uint64 { return cmp.Or(d.vol.Listing(dir), uint64(a.Ctime)) }) {
 		r.conn.invalidateNames(a.Ino)
 	}
 }
