@@ -21,9 +21,9 @@ type charger struct {
 	tops map[lcfs.Ino]lcfs.ProjectID
 }
 
-// chargeCommit gives the new inodes their projects, checks the borders and charges the growth. It
-// returns nil unless it refuses.
-func chargeCommit(v volume, c *meta.Commit, changes []meta.Change) *Result {
+// chargeCommit gives the new inodes their projects, checks the borders, charges the growth, and
+// moves the crossers that the Commit renames (move.go). It returns nil unless it refuses.
+func chargeCommit(v volume, c *meta.Commit, changes []meta.Change, crossers map[lcfs.Ino]bool) *Result {
 	k := &charger{ledger: ledger{v.history}, volume: v, at: make(map[lcfs.Ino]*meta.Change, len(changes)),
 		unchecked: map[lcfs.Ino]lcfs.Ino{}, rulings: map[lcfs.ProjectID]lcfs.ProjectID{},
 		tops: map[lcfs.Ino]lcfs.ProjectID{}}
@@ -43,12 +43,20 @@ func chargeCommit(v volume, c *meta.Commit, changes []meta.Change) *Result {
 			return r
 		}
 	}
+	var moves []move
 	for i := range c.Dentries {
-		if d := &c.Dentries[i]; k.crosses(k.at[d.Parent], k.at[d.Ino]) {
-			return &Result{Kind: lcfs.CrossDomain, Text: "the name lies in another project", Inodes: []lcfs.Ino{d.Ino}}
+		if dir, n := k.at[c.Dentries[i].Parent], k.at[c.Dentries[i].Ino]; crossers[n.Ino] && k.movable(n) {
+			moves = append(moves, move{n, dir})
+		} else if k.crosses(dir, n) {
+			return &Result{Kind: lcfs.CrossDomain, Text: "the name lies in another project", Inodes: []lcfs.Ino{n.Ino}}
 		}
 	}
-	return k.chargeGrowth(changes)
+	k.chargeStrays(changes, crossers)
+	if r := k.chargeGrowth(changes); r != nil {
+		return r
+	}
+	stakes{&k.chunkSet}.addExtents(c.Extents)
+	return applyMoves(v, moves)
 }
 
 func (k *charger) ruling(id lcfs.ProjectID) lcfs.ProjectID {

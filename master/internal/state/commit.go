@@ -29,15 +29,15 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 	}
 	return t.applyOrUndo(func() *Result {
 		v := volume{&t.history, k.SID}
+		crossers := t.findCrossers(c)
 		changes, r := c.Apply(v, v)
 		if r != nil {
 			return refusal(r)
 		}
 		if t.m.sys.Projects > 0 {
-			if r := chargeCommit(v, c, changes); r != nil {
+			if r := chargeCommit(v, c, changes, crossers); r != nil {
 				return r
 			}
-			stakes{&t.chunkSet}.addExtents(c.Extents)
 		}
 		slices.Sort(k.Held)
 		for i := range changes {

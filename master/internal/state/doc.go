@@ -42,7 +42,8 @@
 // exactly those below the top directories. Old rows are saved for, and pass on to, the newest
 // snapshot that does not lack them. A lacking snapshot would so read rows of a later time, and the
 // reader hides them. The record and the attributes of a top directory count as rows of the outer
-// project, so the directory above stays whole.
+// project, so the directory above stays whole. If an inode moves into another project (move.go), an
+// old row keeps its former project for the earlier snapshots (former.go).
 //
 // A dropped snapshot is unreadable at once. Its old rows pass in steps to the previous snapshot,
 // unless that snapshot has its own row for the key or cannot reach the row.
@@ -59,7 +60,8 @@
 // number of replicas that the project asks for. The chunk's row sums its stakes by that number, and
 // Chunk.Wanted (rule.go) derives the chunk's number from the row and the settings alone. When a
 // project's number changes, Sweep passes over its stakes. No replica is trimmed or replaced until
-// Sweep is done, so no trim rests on an outdated number.
+// Sweep is done, so no trim rests on an outdated number. A file that moves takes its extents into
+// the stakes of its new project, and leaves those of the snapshots behind.
 //
 // # Files and layers
 //

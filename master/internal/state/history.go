@@ -35,6 +35,16 @@ func (h *history) replace(key, val []byte) {
 	if len(val) == 0 && len(notes) > 0 {
 		h.settle(key, notes)
 	}
+	if len(val) == 0 && table(key[0]) == meta.Inodes && h.m.sys.format >= projectSys {
+		h.forgetMoves(inodeIn(key))
+	}
+}
+
+// keepUnchanged saves a row as if it were about to change.
+func (h *history) keepUnchanged(key []byte) {
+	if notes, latest := h.notes(key), h.m.sys.Latest; latest > newest(notes) {
+		h.keep(latest, key, nil, notes)
+	}
 }
 
 // keep saves a key's current row for the newest snapshot that can reach it, unless that snapshot
@@ -43,7 +53,7 @@ func (h *history) keep(latest uint64, key, val []byte, notes []uint64) []uint64 
 	p := partOf(key)
 	user, known := h.users[p]
 	if table(key[0]) == meta.Inodes {
-		user = h.skipLacking(latest, h.projectOf(p.ino, val), p)
+		user = h.skipLacking(latest, p, val)
 	} else if !known {
 		user = h.newestReader(latest, key)
 		h.users[p] = user
@@ -72,7 +82,13 @@ func newest(notes []uint64) uint64 {
 // newestReader returns the newest snapshot up to s that can reach a key, or 0.
 func (h *history) newestReader(s uint64, key []byte) uint64 {
 	p := partOf(key)
-	if s = h.skipLacking(s, h.projectOf(p.ino, nil), p); s == 0 || table(key[0]) == meta.Inodes {
+	if table(key[0]) == tFormer { // the snapshots that lack the inode need this row, too
+		if !h.knows(p.ino) {
+			return 0
+		}
+		return s
+	}
+	if s = h.skipLacking(s, p, nil); s == 0 || table(key[0]) == meta.Inodes {
 		return s
 	}
 	return h.newestSnapshotWithName(s, p.ino)
@@ -101,18 +117,18 @@ func (h *history) saveOldRow(s uint64, key, val []byte) {
 		val = present
 	}
 	h.put(oldRowKey(s, key), val)
-	h.keptBytes(key, val, 1)
+	h.keptBytes(s, key, val, 1)
 }
 
-// keptBytes adds an old extent to its chunk's Kept; by = -1 subtracts the extent.
-func (h *history) keptBytes(key, val []byte, by int64) {
+// keptBytes adds an old extent of snapshot s to its chunk's Kept; by = -1 subtracts the extent.
+func (h *history) keptBytes(s uint64, key, val []byte, by int64) {
 	if table(key[0]) != meta.Extents || isNothing(val) {
 		return
 	}
 	e := parsed(key, val, meta.ParseExtent)
 	if c := h.load(e.Chunk); c != nil {
 		c.Kept += by * int64(e.Len)
-		stakes{&h.chunkSet}.keep(inodeIn(key), &e, by)
+		stakes{&h.chunkSet}.keep(s, key, &e, by)
 	}
 }
 
@@ -166,9 +182,10 @@ func (h *history) free(s, before uint64, limit int) (more bool) {
 		if heir != 0 && (at == 0 || notes[at-1] < heir) {
 			notes[at] = heir
 			h.put(oldRowKey(heir, r.key), r.val)
+			stakes{&h.chunkSet}.passOn(s, heir, r.key)
 		} else {
 			notes = slices.Delete(notes, at, at+1)
-			h.keptBytes(r.key, r.val, -1)
+			h.keptBytes(s, r.key, r.val, -1)
 		}
 		h.settle(r.key, notes)
 	}

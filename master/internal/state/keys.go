@@ -45,6 +45,7 @@ const (
 	tOldRow   table = 'A' // snapshot, key of the volume → its old row, or present
 	tNotes    table = 'a' // key of the volume → version, snapshots with a row in tOldRow
 	tOmission table = 'X' // snapshot, project → omission
+	tFormer   table = 'Q' // volume, inode → former; only in the keys of tOldRow and tNotes
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
 	tProject     table = 'J' // project → Project
@@ -53,6 +54,7 @@ const (
 	// The numbers of replicas that projects ask for: see stake.go and rule.go.
 	tStake      table = 'G' // project, chunk → stake
 	tKeptFile   table = 'g' // inode → keptFile
+	tLeftBehind table = 'F' // snapshot, key of an extent → former: the project of that old extent
 	tRuleChange table = 'V' // project → ruleChange
 	tRuleLevels table = 'W' // rule → Levels of the chunks with that rule; no row for rule 0
 

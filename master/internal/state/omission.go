@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -38,8 +40,9 @@ func (h *history) omitProjects(s uint64, earlier []Snapshot) {
 		}
 		o, ok := row(&h.reader, omissionKey(before, p.ID), parse[omission])
 		if !ok {
-			o = omission{Top: p.Top, Outer: p.Outer, Since: s}
+			o.Since = s
 		}
+		o.Top, o.Outer = p.Top, p.Outer
 		h.putRecord(omissionKey(s, p.ID), &o)
 	}
 }
@@ -65,11 +68,23 @@ func (r *reader) omission(s uint64, id lcfs.ProjectID, p part) (o omission, ok b
 }
 
 // skipLacking returns the newest snapshot up to s that does not lack a part of an inode, or 0.
-func (r *reader) skipLacking(s uint64, id lcfs.ProjectID, p part) uint64 {
+// projectOf explains created.
+func (r *reader) skipLacking(s uint64, p part, created []byte) uint64 {
+	if r.m.sys.format < projectSys {
+		return s
+	}
+	last, moves := r.projectOf(p.ino, created), r.notes(tFormer.Key(p.ino))
 	for {
+		id, moved := r.formerProject(s, p.ino, moves)
+		if !moved {
+			id = last
+		}
 		o, lacks := r.omission(s, id, p)
 		if !lacks {
 			return s
+		}
+		if at, _ := slices.BinarySearch(moves, s); at > 0 { // earlier snapshots have the inode elsewhere
+			o.Since = max(o.Since, moves[at-1]+1)
 		}
 		before, _ := r.last(key(tSnapshot), idKey(tSnapshot, o.Since), false)
 		if before == nil {
@@ -79,17 +94,15 @@ func (r *reader) skipLacking(s uint64, id lcfs.ProjectID, p part) uint64 {
 	}
 }
 
-// projectOf returns the project of an inode. An inode that has no record, not even an old one, is
-// new or in no snapshot: then the project comes from created, a record that may be empty.
+// projectOf returns the project in the newest record of an inode. An inode that has no record, not
+// even an old one, is new or in no snapshot: then the project comes from created, a record that may
+// be empty.
 func (r *reader) projectOf(ino lcfs.Ino, created []byte) lcfs.ProjectID {
-	if r.m.sys.format < projectSys {
-		return 0
-	}
 	key := meta.Inodes.Key(ino)
 	record := r.now(key)
 	if record == nil {
 		record = created
-		for _, n := range r.notes(key) {
+		for _, n := range slices.Backward(r.notes(key)) {
 			if old := r.now(oldRowKey(n, key)); !isNothing(old) {
 				record = old
 				break
@@ -108,14 +121,18 @@ func projectIn(key, record []byte) lcfs.ProjectID {
 }
 
 // lacks reports whether the reader's snapshot lacks a part of an inode, and whether the inode is
-// known at all. The record that it finds may be of a later time, but the project never changes.
+// known at all. The record that it finds may be of a later time, so a former project comes first.
 func (r *reader) lacks(p part) (lacks, known bool) {
 	key := meta.Inodes.Key(p.ino)
 	record := r.at(r.past, key)
 	if record == nil {
 		return false, false
 	}
-	_, lacks = r.omission(r.past, projectIn(key, record), p)
+	id, moved := r.formerProject(r.past, p.ino, r.notes(tFormer.Key(p.ino)))
+	if !moved {
+		id = projectIn(key, record)
+	}
+	_, lacks = r.omission(r.past, id, p)
 	return lacks, true
 }
 

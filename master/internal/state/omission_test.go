@@ -15,7 +15,7 @@ import (
 type lackWorkload struct {
 	*workload
 	projects []lcfs.ProjectID
-	born     map[lcfs.Ino]lcfs.ProjectID // of every inode that has ever existed
+	born     map[lcfs.Ino]lcfs.ProjectID // the last number of every inode that has ever existed
 	copies   map[uint64]*fullCopy
 }
 
@@ -23,6 +23,7 @@ type lackWorkload struct {
 type fullCopy struct {
 	rows    map[part]string // of the inodes that the snapshot must have
 	lacking map[part]bool   // of all other inodes with a name
+	numbers map[lcfs.Ino]lcfs.ProjectID
 }
 
 // readPart describes all rows of a part of an inode, and returns the inodes behind its names.
@@ -53,7 +54,7 @@ func readPart(v *View, p part) (text string, below []lcfs.Ino) {
 // takeSnapshot decides by the place in the tree what the snapshot lacks, where the state decides by
 // numbers.
 func (w *lackWorkload) takeSnapshot() {
-	c := &fullCopy{rows: map[part]string{}, lacking: map[part]bool{}}
+	c := &fullCopy{rows: map[part]string{}, lacking: map[part]bool{}, numbers: maps.Clone(w.born)}
 	w.m.View(func(v *View) {
 		off := map[lcfs.Ino]bool{}
 		projects, _ := v.Projects(0, MaxList)
@@ -152,9 +153,15 @@ func (w *lackWorkload) createProject() {
 	w.create([]lcfs.Ino{lcfs.RootIno, w.any(true)}[w.rnd.IntN(2)], true, id)
 }
 
-// move renames or links, unless a border is in the way.
+// move renames or links, unless a border stops that. It marks all inodes, as only the renamed one
+// counts.
 func (w *lackWorkload) move() {
 	ino, to := w.any(w.rnd.IntN(2) == 0), w.any(true)
+	w.m.View(func(v *View) {
+		if p, _ := v.Project(w.anyProject()); w.rnd.IntN(4) == 0 && w.nodes[p.Top] != nil {
+			ino = p.Top
+		}
+	})
 	from, key := w.linked(ino), fmt.Sprintf("%d/m%d", to, len(w.log))
 	if from == "" {
 		return
@@ -164,9 +171,9 @@ func (w *lackWorkload) move() {
 	if n.parent = to; rename {
 		c.Removed = []meta.Dentry{w.dentry(from, ino)}
 	}
-	if !w.try(c, 0, ino, to, parentOf(from)) {
+	if !w.try(c, lcfs.ProjectID(meta.Crossing), ino, to, parentOf(from)) {
 		n.parent = parent
-	} else if w.names[key] = ino; rename {
+	} else if w.names[key], w.born[ino] = ino, w.project(ino); rename {
 		delete(w.names, from)
 	}
 }
@@ -238,7 +245,10 @@ func (w *lackWorkload) check() {
 		}
 		v.r.scan(key(tOldRow), nil, func(key, _ []byte) bool {
 			n, p := be.Uint64(key[1:]), partOf(key[9:])
-			if _, lacks := v.r.omission(n, w.born[p.ino], p); lacks {
+			if w.copies[n] == nil || table(key[9]) == tFormer {
+				return true
+			}
+			if _, lacks := v.r.omission(n, w.copies[n].numbers[p.ino], p); lacks {
 				w.t.Errorf("row %q is saved for snapshot %d, which lacks it", key[9:], n)
 			}
 			return true
@@ -289,6 +299,7 @@ func TestLackingSnapshots(t *testing.T) {
 				born: map[lcfs.Ino]lcfs.ProjectID{lcfs.RootIno: 0}}
 			defer w.m.Close()
 			w.m.tx.step = 7
+			w.ok(&RaiseClusterVersion{Release5})
 			for w.ok(&Sweep{}).More {
 			}
 			for i := range 500 {
@@ -305,7 +316,7 @@ func TestLackingSnapshots(t *testing.T) {
 			w.freeSnapshots(1 << 30)
 			w.check()
 			allRows(w.m, func(key, _ []byte) {
-				if slices.Contains([]table{tSnapshot, tOldRow, tNotes, tOmission}, table(key[0])) {
+				if slices.Contains([]table{tSnapshot, tOldRow, tNotes, tOmission, tLeftBehind}, table(key[0])) {
 					t.Errorf("%q is left", key)
 				}
 			})

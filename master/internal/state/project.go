@@ -9,8 +9,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Project is the row of a project. An inode has the number of its project for life, so use never
-// moves between projects. A number without a row stands for the volume.
+// Project is the row of a project. Each inode has the number of its project, which only a move
+// changes (move.go). A number without a row stands for the volume.
 type Project struct {
 	ID      lcfs.ProjectID
 	Outer   lcfs.ProjectID // 0: the volume

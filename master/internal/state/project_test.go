@@ -76,7 +76,7 @@ func (w *tenants) do(cmd Command) *Result {
 func (w *tenants) recount(cmd any) (before *census) {
 	before, w.now = w.now, takeCensus(w.m)
 	w.now.check(w.t)
-	if w.now.checkStep(w.t, before); w.t.Failed() {
+	if w.now.checkStep(w.t, before, marked(cmd)); w.t.Failed() {
 		w.t.Fatalf("after entry %d: %T", len(w.log), cmd)
 	}
 	return before
@@ -287,11 +287,19 @@ func (w *tenants) move(s *tenant) {
 		w.unname(c, d)
 	}
 	w.name(c, to, d.Ino)
-	var want lcfs.Kind
+	what, want := "move", lcfs.Kind(0)
 	if w.now.crosses(to, d.Ino) {
 		want = lcfs.CrossDomain
 	}
-	w.send("move", s, want, &Commit{Rows: c.Append(nil)})
+	if w.rnd.IntN(4) > 0 {
+		if w.cross(c, d.Ino); want != 0 && d.Parent != 0 {
+			what, want = "cross", w.now.moveVerdict(d.Ino, to)
+		}
+		if what == "cross" && w.now.inodes[d.Ino].Mode&meta.TypeMask == meta.TypeDir {
+			what = "cross with a directory"
+		}
+	}
+	w.send(what, s, want, &Commit{Rows: c.Append(nil)})
 }
 
 // remove removes a name and all names below it.
@@ -442,8 +450,10 @@ func (w *tenants) step() {
 	switch s, n := oneOf(w, w.sessions), w.rnd.IntN(100); {
 	case n < 16:
 		w.create(s)
-	case n < 32:
+	case n < 28:
 		w.write(s)
+	case n < 30:
+		w.exchange(s)
 	case n < 41:
 		w.move(s)
 	case n < 45:
@@ -480,6 +490,7 @@ func TestProjects(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestProjects ./master/internal/state", seed)
 			w := newTenants(t, seed, seen)
 			defer w.m.Close()
+			w.do(&RaiseClusterVersion{Release5})
 			var crash string
 			for i := range 1000 {
 				if w.step(); i == 500 {
@@ -495,7 +506,8 @@ func TestProjects(t *testing.T) {
 		})
 	}
 	for _, verdict := range []string{"others", fmt.Sprint("write ", uint8(lcfs.Quota)), "claim 0", "batch 0",
-		fmt.Sprint("move ", uint8(lcfs.CrossDomain)), fmt.Sprint("create ", uint8(lcfs.Quota))} {
+		fmt.Sprint("move ", uint8(lcfs.CrossDomain)), fmt.Sprint("create ", uint8(lcfs.Quota)), "cross 0",
+		fmt.Sprint("cross ", uint8(lcfs.Quota)), "cross with a directory 0", "exchange 0"} {
 		if seen[verdict] == 0 && !t.Failed() {
 			t.Errorf("no command had the verdict %q: %v", verdict, seen)
 		}

@@ -142,8 +142,9 @@ func (c *census) countReservations(t testing.TB) (sums map[lcfs.ProjectID]lcfs.A
 	return sums, empty
 }
 
-// checkStep checks the rules that relate the rows after one command to the rows before it.
-func (c *census) checkStep(t testing.TB, before *census) {
+// checkStep checks the rules that relate the rows after one command to the rows before it. Only
+// the inodes that the command marks may change their place among the projects.
+func (c *census) checkStep(t testing.TB, before *census, marked map[lcfs.Ino]bool) {
 	t.Helper()
 	for id, p := range c.projects {
 		old, existed := before.projects[id]
@@ -152,13 +153,14 @@ func (c *census) checkStep(t testing.TB, before *census) {
 			p.Quota.Files > 0 && is.Files > max(was.Files, p.Quota.Files) {
 			t.Errorf("%s has grown past its quota, from %v", describeProject(p), was)
 		}
-		if existed && old.Top != 0 && (p.Top != old.Top || p.Outer != old.Outer || old.Deleted && !p.Deleted) {
+		if existed && old.Top != 0 && (p.Top != old.Top || p.Outer != old.Outer && !marked[p.Top] ||
+			old.Deleted && !p.Deleted) {
 			t.Errorf("%s was %s", describeProject(p), describeProject(old))
 		}
 	}
 	for ino, n := range c.inodes {
 		old, existed := before.inodes[ino]
-		if existed && old.Quota != n.Quota {
+		if existed && old.Quota != n.Quota && (n.IsDir() || !marked[ino]) {
 			t.Errorf("inode %d has moved from project %d to %d", ino, old.Quota, n.Quota)
 		}
 		_, had := before.projects[n.Project()]

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"math"
 	"slices"
 
 	"lcfs/pkg/lcfs"
@@ -24,7 +25,7 @@ func stakeKey(p lcfs.ProjectID, c lcfs.ChunkID) []byte {
 }
 
 // keptFile is the row of a file in a project, as long as snapshots have old extents of it. The
-// file's records may go before these extents.
+// file's records may go before these extents. It does not count the extents in tLeftBehind.
 type keptFile struct {
 	Project lcfs.ProjectID
 	Extents int64
@@ -118,11 +119,20 @@ func (s stakes) cut(key []byte) {
 	}
 }
 
-// keep adds an old extent of a file, for a snapshot; by = -1 subtracts the extent.
-func (s stakes) keep(ino lcfs.Ino, e *meta.Extent, by int64) {
+// keep adds a snapshot's old extent with this key; by = -1 subtracts the extent.
+func (s stakes) keep(snapshot uint64, key []byte, e *meta.Extent, by int64) {
 	if s.m.sys.format < projectSys {
 		return
 	}
+	if by < 0 {
+		k := leftBehindKey(snapshot, key)
+		if f, ok := row(&s.reader, k, parse[former]); ok {
+			s.add(f.Project, e, by)
+			s.del(k)
+			return
+		}
+	}
+	ino := inodeIn(key)
 	k := idKey(tKeptFile, uint64(ino))
 	f, ok := row(&s.reader, k, parse[keptFile])
 	if !ok && by > 0 {
@@ -135,6 +145,39 @@ func (s stakes) keep(ino lcfs.Ino, e *meta.Extent, by int64) {
 		s.del(k)
 	} else {
 		s.putRecord(k, &f)
+	}
+}
+
+func leftBehindKey(snapshot uint64, extent []byte) []byte {
+	return append(idKey(tLeftBehind, snapshot), extent...)
+}
+
+// leaveBehind lets the old extents of a file stay in their stakes when the file changes its
+// project. So a move takes no replica from a snapshot.
+func (s stakes) leaveBehind(ino lcfs.Ino) {
+	kept := idKey(tKeptFile, uint64(ino))
+	f, counted := row(&s.reader, kept, parse[keptFile])
+	if counted {
+		s.del(kept)
+	}
+	for _, noted := range s.keys(notesKey(meta.Extents.Key(ino)), math.MaxInt) {
+		extent := noted[1:]
+		for _, n := range s.notes(extent) {
+			if k := leftBehindKey(n, extent); s.get(k) == nil && !isNothing(s.get(oldRowKey(n, extent))) {
+				s.putRecord(k, &former{f.Project})
+			}
+		}
+	}
+}
+
+// passOn follows an old row that passes from one snapshot to another.
+func (s stakes) passOn(from, to uint64, key []byte) {
+	if s.m.sys.format < projectSys || table(key[0]) != meta.Extents {
+		return
+	}
+	if val := s.get(leftBehindKey(from, key)); val != nil {
+		s.del(leftBehindKey(from, key))
+		s.put(leftBehindKey(to, key), val)
 	}
 }
 

@@ -17,21 +17,27 @@ func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) in
 		meta.Extent
 		ino lcfs.Ino
 		old bool
+		// the key of the old extent in tLeftBehind
+		behind string
 	}
 	var uses []use
 	projects, have := map[lcfs.Ino]lcfs.ProjectID{}, map[string]stake{}
 	kept, levels := map[lcfs.Ino]keptFile{}, map[Rule]Levels{}
+	left := map[string]lcfs.ProjectID{}
 	allRows(m, func(key, val []byte) {
 		old := table(key[0]) == tOldRow && !isNothing(val)
+		var behind string
 		if old {
-			key = key[9:]
+			behind, key = string(rune(tLeftBehind))+string(key[1:]), key[9:]
 		}
 		switch table(key[0]) {
 		case meta.Extents:
-			uses = append(uses, use{parsed(key, val, meta.ParseExtent), inodeIn(key), old})
+			uses = append(uses, use{parsed(key, val, meta.ParseExtent), inodeIn(key), old, behind})
 		case meta.Inodes:
 			n := parsed(key, val, meta.ParseInode)
-			projects[n.Ino] = n.Project()
+			projects[n.Ino] = n.Project() // old records come first, in ascending order
+		case tLeftBehind:
+			left[string(key)] = parsed(key, val, parse[former]).Project
 		case tStake:
 			have[string(key)] = parsed(key, val, parse[stake])
 		case tKeptFile:
@@ -44,8 +50,12 @@ func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) in
 	m.View(func(v *View) {
 		for _, u := range uses {
 			id, ok := projects[u.ino]
-			if !ok {
+			if _, lives := v.Inode(u.ino); !ok || !lives && kept[u.ino].Project != 0 {
 				id = kept[u.ino].Project
+			}
+			if before, moved := left[u.behind]; moved {
+				id, u.old = before, false
+				delete(left, u.behind)
 			}
 			k := string(stakeKey(id, u.Chunk))
 			st, counted := have[k]
@@ -62,6 +72,9 @@ func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) in
 			}
 		}
 	})
+	if len(left) > 0 {
+		t.Errorf("extents that no snapshot has are left behind: %x", left)
+	}
 	wantLevels := map[Rule]Levels{}
 	for _, c := range chunks {
 		if c.Ruled != ruled[c.ID] {
@@ -298,6 +311,7 @@ func TestRandomRules(t *testing.T) {
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newRuleWorld(t, seed)
+			w.ok(&RaiseClusterVersion{Release5})
 			for i, outer := range []lcfs.ProjectID{0, 0, 1, 3, 2} {
 				w.project(lcfs.ProjectID(i+1), outer, uint8(w.rnd.IntN(4)))
 			}
@@ -337,7 +351,7 @@ func (w *ruleWorld) randomStep(i int) {
 	}
 	var snapshots []Snapshot
 	w.m.View(func(v *View) { snapshots = v.Snapshots() })
-	switch n := w.rnd.IntN(40); {
+	switch n := w.rnd.IntN(48); {
 	case n < 6 || file == 0:
 		id := w.chunk(2+w.rnd.IntN(2), uint8(w.rnd.IntN(4)))
 		if w.file(project, id, id); n%2 == 0 {
@@ -367,6 +381,10 @@ func (w *ruleWorld) randomStep(i int) {
 		w.ok(&PutServer{s})
 	case n < 36:
 		w.ok(&Sweep{})
+	case n < 43:
+		w.renames(file, project, 0)
+	case n < 44: // refused for a deleted project, and into the project itself
+		w.rename(w.tops[lcfs.ProjectID(1+w.rnd.IntN(5))], project)
 	default:
 		w.settle()
 	}

@@ -1,0 +1,211 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// cross marks an inode in a commit as a mount does that renames it across a border.
+func (w *tenants) cross(c *meta.Commit, ino lcfs.Ino) { w.record(c, ino).Quota = meta.Crossing }
+
+// weight returns the use and the reserved room that go with an inode, and the number that they
+// leave.
+func (c *census) weight(ino lcfs.Ino) (used, reserved lcfs.Amount, from lcfs.ProjectID) {
+	if p := c.projects[c.number(ino)]; p.Top == ino {
+		return p.Used, p.Reserved, p.Outer
+	}
+	used.Files = 1
+	for _, e := range c.extents[ino] {
+		used.Bytes += int64(e.Len)
+	}
+	return used, reserved, c.number(ino)
+}
+
+// moveVerdict predicts the verdict for a marked rename of an inode into a directory.
+func (c *census) moveVerdict(ino, dir lcfs.Ino) (verdict lcfs.Kind) {
+	n, own, to := c.inodes[ino], c.projects[c.number(ino)], c.number(dir)
+	switch {
+	case !c.crosses(dir, ino):
+		return 0
+	case n.IsDir() && (own.Top != ino || own.Deleted) || !n.IsDir() && n.Nlink > 1:
+		return lcfs.CrossDomain
+	}
+	for id := range c.projects {
+		at := slices.IndexFunc(c.around(id), func(p Project) bool { return p.Top == ino })
+		if at >= 0 && at+1+len(c.around(c.border(to))) > lcfs.MaxProjectDepth {
+			return lcfs.TooManyLinks
+		}
+	}
+	used, reserved, from := c.weight(ino)
+	both := used.Add(reserved)
+	for _, p := range c.around(to) {
+		over := func(total lcfs.Amount) bool {
+			return p.Quota.Bytes > 0 && both.Bytes > 0 && total.Bytes > p.Quota.Bytes ||
+				p.Quota.Files > 0 && total.Files > p.Quota.Files
+		}
+		switch {
+		case slices.Contains(c.around(from), p):
+		case over(p.Used.Add(used)):
+			return lcfs.Quota
+		case over(p.Used.Add(p.Reserved).Add(both)):
+			verdict = lcfs.Busy
+		}
+	}
+	return verdict
+}
+
+// exchange swaps two names, with marks. Only the invariants judge the result.
+func (w *tenants) exchange(s *tenant) {
+	c, a, b := &meta.Commit{}, oneOf(w, w.now.names), oneOf(w, w.now.names)
+	if a.Ino == b.Ino {
+		return
+	}
+	for _, pair := range [][2]meta.Dentry{{a, b}, {b, a}} {
+		w.unname(c, pair[0])
+		w.name(c, pair[1].Parent, pair[0].Ino)
+		w.cross(c, pair[0].Ino)
+	}
+	w.send("exchange", s, anyKind, &Commit{Rows: c.Append(nil)})
+}
+
+// marked returns the inodes that a command marks with meta.Crossing.
+func marked(cmd any) map[lcfs.Ino]bool {
+	if k, ok := cmd.(*Commit); ok {
+		if c, err := meta.ParseCommit(k.Rows); err == nil {
+			return c.Crossers()
+		}
+	}
+	return nil
+}
+
+// rename sends a marked rename of an inode to the top of a project, and returns the verdict.
+func (w *ruleWorld) rename(ino lcfs.Ino, to lcfs.ProjectID) lcfs.Kind {
+	was := maps.Clone(w.inodes)
+	c, n := &meta.Commit{Removed: w.name(ino)}, w.inodes[ino]
+	from := n.Parent
+	n.Parent, n.ParentFID = w.tops[to], fidOf(w.tops[to])
+	w.inodes[ino] = n
+	c.Dentries = w.name(ino)
+	for _, of := range slices.Compact(slices.Sorted(slices.Values([]lcfs.Ino{from, n.Parent, ino}))) {
+		rec := w.inodes[of]
+		rec.V++
+		if w.inodes[of] = rec; of == ino {
+			rec.Quota = meta.Crossing
+		}
+		c.Inodes = append(c.Inodes, rec)
+	}
+	kind := w.apply(w.mount(&Commit{Rows: c.Append(nil)})).Kind
+	if kind != 0 {
+		w.inodes = was
+	}
+	return kind
+}
+
+func (w *ruleWorld) renames(ino lcfs.Ino, to lcfs.ProjectID, want lcfs.Kind) {
+	w.t.Helper()
+	if got := w.rename(ino, to); got != want {
+		w.t.Fatalf("the rename of inode %d into project %d has the verdict %d, want %d", ino, to, got, want)
+	}
+}
+
+// grow appends extents to a file, and returns the verdict. number is the Quota of the record.
+func (w *ruleWorld) grow(ino lcfs.Ino, number lcfs.Ino, chunk lcfs.ChunkID, extents int, length uint32) lcfs.Kind {
+	n := w.inodes[ino]
+	n.V, n.Quota = n.V+1, number
+	c := &meta.Commit{Inodes: []meta.Inode{n}}
+	for i := range extents {
+		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Len: length, Chunk: chunk,
+			Off: int64(len(w.files[ino])+i) * lcfs.WindowSize, Block: lcfs.ChunkHeaderSize, Sealed: length}})
+	}
+	kind := w.apply(w.mount(&Commit{Rows: c.Append(nil)})).Kind
+	if n.Quota = 0; kind == 0 {
+		w.inodes[ino], w.files[ino] = n, append(w.files[ino], slices.Repeat([]lcfs.ChunkID{chunk}, extents)...)
+	}
+	return kind
+}
+
+// TestMoveChangesReplicas: the bytes of a file follow its new project, and those of a snapshot stay
+// with the old one.
+func TestMoveChangesReplicas(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.ok(&PutSettings{Settings{Replicas: 2, MinReplicas: 1}})
+	w.project(1, 0, 1)
+	w.project(3, 0, 3)
+	w.project(4, 3, 0)
+	id := w.chunk(2, 0)
+	file := w.file(0, id)
+	w.renames(file, 3, lcfs.CrossDomain) // an older master may run
+	w.ok(&RaiseClusterVersion{Release5})
+	w.renames(file, 3, 0)
+	w.wants(id, 3, "the file has moved in")
+	w.ok(&TakeSnapshot{Name: "s"})
+	w.renames(file, 1, 0)
+	w.wants(id, 3, "a snapshot has the file in its old project")
+	w.dropSnapshot(w.m.sys.Latest)
+	w.wants(id, 1, "the snapshot is gone")
+
+	w.renames(file, 4, 0)
+	w.wants(id, 3, "the file is in an inner project")
+	w.renames(w.tops[4], 1, 0)
+	w.settle()
+	w.wants(id, 1, "the inner project has another outer one")
+	w.renames(w.tops[3], 4, 0)
+	w.renames(file, 3, 0)
+	w.settle()
+	w.wants(id, 3, "a moved project keeps its own number")
+}
+
+func TestMoveLimits(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.ok(&RaiseClusterVersion{Release5})
+	for id := range lcfs.ProjectID(lcfs.MaxProjectDepth - 1) {
+		w.project(id+1, id, 0)
+	}
+	w.project(20, 0, 0)
+	w.project(21, 20, 0)
+	w.renames(w.tops[20], lcfs.MaxProjectDepth-1, lcfs.TooManyLinks)
+	w.renames(w.tops[20], lcfs.MaxProjectDepth-2, 0)
+
+	id, file := w.chunk(2, 0), w.file(1)
+	for range 8 {
+		w.grow(file, 0, id, maxMovedExtents/8, 1)
+	}
+	w.renames(file, 2, 0)
+	w.grow(file, 0, id, 1, 1)
+	w.renames(file, 1, lcfs.CrossDomain)
+	checkState(t, w.m)
+}
+
+// TestStrayBytes: bytes that a mount has accepted before their file moved overdraw a full project,
+// within a bound, and leave the session's reservation alone.
+func TestStrayBytes(t *testing.T) {
+	t.Parallel()
+	w := newRuleWorld(t, 1)
+	w.ok(&RaiseClusterVersion{Release5})
+	w.project(1, 0, 0)
+	id, file, room := w.chunk(2, 0), w.file(1), lcfs.Amount{Bytes: 100}
+	w.ok(w.mount(&SetProject{ID: 1, Parts: PartBytes, Quota: room}))
+	w.ok(w.mount(&ReserveRoom{Project: 1, Need: room, Want: room}))
+	if got := w.grow(file, 0, id, 2, 100); got != lcfs.Quota {
+		t.Errorf("bytes without the mark have the verdict %d", got)
+	}
+	if got := w.grow(file, meta.Crossing, id, 2, 100); got != 0 || takeCensus(w.m).projects[1].Reserved != room {
+		t.Errorf("marked bytes have the verdict %d, and leave %s", got, describeProject(takeCensus(w.m).projects[1]))
+	}
+	w.ok(w.mount(&ReserveRoom{Project: 1}))
+	large := w.ok(w.mount(&OpenChunk{Servers: fourServers[:2]})).Chunk
+	w.send(&meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: large, Length: lcfs.ChunkHeaderSize + 1<<15, Root: rootOf(1),
+		RedoOff: lcfs.ChunkHeaderSize, Redo: make([]byte, 1<<15)}}}, lcfs.RootIno)
+	for i, want := range []lcfs.Kind{0, lcfs.Quota} { // the second half has 100 bytes too many
+		if got := w.grow(file, meta.Crossing, large, lcfs.MaxOverdraft>>15, 1<<14); got != want {
+			t.Errorf("half %d of the overdraft has the verdict %d, want %d", i+1, got, want)
+		}
+	}
+	checkState(t, w.m)
+}
