@@ -2816,6 +2816,9 @@ type Command struct {
 	Acked uint64                 `protobuf:"varint,2,opt,name=acked,proto3" json:"acked,omitempty"`       // all results up to this seq have arrived
 	Held  []uint64               `protobuf:"varint,3,rep,packed,name=held,proto3" json:"held,omitempty"`  // inodes that lose their last name in `commit`, or are made by it, and are held open by the session
 	Keep  []uint64               `protobuf:"varint,10,rep,packed,name=keep,proto3" json:"keep,omitempty"` // directories that `commit` makes and the session has a lease to write on from now on
+	// `commit` takes effect only if the command with this seq has; 0: in any case. acked stays below
+	// it. Masters ignore it before cluster version Release5.
+	After uint64 `protobuf:"varint,15,opt,name=after,proto3" json:"after,omitempty"`
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Command_Commit
@@ -2889,6 +2892,13 @@ func (x *Command) GetKeep() []uint64 {
 		return x.Keep
 	}
 	return nil
+}
+
+func (x *Command) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
 }
 
 func (x *Command) GetBody() isCommand_Body {
@@ -4097,6 +4107,7 @@ type Result struct {
 	V             uint64                 `protobuf:"varint,3,opt,name=v,proto3" json:"v,omitempty"`         // raft index
 	Leased        bool                   `protobuf:"varint,4,opt,name=leased,proto3" json:"leased,omitempty"`
 	Reservation   *Reservation           `protobuf:"bytes,5,opt,name=reservation,proto3" json:"reservation,omitempty"` // answers ReserveRoom
+	Freed         []uint64               `protobuf:"varint,9,rep,packed,name=freed,proto3" json:"freed,omitempty"`     // inodes that no longer exist: the commit took effect without their changes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4162,6 +4173,13 @@ func (x *Result) GetLeased() bool {
 func (x *Result) GetReservation() *Reservation {
 	if x != nil {
 		return x.Reservation
+	}
+	return nil
+}
+
+func (x *Result) GetFreed() []uint64 {
+	if x != nil {
+		return x.Freed
 	}
 	return nil
 }
@@ -9849,13 +9867,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"capability\x12\x1f\n" +
 	"\vreceipt_key\x18\x05 \x01(\fR\n" +
 	"receiptKey\x12\x14\n" +
-	"\x05shard\x18\x06 \x01(\rR\x05shard\"\xff\x04\n" +
+	"\x05shard\x18\x06 \x01(\rR\x05shard\"\x95\x05\n" +
 	"\aCommand\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05acked\x18\x02 \x01(\x04R\x05acked\x12\x12\n" +
 	"\x04held\x18\x03 \x03(\x04R\x04held\x12\x12\n" +
 	"\x04keep\x18\n" +
-	" \x03(\x04R\x04keep\x12\x18\n" +
+	" \x03(\x04R\x04keep\x12\x14\n" +
+	"\x05after\x18\x0f \x01(\x04R\x05after\x12\x18\n" +
 	"\x06commit\x18\x04 \x01(\fH\x00R\x06commit\x123\n" +
 	"\n" +
 	"open_chunk\x18\x05 \x01(\v2\x12.lcfs.v1.OpenChunkH\x00R\topenChunk\x126\n" +
@@ -9943,13 +9962,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"2\n" +
 	"\bProjects\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x12\n" +
-	"\x04next\x18\x02 \x01(\x04R\x04next\"\x9f\x01\n" +
+	"\x04next\x18\x02 \x01(\x04R\x04next\"\xb5\x01\n" +
 	"\x06Result\x12!\n" +
 	"\x04rows\x18\x01 \x01(\v2\r.lcfs.v1.RowsR\x04rows\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\f\n" +
 	"\x01v\x18\x03 \x01(\x04R\x01v\x12\x16\n" +
 	"\x06leased\x18\x04 \x01(\bR\x06leased\x126\n" +
-	"\vreservation\x18\x05 \x01(\v2\x14.lcfs.v1.ReservationR\vreservation\"!\n" +
+	"\vreservation\x18\x05 \x01(\v2\x14.lcfs.v1.ReservationR\vreservation\x12\x14\n" +
+	"\x05freed\x18\t \x03(\x04R\x05freed\"!\n" +
 	"\aRelease\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\"\"\n" +
 	"\x06StatFS\x12\x18\n" +

@@ -10,25 +10,27 @@ import (
 )
 
 // apply applies a Commit: its chunks, without checking receipts, and all of its rows or none.
-func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) *meta.Refusal {
+// It leaves out the changes of freed inodes, and returns these inodes.
+func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) (freed []uint64, _ *meta.Refusal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range c.Chunks {
 		k := &c.Chunks[i]
 		next, _, refused := m.chunks[k.Chunk].Grow(k, func(*meta.ChunkCommit) *meta.Refusal { return nil })
 		if refused != nil {
-			return refused
+			return nil, refused
 		}
 		m.chunks[k.Chunk] = next
 	}
 	m.undo = m.undo[:0]
 	v := volume{m, conn}
+	c, out := c.WithoutFreed(v)
 	changes, refused := c.Apply(v, v)
 	if refused != nil {
 		for _, f := range slices.Backward(m.undo) {
 			f()
 		}
-		return refused
+		return nil, refused
 	}
 	for _, w := range c.Windows {
 		n, _ := m.inode(w.Ino)
@@ -42,7 +44,10 @@ func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) *meta.Refusal 
 			m.release(conn, n.Ino)
 		}
 	}
-	return nil
+	for _, ino := range out {
+		freed = append(freed, uint64(ino))
+	}
+	return freed, nil
 }
 
 // volume is the meta.Rows and the meta.Space of a Commit.

@@ -32,6 +32,7 @@ type Conn struct {
 	hold  chan struct{} // commands wait until it is closed; nil: they do not wait
 
 	restarts atomic.Int32
+	applied  map[uint64]bool // the numbers of the applied commits; only the goroutine uses it
 
 	ending sync.RWMutex // held by Submit and Release
 	ended  bool         // guarded by ending
@@ -47,7 +48,8 @@ type command struct {
 
 // Connect begins a session. With jitter, answers are delayed and overtake one another.
 func (m *Master) Connect(jitter bool) *Conn {
-	c := &Conn{m: m, jitter: jitter, queue: make(chan command, maxQueued), sid: lcfs.NewSessionID()}
+	c := &Conn{m: m, jitter: jitter, queue: make(chan command, maxQueued), sid: lcfs.NewSessionID(),
+		applied: map[uint64]bool{}}
 	c.stopped.Go(func() {
 		for k := range c.queue {
 			c.wait()
@@ -147,8 +149,10 @@ func (c *Conn) Submit(build func(lcfs.SessionID, uint64) *wire.Command, done fun
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.seq++
+	k := build(c.sid, c.seq)
+	k.Seq = c.seq
 	select {
-	case c.queue <- command{c: build(c.sid, c.seq), sid: c.sid, done: done}:
+	case c.queue <- command{c: k, sid: c.sid, done: done}:
 	default:
 		panic("fakemaster: more commands without an answer than the masters take")
 	}
@@ -198,6 +202,12 @@ func (c *Conn) work(k *wire.Command, sid lcfs.SessionID) (*wire.Result, error) {
 		}
 		return &wire.Result{First: uint64(first)}, nil
 	}
+	r, err := c.commit(k)
+	c.applied[k.Seq] = err == nil
+	return r, err
+}
+
+func (c *Conn) commit(k *wire.Command) (*wire.Result, error) {
 	if b := k.GetCommit(); len(b) > lcfs.MaxCommand {
 		return nil, lcfs.Errorf("command", lcfs.Limit, "%d bytes", len(b))
 	}
@@ -206,18 +216,20 @@ func (c *Conn) work(k *wire.Command, sid lcfs.SessionID) (*wire.Result, error) {
 		return nil, err
 	}
 	var refused *meta.Refusal
-	if c.m.Refuse != nil {
+	r := &wire.Result{}
+	if k.After != 0 && !c.applied[k.After] {
+		refused = &meta.Refusal{Kind: lcfs.Conflict, Text: "an earlier commit was refused"}
+	} else if c.m.Refuse != nil {
 		if kind := c.m.Refuse(commit); kind != 0 {
 			refused = &meta.Refusal{Kind: kind, Text: "refused"}
 		}
 	}
 	if refused == nil {
-		refused = c.m.apply(c, commit, k.Held)
+		r.Freed, refused = c.m.apply(c, commit, k.Held)
 	}
 	if refused == nil {
-		return &wire.Result{}, nil
+		return r, nil
 	}
-	r := &wire.Result{}
 	if refused.Kind == lcfs.Conflict {
 		g := &wire.Get{}
 		for i := range commit.Inodes {

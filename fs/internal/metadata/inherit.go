@@ -43,7 +43,9 @@ func Inherit(v *DB, resend Resend) ([]*Promise, error) {
 		}
 		last = r.Order()
 		j.adopt(b)
-		j.track(b)
+		if j.track(b); !b.alone {
+			j.order.follow(b, cmd.Seq)
+		}
 		resend(cmd, func(r *wire.Result, err error) { j.finish(b, r, err) })
 	}
 	next, nodes := newBatch(), map[lcfs.Ino]*Node{}
@@ -135,7 +137,7 @@ func (j *journal) readMark(r *fields.Reader) mark {
 }
 
 func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, error) {
-	b, cmd := newBatch(), &wire.Command{Seq: record.Word(commandSeq)}
+	b, cmd := newBatch(), &wire.Command{Seq: record.Word(commandSeq), After: record.Word(commandAfter)}
 	b.command, b.alone = record, record.Word(commandAlone) != 0
 	r := fields.Read(record.Body())
 	for range r.Count(markSize) {

@@ -28,6 +28,7 @@ type journal struct {
 	inFlight map[*batch]struct{} // sent, not answered
 	sent     int                 // number of inodes that the batches in flight touch
 	undone   undoneBatches
+	order    order
 	// the masters had no space for the last batch: changes bypass the journal, so that callers get
 	// the error
 	full bool
@@ -36,14 +37,20 @@ type journal struct {
 	inherited inheritance
 }
 
-// busy reports whether new changes must wait, because too many are in flight.
-func (j *journal) busy() bool { return len(j.inFlight) >= maxInFlight || j.sent >= maxSent }
+// busy reports whether new changes must wait, because too many are in flight or these will be
+// refused.
+func (j *journal) busy() bool {
+	return len(j.inFlight) >= maxInFlight || j.sent >= maxSent || j.order.undoing
+}
 
 // send passes a batch to the session. by is Master.Submit or Master.Queue.
 func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
 	j.track(b)
 	by(func(sid lcfs.SessionID, seq uint64) *wire.Command {
 		cmd := b.commit(j.cache, sid, seq)
+		if !b.alone {
+			cmd.After = j.order.follow(b, seq)
+		}
 		j.recordCommand(b, seq, cmd)
 		return cmd
 	}, func(r *wire.Result, err error) { j.finish(b, r, err) })
@@ -62,7 +69,7 @@ func (j *journal) finish(b *batch, r *wire.Result, err error) {
 	_ = j.fault.At("journal.answered")
 	j.conclude(b, r, err)
 	if b.answered != nil {
-		b.answered(err)
+		b.answered(b.err)
 	}
 }
 
@@ -71,6 +78,12 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	defer j.cache.mu.Unlock()
 	delete(j.inFlight, b)
 	j.sent -= len(b.touched)
+	if err == nil && len(r.GetFreed()) > 0 {
+		err = j.dropFreed(b, r)
+	}
+	if !b.alone {
+		err = j.keepOrder(b, err)
+	}
 	j.full = lcfs.KindOf(err) == lcfs.NoSpace
 	if err != nil {
 		j.cache.compare(r.GetRows(), b.sent) // before forget drops the cached records
@@ -128,7 +141,7 @@ func (j *journal) lose(b *batch, why error) {
 	}
 }
 
-// forget drops the cached inodes of a refused batch, and the unsent changes that build on them.
+// forget drops the cached inodes of a refused batch.
 func (j *journal) forget(b *batch, why error) {
 	for _, n := range b.touched {
 		if j.cache.nodes[n.Rec.Ino] == n {
@@ -139,13 +152,6 @@ func (j *journal) forget(b *batch, why error) {
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
 				j.cache.leases.end(n.Rec.Ino)
 			}
-		}
-		if on := j.next; on != nil && n.batch == on {
-			j.next = nil
-			j.lose(on, why)
-			on.dropChanges()
-			j.undone.add(on, why)
-			j.forget(on, why)
 		}
 	}
 }
@@ -246,5 +252,5 @@ func (j *journal) reset(cause error) {
 		j.lose(j.next, cause)
 		j.next.dropChanges()
 	}
-	j.next = nil
+	j.next, j.order.last = nil, nil
 }

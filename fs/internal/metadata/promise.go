@@ -135,6 +135,9 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 			if p.over {
 				return p.err
 			}
+			if o := &v.journal.order; p.given < o.refusedAt { // the name must not outlast earlier changes
+				return o.refusal
+			}
 			return fn(tx)
 		})
 	}

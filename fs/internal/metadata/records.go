@@ -32,6 +32,7 @@ const (
 const (
 	commandSeq = iota
 	commandAlone
+	commandAfter // earlier releases leave 0 here, and ignore it
 )
 
 // mark says that a change completes a request; see handover.Note.
@@ -162,6 +163,7 @@ func (j *journal) recordCommand(b *batch, seq uint64, cmd *wire.Command) {
 	copy(b.command.Body()[len(body):], commit)
 	b.command.Init(commandSeq, seq)
 	b.command.Init(commandAlone, handover.Flag(b.alone))
+	b.command.Init(commandAfter, cmd.After)
 	b.command.Show(handover.Command)
 	_ = j.fault.At("journal.built")
 }

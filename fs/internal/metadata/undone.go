@@ -356,14 +356,12 @@ func (p *undoneTree) seen(ino lcfs.Ino) Seen {
 
 // heard updates n.told after the masters have answered a batch.
 func (n *Node) heard(b *batch, err error, now uint64) {
-	if err == nil {
-		n.toldAt = now
+	if err != nil || n.gone {
+		return
 	}
-	switch {
-	case err != nil:
-	case n.batch == nil: // nothing came after b
+	if n.toldAt = now; n.batch == nil { // nothing came after b
 		n.told = n.Rec.V
-	default:
+	} else {
 		n.told = max(n.told, 1)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -38,6 +39,92 @@ func TestChangeOfRemovedInode(t *testing.T) {
 	wantKind(t, "link", err, lcfs.Stale)
 	m.create(t, lcfs.RootIno, "other", meta.TypeDir)
 	must(t, m.names.Flush(bg))
+}
+
+// TestFreedInodeIsLeftOut has the masters free a file that the mount believes to be open. Only the
+// changes of that file are lost, and its descriptor reports the loss.
+func TestFreedInodeIsLeftOut(t *testing.T) {
+	w := newWorld(t)
+	m := w.mount(t, false)
+	m.alone()
+	a, f, err := m.Tmpfile(bg, lcfs.RootIno, meta.TypeFile, ops.Caller{}, false)
+	must(t, err)
+	must(t, m.names.Flush(bg))
+	m.conn.Release(a.Ino)
+	m.conn.AwaitReleases()
+
+	m.conn.Hold()
+	must(t, m.SetXattr(bg, a.Ino, "user.a", []byte("b"), 0))
+	m.create(t, lcfs.RootIno, "other", meta.TypeDir)
+	m.conn.Resume()
+	must(t, m.names.Flush(bg))
+	_, err = w.mount(t, false).Lookup(bg, lcfs.RootIno, "other")
+	must(t, err)
+	wantKind(t, "fsync", m.FsyncDir(bg, f), lcfs.Stale)
+	_, err = m.GetAttr(bg, a.Ino)
+	wantKind(t, "fstat", err, lcfs.Stale)
+}
+
+// TestRefusalKeepsOrder has the masters refuse a batch. The changes behind it share no inode with
+// it: one is in flight, and one is unsent. Neither may become durable. The mount then goes on.
+func TestRefusalKeepsOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		m := w.mount(t, false)
+		m.alone()
+		var dirs []ops.File
+		for _, name := range []string{"refused", "in flight", "unsent"} {
+			dirs = append(dirs, m.OpenDir(m.create(t, lcfs.RootIno, name, meta.TypeDir)))
+		}
+		must(t, m.names.Flush(bg))
+		refuseNext(w, m, lcfs.Quota)
+		for _, dir := range dirs {
+			metadata.SendJournal(m.names.DB)
+			m.create(t, dir.Ino, "lost", meta.TypeDir)
+		}
+		m.conn.Resume()
+
+		other := w.mount(t, false)
+		for _, dir := range dirs {
+			m.create(t, dir.Ino, "later", meta.TypeDir)
+			wantKind(t, "fsync", m.FsyncDir(bg, dir), lcfs.Quota)
+			if list, _, err := other.List(bg, dir.Ino); err != nil || len(list) != 1 || list[0].Name != "later" {
+				t.Errorf("directory %d has %v, %v", dir.Ino, list, err)
+			}
+		}
+	})
+}
+
+// TestRefusalBreaksPromise has the masters refuse a batch while a later link waits for its bytes.
+func TestRefusalBreaksPromise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t).withData(t)
+		m := w.mount(t, false)
+		m.alone()
+		dir := m.create(t, lcfs.RootIno, "d", meta.TypeDir)
+		a, f, err := m.Tmpfile(bg, dir, meta.TypeFile, ops.Caller{}, false)
+		must(t, err)
+		must(t, m.names.Flush(bg))
+		refuseNext(w, m, lcfs.Quota)
+		m.create(t, lcfs.RootIno, "lost", meta.TypeDir)
+		must(t, m.Write(bg, f, 0, []byte("text")))
+		_, err = m.Link(bg, a.Ino, dir, "promised")
+		must(t, err)
+		m.conn.Resume()
+		wantKind(t, "fsync", m.FsyncFile(bg, f), lcfs.Quota)
+		_, err = w.mount(t, false).Lookup(bg, dir, "promised")
+		wantKind(t, "the promised name", err, lcfs.NotFound)
+	})
+}
+
+// refuseNext holds the commands of m, and has the masters refuse the first commit among them.
+func refuseNext(w *world, m *mount, kind lcfs.Kind) {
+	m.conn.Hold()
+	usual := w.Refuse
+	w.Refuse = func(*meta.Commit) lcfs.Kind {
+		w.Refuse = usual
+		return kind
+	}
 }
 
 // TestLeasesCoverBatch moves a new file out of a new directory, and removes the directory in the

@@ -25,6 +25,14 @@ type call struct {
 	over bool                    // the caller has stopped waiting
 }
 
+// openCommand is a command without a result.
+type openCommand struct {
+	made time.Duration // when it was submitted
+	// The masters must keep the results from this number on: that of the command itself, or of the
+	// command that it follows.
+	needs uint64
+}
+
 // calls tracks each request to the masters from the queue to its answer, over any number of
 // streams. Commands are sent in the order of their numbers, and sent again until they have a
 // result. Session sends the queue and delivers the answers.
@@ -36,14 +44,14 @@ type calls struct {
 
 	mu     sync.Mutex // guards the fields below, and the marked fields of Session and stream
 	sid    lcfs.SessionID
-	seq    uint64                   // of the last command
-	open   map[uint64]time.Duration // commands without a result, by number: when each was submitted
-	queue  []*call                  // to be sent, in order
-	full   bool                     // the head of the queue must wait for earlier results
-	asked  map[uint64]*call         // sent on the present stream and not answered, by id
-	lastID uint64                   // of the last message
-	barred error                    // why the masters no longer serve this mount; nil: they do
-	fenced bool                     // the session is over, the next has not begun
+	seq    uint64                 // of the last command
+	open   map[uint64]openCommand // commands without a result, by number
+	queue  []*call                // to be sent, in order
+	full   bool                   // the head of the queue must wait for earlier results
+	asked  map[uint64]*call       // sent on the present stream and not answered, by id
+	lastID uint64                 // of the last message
+	barred error                  // why the masters no longer serve this mount; nil: they do
+	fenced bool                   // the session is over, the next has not begun
 	closed bool
 	record handover.Record // see inherit.go
 }
@@ -84,7 +92,11 @@ func (cs *calls) submit(build func(lcfs.SessionID, uint64) *wire.Command, done f
 
 // enqueue queues a command that has its number. mu is held.
 func (cs *calls) enqueue(cmd *wire.Command, done func(*wire.Result, error)) {
-	cs.open[cmd.Seq] = cs.clock()
+	c := openCommand{made: cs.clock(), needs: cmd.Seq}
+	if cmd.After != 0 && cmd.Seq-cmd.After < lcfs.MaxOutstanding { // further back, it could never be sent
+		c.needs = cmd.After
+	}
+	cs.open[cmd.Seq] = c
 	cs.queue = append(cs.queue, &call{up: &wire.Up{Body: &wire.Up_Command{Command: cmd}}, seq: cmd.Seq,
 		done: func(d *wire.Down, err error) { done(d.GetResult(), err) }})
 }
@@ -155,12 +167,12 @@ func (cs *calls) send(c *call) {
 	go cs.flush()
 }
 
-// acked returns the number up to which all results have arrived. The masters may forget these
-// results. mu is held.
+// acked returns the number up to which the masters may forget results: they have all arrived, and
+// no open command follows one of them. mu is held.
 func (cs *calls) acked() uint64 {
 	low := cs.seq + 1
-	for q := range cs.open {
-		low = min(low, q)
+	for _, c := range cs.open {
+		low = min(low, c.needs)
 	}
 	return low - 1
 }
@@ -262,8 +274,8 @@ func (cs *calls) resend() {
 // pending returns how many commands have no result, and for how long the oldest has had none. mu is
 // held.
 func (cs *calls) pending() (commands int, oldest time.Duration) {
-	for _, made := range cs.open {
-		oldest = max(oldest, cs.clock()-made)
+	for _, c := range cs.open {
+		oldest = max(oldest, cs.clock()-c.made)
 	}
 	return len(cs.open), oldest
 }

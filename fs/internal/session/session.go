@@ -187,7 +187,7 @@ func newSession(cfg Config) *Session {
 		cfg.Clock = new(bootClock).now
 	}
 	s := &Session{cfg: cfg, ended: make(chan struct{}), ready: make(chan struct{}),
-		calls: calls{clock: cfg.Clock, log: cfg.Log, sid: lcfs.NewSessionID(), open: map[uint64]time.Duration{},
+		calls: calls{clock: cfg.Clock, log: cfg.Log, sid: lcfs.NewSessionID(), open: map[uint64]openCommand{},
 			asked: map[uint64]*call{}},
 		servers: &wire.KnownServers{}, masters: client.NewMasters(cfg.Masters, cfg.Dial),
 		lockFiles: lockFiles{dir: cfg.LockDir, holder: cfg.Holder}}

@@ -153,7 +153,7 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	var err error
 	switch b := c.Body.(type) {
 	case *wire.Command_Commit:
-		m.Body = &state.Commit{Rows: b.Commit}
+		m.Body = &state.Commit{Rows: b.Commit, After: q.follows(c)}
 		p.commit, err = q.checkCommit(b.Commit)
 	case *wire.Command_OpenChunk:
 		// a repeated command needs no servers: it gets its first result, even if none is up now
@@ -199,6 +199,19 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 		q.t.all.mu.Unlock()
 	}
 	return state.Encode(time.Now().UnixNano(), m)
+}
+
+// follows returns the command that a commit must not overtake, or 0 while an older master could not
+// read that number.
+func (q *commands) follows(c *wire.Command) (after uint64) {
+	if c.After != 0 {
+		q.term.View(func(v *state.View) {
+			if v.ClusterVersion() >= state.Release5 {
+				after = c.After
+			}
+		})
+	}
+	return after
 }
 
 // contentHash tells a repeated command from a different command with the same number.
@@ -324,6 +337,8 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 			result.Reservation.Replicas = q.t.all.askedReplicas(p.command.GetReserveRoom().Project)
 			d.Kind, d.Error = 0, ""
 		}
+	case r.Kind == 0 && p.commit != nil:
+		result.Freed = numbers(r.Inodes)
 	case r.Kind == lcfs.Conflict && p.commit != nil:
 		get := &wire.Get{}
 		for i := range p.commit.Inodes {

@@ -189,7 +189,13 @@ func (k *SessionCommand) fields(c *codec) {
 	command(c, &k.Body)
 }
 
-func (k *Commit) fields(c *codec) { c.bytes(&k.Rows) }
+func (k *Commit) fields(c *codec) {
+	if c.bytes(&k.Rows); c.more(k.After != 0) {
+		if u64(c, &k.After); k.After == 0 { // a command has one encoding
+			c.in.Fail()
+		}
+	}
+}
 
 func (k *OpenChunk) fields(c *codec) {
 	u32(c, &k.D)

@@ -119,8 +119,14 @@ type SessionCommand struct {
 // replaces. ChunkClosed with Result.Length 0: an extent refers to bytes of Result.Chunk that are
 // gone; write them again elsewhere. Quota: a project has no room. CrossDomain: a name would cross
 // the border of a project. Other refusals are Exist, NotEmpty and Invalid.
+//
+// From Release5 on, the rows take effect without the changes of freed inodes, if nothing else is in
+// their way (meta.Commit.WithoutFreed). Result.Inodes then lists these inodes.
 type Commit struct {
 	Rows []byte
+	// After, if not 0, is the Seq of a command that must have taken effect. Otherwise the result is
+	// Conflict, and nothing changes. It needs Release5.
+	After uint64
 
 	parsed *meta.Commit // nil if Rows is malformed; set by parseEntry
 	err    error

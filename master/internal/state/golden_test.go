@@ -109,6 +109,7 @@ func projectRecords() []record {
 		&keptFile{Project: 1, Extents: 2},
 		&ruleChange{Project: 1, Chunk: 2},
 		&Levels{1, 2},
+		ofSession(&Commit{Rows: []byte{2}, After: 3}),
 		ofSession(&OverdrawRoom{ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}}),
 	}
 }

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"maps"
@@ -289,7 +290,7 @@ func (s *scripter) mount(f, rest []string, opt map[string]string) Command {
 		for _, line := range rest {
 			s.row(c, strings.Fields(line))
 		}
-		k.Body = &Commit{Rows: c.Append(nil)}
+		k.Body = &Commit{Rows: c.Append(nil), After: atoi(cmp.Or(opt["after"], "0"))}
 	case "project", "change", "delete", "reserve":
 		k.Body = projectCommand(f, opt)
 	case "rubbish":

@@ -100,6 +100,10 @@ func (t *tx) sessionCommand(k *SessionCommand) *Result {
 	if k.Seq-max(k.Acked, s.Acked) > lcfs.MaxOutstanding {
 		return refuse(lcfs.Limit, "too many unanswered commands")
 	}
+	if c, ok := k.Body.(*Commit); ok && c.After > max(k.Acked, s.Acked) && !t.tookEffect(k.SID, c.After) {
+		// not recorded: if the leader has refused the earlier commit, the mount may send both again
+		return refuse(lcfs.Conflict, "an earlier commit was refused")
+	}
 	if k.Acked > s.Acked {
 		t.acknowledge(&s, k.Acked)
 	}
@@ -108,12 +112,18 @@ func (t *tx) sessionCommand(k *SessionCommand) *Result {
 	}
 	var r *Result
 	if c, ok := k.Body.(*Commit); ok {
-		r = t.commit(k, c)
+		r = t.commitLiving(k, c)
 	} else {
 		r = t.applyOrUndo(func() *Result { return t.body(k) })
 	}
 	t.putRecord(answer, &recorded{k.Hash, *r})
 	return r
+}
+
+// tookEffect reports whether a command of a session has an unacknowledged result that is no refusal.
+func (t *tx) tookEffect(sid lcfs.SessionID, seq uint64) bool {
+	r, ok := row(&t.reader, resultKey(sid, seq), parse[recorded])
+	return ok && r.Result.Kind == 0
 }
 
 // acknowledge deletes the results that the mount has received.
