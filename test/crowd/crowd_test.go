@@ -59,18 +59,32 @@ func fresh(t *testing.T, parent string) string {
 // rounds has a crowd work in these mounts, with one seed after another. trouble
 // returns when over closes. Programs do all steps only if scripts/soak runs this.
 func rounds(t *testing.T, mounts []string, steps int, trouble func(plan *Plan, over <-chan struct{})) {
-	if os.Getenv("LCFS_TEST_ROUNDS") == "" {
+	if !soaks() {
 		steps /= 3
 	}
-	first := number(t, "LCFS_TEST_SEED", 1)
-	for seed := first; seed < first+number(t, "LCFS_TEST_ROUNDS", 1) && !t.Failed(); seed++ {
-		t.Logf("again with: scripts/test --seed %d -run=%s ./test/crowd", seed, t.Name())
+	forSeeds(t, func(seed uint64) {
 		plan := &Plan{Seed: seed, Programs: 5, Steps: steps, Stay: []int{2, 10, 50}[seed%3],
 			Bystanders: []int{1000, 100, 300}[seed%3]}
 		for _, mount := range mounts {
 			plan.Dirs = append(plan.Dirs, filepath.Join(mount, fmt.Sprint("crowd-", seed)))
 		}
 		round(t, plan, trouble)
+	})
+}
+
+// soaks reports whether scripts/soak runs the test.
+func soaks() bool { return os.Getenv("LCFS_TEST_ROUNDS") != "" }
+
+// forSeeds runs a round for each seed, until one fails.
+func forSeeds(t *testing.T, round func(seed uint64)) {
+	first := number(t, "LCFS_TEST_SEED", 1)
+	for seed := first; seed < first+number(t, "LCFS_TEST_ROUNDS", 1) && !t.Failed(); seed++ {
+		env := ""
+		if soaks() { // the rounds are longer then
+			env = "LCFS_TEST_ROUNDS=1 "
+		}
+		t.Logf("again with: %sscripts/test --seed %d -run=%s ./test/crowd", env, seed, t.Name())
+		round(seed)
 	}
 }
 
@@ -86,6 +100,15 @@ func round(t *testing.T, plan *Plan, trouble func(*Plan, <-chan struct{})) {
 	for i := range plan.Dirs {
 		all = append(all, start(t, plan, Look, i), start(t, plan, Tools, i))
 	}
+	beside(t, all, func(over <-chan struct{}) { trouble(plan, over) })
+	if out, err := exec.Command("rm", "-r", plan.Dirs[0]).CombinedOutput(); err != nil && !t.Failed() {
+		t.Errorf("remove all: %v\n%s", err, out)
+	}
+}
+
+// beside runs trouble beside the processes, and waits for both. over closes when the processes have
+// ended.
+func beside(t *testing.T, all []*process, trouble func(over <-chan struct{})) {
 	over := make(chan struct{})
 	go func() {
 		finish(t, all)
@@ -95,11 +118,8 @@ func round(t *testing.T, plan *Plan, trouble func(*Plan, <-chan struct{})) {
 		stop(all)
 		<-over
 	}()
-	trouble(plan, over)
+	trouble(over)
 	<-over
-	if out, err := exec.Command("rm", "-r", plan.Dirs[0]).CombinedOutput(); err != nil && !t.Failed() {
-		t.Errorf("remove all: %v\n%s", err, out)
-	}
 }
 
 // process is one of the crowd. It ends when stop closes, also with the process of the test.

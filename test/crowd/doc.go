@@ -17,12 +17,16 @@
 // before another mount sees it, and a program that holds a file open may not see another mount's
 // changes to the file.
 //
-// On a local filesystem the test must find no fault. The exception is tmpfs, which may list a name
+// TestTwin runs workers that make each call in a mount and on ext4, and compare the results
+// (package twin). TestChores runs a compile, git and SQLite beside a loop of chmod -R and rm -rf.
+// TestTogether runs both in a volume with projects, snapshots, shards, new keys and takeovers.
+//
+// On a local filesystem TestCrowd must find no fault. The exception is tmpfs, which may list a name
 // twice if the name is replaced during the listing.
 //
 //	LCFS_TEST_DIR=/var/tmp scripts/test -run=TestCrowd ./test/crowd
 //
 // LCFS_TEST_SEED chooses the operations but not their order across processes, so a failing seed may
 // need several runs to fail again. LCFS_TEST_ROUNDS sets the number of seeds, which run one after
-// another. scripts/soak crowd and scripts/soak trouble run the tests for longer.
+// another. scripts/soak runs the tests for longer: crowd, trouble, twin, chores and together.
 package crowd

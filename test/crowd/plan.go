@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"lcfs/test/crowd/twin"
 )
 
 // Plan tells a process of the crowd what to do. The process gets the plan in its environment.
@@ -18,13 +20,16 @@ type Plan struct {
 	Stay       int      // approximate steps before a worker changes mounts
 	Bystanders int      // names that never change
 
-	Role   string // Work, or the role of a watcher
+	Twin twin.Config // all that a process with the role Twin needs
+
+	Role   string // Work, Twin, or the role of a watcher
 	Number int    // number of the process; workers count from 1
 }
 
 // The roles of the processes.
 const (
 	Work  = "work"
+	Twin  = "twin"
 	Look  = "look"
 	Tools = "tools" // looks with ls, find, du and tar
 )
@@ -52,13 +57,17 @@ func Main() {
 		panic(err)
 	}
 	syscall.Umask(0)
-	if p.Role == Work {
-		go func() {
-			awaitEnd()
-			os.Exit(0)
-		}()
+	switch p.Role {
+	case Work:
+		go exitAtEnd()
 		(&program{Plan: p}).run()
-	} else {
+	case Twin:
+		go exitAtEnd()
+		if err := twin.Run(p.Twin); err != nil {
+			fmt.Println(err)
+			os.Exit(1)
+		}
+	default:
 		w := newWatcher(p)
 		go func() {
 			awaitEnd()
@@ -71,6 +80,11 @@ func Main() {
 
 // awaitEnd returns when whoever started this process does not need it any more, or has gone.
 func awaitEnd() { _, _ = os.Stdin.Read(make([]byte, 1)) }
+
+func exitAtEnd() {
+	awaitEnd()
+	os.Exit(0)
+}
 
 // shared lists the directories in which all work, as paths from the first of them.
 func shared() []string { return []string{"", name(0, dir, 0), name(0, dir, 1)} }

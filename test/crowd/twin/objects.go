@@ -1,0 +1,180 @@
+package twin
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// The steps of this file work on any object, in any state and by any way.
+
+func (t *twin) stat() {
+	x := t.chooseObject()
+	t.compare(fmt.Sprint("stat ", x), func(s *side) (any, error) {
+		var st unix.Stat_t
+		dir, path, flags := s.atFlags(x)
+		err := unix.Fstatat(dir, path, &st, flags)
+		return s.describe(&st), err
+	})
+}
+
+// modes have the setgid bit only if the group may execute; see "setgid" in docs/CONSISTENCY.md.
+var modes = []uint32{0o777, 0o777, 0o666, 0o755, 0o644, 0o700, 0o444, 0o1777, 0o2777, 0o4777, 0o6775}
+
+func (t *twin) chmod() {
+	x, mode := t.chooseObject(), pick(t, modes...)
+	t.do(fmt.Sprintf("chmod %v %o", x, mode), func(s *side) error {
+		if x.way == byDescriptor {
+			return unix.Fchmod(s.fds[x.slot], mode)
+		}
+		dir, path := s.at(x)
+		return unix.Fchmodat(dir, path, mode, 0)
+	})
+}
+
+func (t *twin) chown() {
+	x, user, group := t.chooseObject(), pick(t, -1, 0, alice, bob), pick(t, -1, 0, alice, bob)
+	if user == -1 && group == -1 { // keeps the set-ID bits; see docs/CONSISTENCY.md
+		return
+	}
+	t.do(fmt.Sprintf("chown %v %d:%d", x, user, group), func(s *side) error {
+		dir, path, flags := s.atFlags(x)
+		return unix.Fchownat(dir, path, user, group, flags)
+	})
+}
+
+// setTimes mostly sets old times, so that later steps show whether a call changes them.
+func (t *twin) setTimes() {
+	x, times := t.chooseObject(), make([]unix.Timespec, 2)
+	for i := range times {
+		old := unix.NsecToTimespec(t.Int64N(longAgo.UnixNano()) - 1e17)
+		times[i] = pick(t, old, old, old, old, unix.Timespec{Nsec: unix.UTIME_NOW}, unix.Timespec{Nsec: unix.UTIME_OMIT})
+	}
+	t.do(fmt.Sprint("utimensat ", x, times), func(s *side) error {
+		dir, path, flags := s.atFlags(x)
+		return unix.UtimesNanoAt(dir, path, times, flags)
+	})
+}
+
+func (t *twin) access() {
+	x, mode := t.chooseObject(), t.Uint32N(8)
+	t.do(fmt.Sprint("access ", x, " ", mode), func(s *side) error {
+		dir, path, flags := s.atFlags(x)
+		return unix.Faccessat2(dir, path, mode, flags|unix.AT_EACCESS)
+	})
+}
+
+const (
+	accessACL  = "system.posix_acl_access"
+	defaultACL = "system.posix_acl_default"
+)
+
+// xattrs are few and short: ext4 has one block for all attributes of an inode.
+var xattrs = []string{"user.a", "user.b", "trusted.c"}
+
+func (t *twin) setXattr() {
+	x, name, value := t.chooseObject(), pick(t, xattrs...), t.chooseBytes(pick[int64](t, 0, 5, 600))
+	flags := pick(t, 0, 0, unix.XATTR_CREATE, unix.XATTR_REPLACE)
+	t.do(fmt.Sprintf("setxattr %v %s, %d bytes, flags %d", x, name, len(value), flags),
+		func(s *side) error { return s.setXattr(x, name, value, flags) })
+}
+
+func (s *side) setXattr(x target, name string, value []byte, flags int) error {
+	if x.way == byDescriptor {
+		return unix.Fsetxattr(s.fds[x.slot], name, value, flags)
+	}
+	return unix.Setxattr(s.path(x), name, value, flags)
+}
+
+// setACL sets a list that lets the group execute, for the reason given at modes.
+func (t *twin) setACL() {
+	const owner, user, group, mask, others, noID = 1, 2, 4, 16, 32, 1<<32 - 1
+	x, name := t.chooseObject(), pick(t, accessACL, accessACL, defaultACL)
+	entries := [][3]uint32{{owner, 7, noID}, {user, t.Uint32N(8), alice}, {group, t.Uint32N(8) | 1, noID},
+		{mask, t.Uint32N(8) | 1, noID}, {others, t.Uint32N(8), noID}}
+	if t.chance(4) { // the mode can say as much
+		entries = [][3]uint32{entries[0], entries[2], entries[4]}
+	}
+	value := binary.LittleEndian.AppendUint32(nil, 2)
+	for _, e := range entries {
+		value = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(value, e[0]|e[1]<<16), e[2])
+	}
+	t.do(fmt.Sprintf("setxattr %v %s %x", x, name, value), func(s *side) error { return s.setXattr(x, name, value, 0) })
+}
+
+func (t *twin) removeXattr() {
+	x, name := t.chooseObject(), pick(t, pick(t, xattrs...), pick(t, accessACL, defaultACL))
+	t.do(fmt.Sprint("removexattr ", x, " ", name), func(s *side) error {
+		if x.way == byDescriptor {
+			return unix.Fremovexattr(s.fds[x.slot], name)
+		}
+		return unix.Removexattr(s.path(x), name)
+	})
+}
+
+func (t *twin) readXattrs() {
+	x := t.chooseObject()
+	t.compare(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
+}
+
+func (s *side) describeXattrs(x target) (string, error) {
+	path, list, get := s.path(x), unix.Llistxattr, unix.Lgetxattr
+	if x.way == byDescriptor || x.way == byProc {
+		list, get = unix.Listxattr, unix.Getxattr
+	}
+	b := make([]byte, page)
+	n, err := list(path, b)
+	if err != nil {
+		return "", err
+	}
+	all := strings.FieldsFunc(string(b[:n]), func(r rune) bool { return r == 0 })
+	slices.Sort(all)
+	for i, name := range all {
+		n, err := get(path, name, b)
+		all[i] = fmt.Sprintf("%s (%v)", name, outcome{describeBytes(b[:max(n, 0)]), err})
+	}
+	return strings.Join(all, " "), nil
+}
+
+func (t *twin) truncate() {
+	x, size := t.chooseObject(), pick(t, 0, t.chooseSize(), t.chooseSize())
+	t.do(fmt.Sprint("truncate ", x, " ", size), func(s *side) error {
+		if x.way == byDescriptor {
+			return unix.Ftruncate(s.fds[x.slot], size)
+		}
+		return unix.Truncate(s.path(x), size)
+	})
+}
+
+func (t *twin) readLink() {
+	x := t.chooseObject()
+	if x.way == byProc { // that link contains the side's directory
+		x.way = byDescriptor
+	}
+	t.compare(fmt.Sprint("readlink ", x), func(s *side) (any, error) {
+		b := make([]byte, page)
+		dir, path, _ := s.atFlags(x)
+		n, err := unix.Readlinkat(dir, path, b)
+		return string(b[:max(n, 0)]), err
+	})
+}
+
+func (t *twin) list() {
+	x := t.chooseObject()
+	t.compare(fmt.Sprint("list ", x), func(s *side) (any, error) {
+		if x.way == byDescriptor && t.held[x.slot].kind == unix.S_IFDIR {
+			return describeNames(s.fds[x.slot])
+		}
+		dir, path := s.at(x)
+		fd, err := unix.Openat(dir, path, unix.O_DIRECTORY, 0)
+		if err != nil {
+			return nil, err
+		}
+		listed, err := describeNames(fd)
+		return listed, errors.Join(err, unix.Close(fd))
+	})
+}

@@ -1,0 +1,153 @@
+package twin
+
+import (
+	"errors"
+	"fmt"
+	"path"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// pause lets a mount send its batch. Now and then it lasts until the kernel's attributes have
+// expired, and the masters have freed the removed inodes. No result may depend on the time.
+func (t *twin) pause() {
+	length := 30 * time.Millisecond
+	if t.chance(20) {
+		length = 2100 * time.Millisecond
+	}
+	t.note(fmt.Sprint("pause ", length), "")
+	time.Sleep(length)
+}
+
+// evict makes the kernel drop the clean pages of a file, or all names and inodes of the mount that
+// no program holds. The kernel does the latter when a mount is configured again, even with no
+// change.
+func (t *twin) evict() {
+	if slot, ok := t.chooseFile(); ok && t.chance(2) {
+		t.do(fmt.Sprint("drop the pages of fd", slot), func(s *side) error {
+			return unix.Fadvise(s.fds[slot], 0, 0, unix.FADV_DONTNEED)
+		})
+		return
+	}
+	t.note("drop the kernel's names and inodes", "")
+	fd, err := unix.Fspick(unix.AT_FDCWD, t.point, 0)
+	if err == nil {
+		err = errors.Join(unix.FsconfigReconfigure(fd), unix.Close(fd))
+	}
+	t.must(err)
+}
+
+func (t *twin) changeMount() { t.goTo(pick(t, t.pairs...)) }
+
+// goTo continues in another mount. Descriptors and the working directory stay in the mount that the
+// twin leaves. It does what docs/CONSISTENCY.md asks of programs that share files between mounts.
+func (t *twin) goTo(next *pair) {
+	if next == t.pair {
+		return
+	}
+	t.asRoot()
+	t.leaveMount()
+	t.pair = next
+	t.note("go to "+t.point, "")
+	t.enterMount()
+}
+
+// leaveMount syncs the written bytes. It ends the mappings and closes the FIFOs, as both exist
+// within one mount.
+func (t *twin) leaveMount() {
+	for i, m := range t.mappings {
+		if m.writable {
+			t.syncMapping(i)
+		}
+		t.unmap(i)
+	}
+	for slot, o := range t.held {
+		switch {
+		case o.kind == unix.S_IFIFO && o.flags&unix.O_PATH == 0:
+			t.release(slot)
+		case o.isOpenFile() && o.flags&unix.O_ACCMODE != unix.O_RDONLY:
+			t.syncSlot(slot)
+		}
+	}
+}
+
+// enterMount takes a lock on each open file, after which the file must show the other mount's
+// writes. It gives up the other objects that have lost their last name.
+func (t *twin) enterMount() {
+	for slot, o := range t.held {
+		if o.isOpenFile() {
+			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: 100, Len: 1} // behind the bytes that lock uses
+			if o.flags&unix.O_ACCMODE == unix.O_RDONLY {
+				lock.Type = unix.F_RDLCK
+			}
+			t.lockRange(slot, unix.F_OFD_SETLK, lock)
+			if t.chance(3) {
+				t.seekTo(slot, 0, unix.SEEK_END)
+			}
+			lock.Type = unix.F_UNLCK
+			t.lockRange(slot, unix.F_OFD_SETLK, lock)
+		}
+	}
+	t.giveUpRemoved()
+}
+
+// giveUpRemoved lets go of the objects that have no name, except for open files.
+func (t *twin) giveUpRemoved() {
+	t.asRoot()
+	for slot, o := range t.held {
+		if o.kind != 0 && !o.isOpenFile() && t.changeRemoved(descriptor(slot)) {
+			t.release(slot)
+		}
+	}
+	if t.changeRemoved(workingDirectory) {
+		t.leaveDirectory()
+	}
+}
+
+// refresh gives the kernel the present mode and owner of a target and of its directory, before a
+// call of an ordinary user; see "permission checks" in docs/CONSISTENCY.md. It returns the target.
+func (t *twin) refresh(x target) target {
+	if t.user != 0 {
+		t.lookAt(x)
+	}
+	return x
+}
+
+// lookAt calls stat in the mount, if another mount may have changed a target or its directory.
+func (t *twin) lookAt(x target) {
+	if len(t.pairs) == 1 {
+		return
+	}
+	above := x
+	if x.name != "" {
+		above.name = path.Dir(x.name)
+	}
+	t.mount.run(0, func(s *side) (any, error) {
+		for _, x := range []target{above, above, x, x} { // the kernel may ignore the first answer
+			dir, path, flags := s.atFlags(x)
+			_ = unix.Fstatat(dir, path, new(unix.Stat_t), flags) // the name need not exist
+		}
+		return nil, nil
+	})
+}
+
+// changeRemoved reports whether an object has no name. If so, it gives the object the owner that it
+// has. That may fail, as another mount may have removed the object, but it must do no harm.
+func (t *twin) changeRemoved(x target) bool {
+	st := t.statLocal(x)
+	if st.Nlink > 0 {
+		return false
+	}
+	if st.Mode&(unix.S_ISUID|unix.S_ISGID) != 0 { // chown would clear them on one side only
+		return true
+	}
+	t.do(fmt.Sprint("chown of the removed ", x), func(s *side) error {
+		dir, path, flags := s.atFlags(x)
+		if err := unix.Fchownat(dir, path, int(st.Uid), int(st.Gid), flags); !isGone(err) {
+			return err
+		}
+		return nil
+	})
+	return true
+}

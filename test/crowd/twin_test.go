@@ -1,0 +1,147 @@
+package crowd
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"lcfs/internal/disktest"
+	"lcfs/test/cluster"
+	"lcfs/test/crowd/twin"
+)
+
+// TestTwin runs twins in the only mount of a volume, and then in two mounts. With odd seeds, the
+// mounts' workers are killed and replaced meanwhile.
+func TestTwin(t *testing.T) {
+	r := newTwinRig(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
+	for mounts := 1; mounts <= 2 && !t.Failed(); mounts++ {
+		if mounts > len(r.Mounts) {
+			r.Mount(t, "")
+		}
+		forSeeds(t, func(seed uint64) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			beside(t, r.startTwins(seed), func(over <-chan struct{}) {
+				for seed%2 == 1 && rest(random, over) {
+					r.takeOver(random)
+				}
+			})
+		})
+	}
+	r.compareStored()
+}
+
+// twinRig is a cluster, and an ext4 for the local sides of twins.
+type twinRig struct {
+	*cluster.Cluster
+	t     *testing.T
+	local string
+	dirs  []string // of all twins so far, in the volume and in local
+}
+
+func newTwinRig(t *testing.T, config cluster.Config) *twinRig {
+	r := &twinRig{t: t, local: disktest.Image(t, "ext4", 1<<30)}
+	disktest.Run(t, "mount", "-o", "remount,noatime,nodev,nosuid", r.local)
+	r.must(os.Chmod(filepath.Dir(r.local), 0o711)) // twins also act as other users
+	r.Cluster = cluster.New(t, config)
+	return r
+}
+
+func (r *twinRig) must(err error) {
+	r.t.Helper()
+	if err != nil {
+		r.t.Fatal(err)
+	}
+}
+
+// lcfs runs a command that has to succeed, and returns its output.
+func (r *twinRig) lcfs(args ...string) string {
+	r.t.Helper()
+	out, err := r.Command(args...).CombinedOutput()
+	if err != nil {
+		r.t.Fatalf("lcfs %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return string(out)
+}
+
+// startTwins starts three twins, whose changes share batches. The first stays in one mount, and the
+// last works in a project.
+func (r *twinRig) startTwins(seed uint64) (all []*process) {
+	steps := 600
+	if soaks() {
+		steps = 3000
+	}
+	for i := range 3 {
+		config := twin.Config{Seed: seed*100 + uint64(10*len(r.Mounts)+i), Steps: steps, Mounts: r.Mounts}
+		config.Dir = fmt.Sprint("twin-", config.Seed)
+		config.Local = filepath.Join(r.local, config.Dir)
+		dir := filepath.Join(r.Mounts[0], config.Dir)
+		switch i {
+		case 0:
+			config.Mounts = r.Mounts[:1]
+		case 2:
+			r.lcfs("project", "create", dir, "--quota", "1G", "--files", "10000")
+		}
+		for _, dir := range []string{dir, config.Local} {
+			r.must(errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o777)))
+		}
+		r.dirs = append(r.dirs, config.Dir)
+		all = append(all, start(r.t, &Plan{Twin: config}, Twin, i))
+	}
+	return all
+}
+
+// rest waits for up to three seconds, and reports false if over closes first.
+func rest(random *rand.Rand, over <-chan struct{}) bool {
+	select {
+	case <-over:
+		return false
+	case <-time.After(time.Duration(200+random.IntN(2800)) * time.Millisecond):
+		return true
+	}
+}
+
+// takeOver kills or replaces the worker of a mount, and waits for the next one.
+func (r *twinRig) takeOver(random *rand.Rand) {
+	i, kill := random.IntN(len(r.Mounts)), random.IntN(2) == 0
+	name := fmt.Sprint("mount-", i+1)
+	r.t.Logf("%s takeover in %s, killed: %v", time.Now().Format("15:04:05.000000"), name, kill)
+	if !kill {
+		r.lcfs("mount", "--replace", r.Mounts[i])
+		return
+	}
+	cluster.KillProcess(r.Worker(r.t, name))(r.t)
+	r.must(syscall.Statfs(r.Mounts[i], new(syscall.Statfs_t)))
+}
+
+// compareStored compares the twins' trees through a new mount, which has only what the servers have.
+func (r *twinRig) compareStored() {
+	if r.t.Failed() {
+		return
+	}
+	for _, mount := range r.Mounts {
+		r.lcfs("sync", mount)
+	}
+	r.Mount(r.t, "")
+	fresh := r.Mounts[len(r.Mounts)-1]
+	for _, dir := range r.dirs {
+		want, err := cluster.Manifest(filepath.Join(r.local, dir))
+		r.must(err)
+		if got, err := cluster.Manifest(filepath.Join(fresh, dir)); err != nil || !maps.Equal(got, want) {
+			r.t.Errorf("a new mount has in %s\n%v, %v; want\n%v", dir, got, err, want)
+		}
+	}
+	wantNothingLost(r.t, fresh)
+}
+
+func wantNothingLost(t *testing.T, mount string) {
+	if found, err := filepath.Glob(mount + "/lost+found/*"); err != nil || len(found) > 0 {
+		t.Errorf("lost+found has %v, %v", found, err)
+	}
+}
