@@ -120,7 +120,7 @@ func (r *twinRig) takeOver(random *rand.Rand) {
 	r.must(syscall.Statfs(r.Mounts[i], new(syscall.Statfs_t)))
 }
 
-// compareStored compares the twins' trees through a new mount, which has only what the servers have.
+// compareStored compares the twins' trees through a new mount, which has nothing cached.
 func (r *twinRig) compareStored() {
 	if r.t.Failed() {
 		return

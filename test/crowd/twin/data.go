@@ -48,7 +48,8 @@ func (t *twin) read() {
 
 func (t *twin) seek() {
 	if slot, ok := t.chooseFile(); ok {
-		t.seekTo(slot, pick(t, 0, t.chooseSize(), -t.chooseSize()), pick(t, unix.SEEK_SET, unix.SEEK_CUR, unix.SEEK_END))
+		off := pick(t, 0, t.chooseSize(), -t.chooseSize())
+		t.seekTo(slot, off, pick(t, unix.SEEK_SET, unix.SEEK_CUR, unix.SEEK_END))
 	}
 }
 

@@ -52,7 +52,8 @@ func (t *twin) setTimes() {
 	x, times := t.chooseObject(), make([]unix.Timespec, 2)
 	for i := range times {
 		old := unix.NsecToTimespec(t.Int64N(longAgo.UnixNano()) - 1e17)
-		times[i] = pick(t, old, old, old, old, unix.Timespec{Nsec: unix.UTIME_NOW}, unix.Timespec{Nsec: unix.UTIME_OMIT})
+		now, omit := unix.Timespec{Nsec: unix.UTIME_NOW}, unix.Timespec{Nsec: unix.UTIME_OMIT}
+		times[i] = pick(t, old, old, old, old, now, omit)
 	}
 	t.do(fmt.Sprint("utimensat ", x, times), func(s *side) error {
 		dir, path, flags := s.atFlags(x)
