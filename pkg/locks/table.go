@@ -381,8 +381,22 @@ func appendLocks(list []Lock, id File, o Owner, m *ranges.Map[value]) []Lock {
 
 // Has reports whether the owner of l has any lock in its range.
 func (t *Table) Has(l Lock) bool {
+	_, found := t.Own(l)
+	return found
+}
+
+// Own returns the first lock that the owner of l has in its range.
+func (t *Table) Own(l Lock) (own Lock, found bool) {
 	f := t.files[l.File()]
-	return f != nil && f.held[l.Owner] != nil && len(f.held[l.Owner].Touching(l.Range)) > 0
+	if f == nil || f.held[l.Owner] == nil {
+		return own, false
+	}
+	held := f.held[l.Owner].Touching(l.Range)
+	if len(held) == 0 {
+		return own, false
+	}
+	l.Range, l.PID, l.Write = held[0].Range, held[0].Value.pid, held[0].Value.write
+	return l, true
 }
 
 // Any reports whether an inode has a lock of fcntl(2) or flock(2), or a waiting request.

@@ -160,6 +160,23 @@ func TestLockEndsWithCopy(t *testing.T) {
 	}
 }
 
+// TestOwnLock asks with F_UNLCK for the locks of an open file itself, as Linux allows since 6.6.
+func TestOwnLock(t *testing.T) {
+	f := create(t, "file")
+	other, err := os.Open(f.Name())
+	must(t, err)
+	defer other.Close()
+	must(t, unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: 5, Len: 10}))
+	own, none := unix.Flock_t{Type: unix.F_UNLCK, Start: 7}, unix.Flock_t{Type: unix.F_UNLCK}
+	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &own); errors.Is(err, unix.EINVAL) {
+		t.Skip("this kernel does not take F_UNLCK")
+	}
+	must(t, unix.FcntlFlock(other.Fd(), unix.F_OFD_GETLK, &none))
+	if own.Type != unix.F_WRLCK || own.Start != 5 || own.Len != 10 || none.Type != unix.F_UNLCK {
+		t.Errorf("the file with the lock finds %+v, and the other one %+v", own, none)
+	}
+}
+
 // TestKilledWaiter kills a program that waits for a lock. It never gets it.
 func TestKilledWaiter(t *testing.T) {
 	f := create(t, "file")

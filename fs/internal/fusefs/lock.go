@@ -32,13 +32,22 @@ func (r *request) lock() locks.Lock {
 		Range: lcfs.Range{Off: int64(start), Len: int64(end-start) + 1}, Write: in.Lk.Typ == unix.F_WRLCK}
 }
 
-func (f *fileLocks) getlk(r *request) error {
+// test returns the lock that answers a getlk, or nil. With F_UNLCK, which only F_OFD_GETLK accepts,
+// a program asks for its own lock.
+func (f *fileLocks) test(r *request) (*locks.Lock, error) {
 	f.dropClosed(r.call, r.ino())
 	l := r.lock()
+	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
+		return f.vol.FindLock(l), nil
+	}
 	if _, found := f.vol.OwnLock(l); found {
 		r.heardCloses()
 	}
-	other, err := f.vol.TestLock(r.call, l)
+	return f.vol.TestLock(r.call, l)
+}
+
+func (f *fileLocks) getlk(r *request) error {
+	other, err := f.test(r)
 	if err != nil {
 		return err
 	}

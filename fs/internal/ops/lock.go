@@ -245,6 +245,16 @@ func (h *heldLocks) OwnLock(l locks.Lock) (other locks.Lock, found bool) {
 	return h.table.Test(l)
 }
 
+// FindLock returns the first lock that the owner of l has in its range, or nil.
+func (h *heldLocks) FindLock(l locks.Lock) *locks.Lock {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if own, found := h.table.Own(l); found {
+		return &own
+	}
+	return nil
+}
+
 // Locked reports whether programs of this mount have locks on a file.
 func (h *heldLocks) Locked(ino lcfs.Ino) bool {
 	h.mu.Lock()
