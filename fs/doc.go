@@ -1,6 +1,7 @@
 // Package fs opens a volume and mounts it. It joins the session with the masters, the metadata
 // cache, the content of files and the kernel's FUSE protocol. A program can also use a volume
-// without the kernel: it calls Volume.Files instead of Volume.Mount.
+// without the kernel: it calls Volume.Files instead of Volume.Mount. Files checks the
+// arguments in place of the kernel (files.go, files_open.go).
 //
 //	session ── metadata ── ops ── fusefs ── kernel
 //	   └───────── filedata ─┘

@@ -1,11 +1,21 @@
 package fs
 
-import "lcfs/fs/internal/ops"
+import (
+	"bytes"
+	"context"
+	"math"
+	"strings"
 
-// These types give access to the files of a volume without the kernel. Files and File have the
-// operations; the other types are their arguments and results.
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/locks"
+	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
+)
+
+// These types are the arguments and results of the methods of Files.
 type (
-	Files  = ops.Volume
 	File   = ops.File
 	Attr   = ops.Attr
 	Caller = ops.Caller
@@ -13,6 +23,145 @@ type (
 	Source = ops.Source
 )
 
+// Files gives access to the files of a volume without the kernel. It has all operations of a mount.
+// Those rely on the kernel to check their arguments, so the methods that are listed here check them
+// first. Kind Invalid means that the kernel would never have passed such an argument.
+type Files struct {
+	*operations
+	rows *metadata.DB
+	open *openInodes
+}
+
+type operations = ops.Volume
+
 // Files returns the volume's file operations as Go methods, for a program that uses or serves the
 // files without Mount.
-func (v *Volume) Files() *Files { return v.ops }
+func (v *Volume) Files() *Files { return &Files{v.ops, v.names, &v.opened} }
+
+// noID is the number -1 of chown(2). The kernel refuses to remove a file with such an owner.
+const noID = math.MaxUint32
+
+// Create creates an inode of any type except a symbolic link. mode is as for mknod(2), not an
+// os.FileMode: without a type, it means a regular file. Kinds Exist, Quota.
+func (f Files) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (Attr, error) {
+	if mode&meta.TypeMask == 0 {
+		mode |= meta.TypeFile
+	}
+	if kind := mode &^ permissions; !meta.KnownType(kind) || kind == meta.TypeSymlink {
+		return Attr{}, lcfs.Errorf("create", lcfs.Invalid, "the mode %#o has no type that mknod or mkdir makes", mode)
+	}
+	if err := checkCaller(who); err != nil {
+		return Attr{}, err
+	}
+	return f.operations.Create(ctx, parent, name, mode, rdev, who)
+}
+
+// permissions are the bits of a mode that chmod(2) sets.
+const permissions = 0o7777
+
+// CreateFile creates a regular file and opens it in one step. mode needs no type. The file needs a
+// Release. Kinds Exist, Quota.
+func (f Files) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
+	appends bool) (Attr, File, error) {
+	return f.createOpen(mode, who, func(mode uint32) (Attr, File, error) {
+		return f.operations.CreateFile(ctx, parent, name, mode, who, appends)
+	})
+}
+
+// Tmpfile is like CreateFile, for a file without a name. Link may give it a name later.
+func (f Files) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (Attr, File,
+	error) {
+	return f.createOpen(mode, who, func(mode uint32) (Attr, File, error) {
+		return f.operations.Tmpfile(ctx, parent, mode, who, appends)
+	})
+}
+
+func (f Files) createOpen(mode uint32, who Caller, create func(mode uint32) (Attr, File, error)) (Attr, File, error) {
+	if mode&^(meta.TypeFile|permissions) != 0 {
+		return Attr{}, File{}, lcfs.Errorf("create", lcfs.Invalid, "the mode %#o is not that of a regular file", mode)
+	}
+	if err := checkCaller(who); err != nil {
+		return Attr{}, File{}, err
+	}
+	a, file, err := create(mode | meta.TypeFile)
+	if err == nil {
+		f.open.add(openInode{ino: file.Ino}, file.FID)
+	}
+	return a, file, err
+}
+
+// Symlink creates a symbolic link. Kinds Exist, NameTooLong.
+func (f Files) Symlink(ctx context.Context, parent lcfs.Ino, name, target string, who Caller) (Attr, error) {
+	if target == "" || strings.Contains(target, "\x00") {
+		return Attr{}, lcfs.Errorf("symlink", lcfs.Invalid, "the target is empty or has a zero byte")
+	}
+	if err := checkCaller(who); err != nil {
+		return Attr{}, err
+	}
+	return f.operations.Symlink(ctx, parent, name, target, who)
+}
+
+func checkCaller(who Caller) error {
+	if who.UID == noID || who.GID == noID || who.Umask&^permissions != 0 {
+		return lcfs.Errorf("create", lcfs.Invalid, "the owner %d:%d or the umask %#o is out of range", who.UID, who.GID,
+			who.Umask)
+	}
+	return nil
+}
+
+// SetAttr changes attributes. The owner or group -1 changes nothing, as in chown(2). Kinds
+// TooLarge, Invalid.
+func (f Files) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (Attr, error) {
+	for _, id := range []**uint32{&c.UID, &c.GID} {
+		if *id != nil && **id == noID {
+			*id = nil
+		}
+	}
+	return f.operations.SetAttr(ctx, ino, c)
+}
+
+// SetXattr sets an extended attribute, or removes it if value is nil. flags are those of
+// setxattr(2). Kinds Exist, NoAttr, TooLarge; NoSpace if the inode has too many attributes;
+// Unsupported or Invalid for a bad name.
+func (f Files) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
+	return f.operations.SetXattr(ctx, ino, name, bytes.Clone(value), flags) // the cache keeps the slice
+}
+
+// Next reads the next entries of a directory into w, without "." and "..".
+func (f Files) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
+	if w == nil {
+		return lcfs.Errorf("list", lcfs.Invalid, "the cursor is nil")
+	}
+	return f.operations.Next(ctx, dir, w)
+}
+
+// Lock acquires an fcntl(2) or flock(2) lock, which holds across all mounts. When Lock returns, the
+// writes of earlier holders are visible. Kinds Locked, Deadlock, NoLocks, Interrupted.
+func (f Files) Lock(ctx context.Context, l locks.Lock, wait bool) error {
+	if err := checkLock(l); err != nil {
+		return err
+	}
+	return f.operations.Lock(ctx, l, wait)
+}
+
+// Unlock releases locks. The next holder sees the data that was written under them.
+func (f Files) Unlock(ctx context.Context, l locks.Lock) error {
+	if err := checkLock(l); err != nil {
+		return err
+	}
+	return f.operations.Unlock(ctx, l)
+}
+
+// TestLock returns a lock that conflicts with l, or nil.
+func (f Files) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
+	if err := checkLock(l); err != nil {
+		return nil, err
+	}
+	return f.operations.TestLock(ctx, l)
+}
+
+// checkLock refuses a lock that the masters would not read.
+func checkLock(l locks.Lock) error {
+	_, err := wire.NewLock(l).Of(lcfs.SessionID{})
+	return err
+}

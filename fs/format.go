@@ -25,6 +25,9 @@ var errHasVolume = lcfs.Errorf("format", lcfs.Exist, "the cluster has a volume")
 // repeated with the same keys. Kind Exist: the cluster has a volume, or the keys belong to one
 // (ErrMade).
 func Format(ctx context.Context, cfg Config, save func(*keys.Identity) error) error {
+	if err := cfg.check(); err != nil {
+		return err
+	}
 	if cfg.Keys.Volume != (lcfs.VolumeID{}) {
 		return ErrMade
 	}

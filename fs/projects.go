@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"cmp"
 	"context"
 	"path"
 	"time"
@@ -41,7 +42,7 @@ type ProjectChange struct {
 func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	c ProjectChange) (lcfs.ProjectID, error) {
 	const op = "create project"
-	if err := CheckProjectName(parent, name); err != nil {
+	if err := cmp.Or(CheckProjectName(parent, name), checkCaller(who)); err != nil {
 		return 0, err
 	}
 	if v.past.Hidden(ctx, name) {

@@ -29,6 +29,12 @@ var ErrNotMounted = errors.New("the previous process has left no mount")
 //
 // After an error, this process should end. Another one can try again with the same files.
 func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
+	if err := cfg.check(); err != nil {
+		return nil, nil, err
+	}
+	if cfg.Holder == nil {
+		return nil, nil, ErrNotMounted
+	}
 	kernel, file := cfg.Holder.Take(handover.Kernel), cfg.Holder.Take(handover.Shared)
 	defer kernel.Close()
 	if kernel == nil {
@@ -56,7 +62,7 @@ func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
 		shared.Close()
 		return nil, nil, lcfs.E("take over", lcfs.IO, err)
 	}
-	cfg.Log.Info("this process has taken the mount over", "mount", cfg.Name, "why", why.Text)
+	v.cfg.Log.Info("this process has taken the mount over", "mount", cfg.Name, "why", why.Text)
 	v.run()
 	v.kernel.Store(srv)
 	v.session.Start()

@@ -62,9 +62,17 @@ type Config struct {
 	// Holder lets the mount outlive this process; see Resume. nil = the mount ends with the
 	// process. Mount such a volume only once. Close drops all files that the Holder keeps.
 	Holder  handover.Holder
-	Metrics *Metrics // counts this mount's operations; nil = none
-	Log     *slog.Logger
-	Fault   *fault.Set // nil except in tests
+	Metrics *Metrics     // counts this mount's operations; nil = none
+	Log     *slog.Logger // nil = no log
+	Fault   *fault.Set   // nil except in tests
+}
+
+// check refuses a Config that lacks credentials.
+func (c *Config) check() error {
+	if c.Identity == nil || c.Keys == nil {
+		return lcfs.Errorf("open volume", lcfs.Invalid, "the Config needs an Identity and Keys")
+	}
+	return nil
 }
 
 // Volume is an open volume. Volume is safe for concurrent use.
@@ -81,6 +89,7 @@ type Volume struct {
 	data    *filedata.Data
 	rooms   *rooms.Rooms
 	ops     *ops.Volume
+	opened  openInodes // through Files
 	keeper  *salvage.Salvager
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -112,6 +121,9 @@ var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
 //   - Unavailable: no master answers.
 //   - Unauthenticated: the keys have no slot, or belong to another volume.
 func Open(ctx context.Context, cfg Config) (*Volume, error) {
+	if err := cfg.check(); err != nil {
+		return nil, err
+	}
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
 		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "the creation of the volume has not finished")
 	}
@@ -140,6 +152,9 @@ func connect(ctx context.Context, cfg Config) (*Volume, error) {
 }
 
 func newVolume(cfg Config, shared *handover.Memory) *Volume {
+	if cfg.Log == nil {
+		cfg.Log = slog.New(slog.DiscardHandler)
+	}
 	v := &Volume{cfg: cfg, shared: shared, stop: func() {}, currentKeyring: currentKeyring{
 		id: cfg.Keys, lastSeen: cfg.LastKeyring, log: cfg.Log, memory: shared, rekeyed: make(chan struct{}, 1)}}
 	v.prober = reach.New("", cfg.Network.Dial)

@@ -17,6 +17,15 @@ const (
 	TypeSocket  = 0o140000
 )
 
+// KnownType reports whether kind is one of the seven file types, without other bits.
+func KnownType(kind uint32) bool {
+	switch kind {
+	case TypeFIFO, TypeChar, TypeDir, TypeBlock, TypeFile, TypeSymlink, TypeSocket:
+		return true
+	}
+	return false
+}
+
 // Inode is the record of one inode. Times are nanoseconds since 1970.
 type Inode struct {
 	Ino                        lcfs.Ino

@@ -43,6 +43,10 @@ func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
 				a.Mtime, a.Ctime = mtime, max(a.Ctime, mtime)
 			}
 		}
+	} else if !meta.KnownType(a.Mode & meta.TypeMask) {
+		// Go programs could create such inodes with earlier releases. The kernel refuses them, and
+		// a type never changes. Shown as a socket, the inode can be removed but not opened.
+		a.Mode = meta.TypeSocket | a.Mode&modeBits
 	}
 	return a
 }

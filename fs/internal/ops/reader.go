@@ -50,6 +50,9 @@ func (r *Reader) Release(lcfs.Ino) {}
 // Read reads into dst from offset off. A short read means the end of the file. Read uses only
 // f.Ino.
 func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
+	if off < 0 {
+		return 0, &lcfs.Error{Op: "read", Kind: lcfs.Invalid, Ino: f.Ino}
+	}
 	rec, err := ReadRecord(ctx, r.names.Peek, f.Ino)
 	if err != nil || off >= rec.Size {
 		return 0, err

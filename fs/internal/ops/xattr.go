@@ -121,8 +121,14 @@ func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byt
 }
 
 // SetACL sets an access control list, or removes it if value is nil. dropGroup clears the
-// set-group-ID bit. Kind Invalid.
+// set-group-ID bit. Kinds Invalid, TooLarge.
 func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []byte, dropGroup bool) error {
+	if !isACL(name) {
+		return lcfs.Errorf("set attribute", lcfs.Invalid, "the name is not that of an access control list")
+	}
+	if len(value) > lcfs.MaxXattr {
+		return &lcfs.Error{Op: "set attribute", Kind: lcfs.TooLarge, Ino: ino}
+	}
 	var a acl
 	if value != nil {
 		var err error
