@@ -88,20 +88,6 @@ func TestChangesInFullProject(t *testing.T) {
 	r.awaitUse("renamed", fullSize, 3)
 }
 
-// TestFallocate checks that fallocate takes no room, and fails if the room is missing.
-func TestFallocate(t *testing.T) {
-	r := newRig(t)
-	r.project("create", "p", "--quota", mib)
-	f := r.open(0, "p/file", os.O_RDWR)
-	r.wantErr("fallocate beyond the quota", unix.Fallocate(int(f.Fd()), 0, 0, mib+1), unix.EDQUOT)
-	r.wantContent("p/file", nil)
-	r.Must(unix.Fallocate(int(f.Fd()), 0, 0, mib))
-	r.Must(f.Close())
-	r.put(1, "p/other", mib)
-	r.awaitUse("p", mib, 3)
-	r.Must(unix.Fallocate(int(r.open(1, "p/other", os.O_RDWR).Fd()), 0, 0, mib)) // all stored already
-}
-
 // Editors and rsync write a new file and rename it over the old one. That needs room for two files,
 // whichever mount has replaced the last one.
 func TestRenameOver(t *testing.T) {

@@ -162,6 +162,9 @@ func (b *batch) cuts(blockSize int) []FileUpdate {
 	cuts := make([]FileUpdate, 0, len(b.jobs))
 	at := make(map[lcfs.Ino]int, len(b.jobs))
 	for _, j := range b.jobs {
+		if j.Stored != nil {
+			continue
+		}
 		last := j.extents[len(j.extents)-1]
 		end := last.Off + int64(last.Len)
 		i, ok := at[j.Ino]
@@ -222,6 +225,9 @@ func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	}
 	c.w.progress(c, len(b.jobs))
 	for _, j := range b.jobs {
+		if j.Stored != nil {
+			*j.Stored = j.extents[0]
+		}
 		j.Done(nil)
 	}
 	return nil

@@ -41,6 +41,7 @@ type Job struct {
 	Append  bool           // as in FileUpdate
 	Note    *handover.Note // as in FileUpdate
 	Instead []meta.Extent  // as in FileUpdate
+	Stored  *meta.Extent   // not nil: gets the extent of the only run before Done, and no file changes
 	Own     bool           // large or part of something large: goes into a chunk of the file's own
 	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
 	// Replicas is the number that the file's project asks for; 0: the cluster's setting. Jobs with

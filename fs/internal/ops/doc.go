@@ -21,6 +21,7 @@
 // other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
 //
 // In a project, an operation claims room before it grows anything (quota.go, package rooms).
+// There, fallocate fills holes with extents of zeros (allocate.go).
 //
 // The next process may run an operation again. An operation that must not take effect twice begins
 // with made, and calls completes in its transaction (inherit.go).

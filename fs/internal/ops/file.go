@@ -184,12 +184,14 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
 	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))}, false)
 	defer claim.EndWrite(f.Ino)
-	ctx = o.quotas.withReplicas(ctx, claim)
+	ctx = o.quotas.withReplicas(ctx, claim.Project)
 	switch {
 	case err != nil:
 		return 0, err
 	case fits < int64(least):
 		return 0, metadata.Full(claim.Project)
+	case !f.Append && preparesMapping(off, p):
+		return len(p), o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.names.Now())
 	case !f.Append:
 		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.names.Now())
 	}

@@ -94,9 +94,10 @@ const (
 	AllocateZeroRange = 0x10
 )
 
-// Allocate implements fallocate(2): it extends the file, or makes a range read as zeros. It
-// reserves no space: chunks take space when data is written. Kinds: Unsupported for other modes,
-// NoSpace or Quota if the file would grow by more than the space or the room that is left.
+// Allocate implements fallocate(2): it extends the file, or makes a range read as zeros. In a
+// project, the range counts towards the quota (allocate.go). It reserves no space on the disks.
+// Kinds: Unsupported for other modes, NoSpace or Quota if the range needs more than the space or
+// the room that is left.
 func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) error {
 	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	if mode&^(AllocateKeepSize|AllocatePunchHole|AllocateZeroRange) != 0 || mode == AllocatePunchHole {
@@ -107,6 +108,11 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 	}
 	if err := v.data.WriteOut(ctx, ino); err != nil {
 		return err
+	}
+	if mode&AllocatePunchHole == 0 {
+		if filled, err := v.fill(ctx, ino, mode, r); filled || err != nil {
+			return err
+		}
 	}
 	if !zeroes && r.Len > lcfs.MaxChunkSize { // a smaller range is not worth a request
 		if err := v.fits(ctx, ino, r.End()); err != nil {
@@ -121,7 +127,7 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 				return err
 			}
 			end = r.End()
-			if !zeroes && off == r.Off { // the room stays unused
+			if !zeroes && off == r.Off { // behind the end of the file, the room stays unused
 				growth := lcfs.Amount{Bytes: min(r.Len, max(0, end-n.Rec.Size))}
 				if err := metadata.NeedRoom(tx, n, growth); err != nil {
 					return err
@@ -164,17 +170,23 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 	return nil
 }
 
-// fits checks that the cluster has space for a file to grow to end. It assumes so if the masters do
-// not answer. Kind NoSpace.
+// fits checks that the cluster has space for a file to grow to end. Kind NoSpace.
 func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
 	rec, err := ReadRecord(ctx, v.names.Peek, ino)
 	if err != nil {
 		return err
 	}
-	if room, err := v.master.StatFS(ctx); err == nil && end-rec.Size > int64(room.Available+room.Yields) {
+	if !v.hasSpace(ctx, end-rec.Size) {
 		return &lcfs.Error{Op: "allocate", Kind: lcfs.NoSpace, Ino: ino}
 	}
 	return nil
+}
+
+// hasSpace reports whether the cluster has space for so many bytes. It assumes so if the masters do
+// not answer.
+func (v *Volume) hasSpace(ctx context.Context, bytes int64) bool {
+	room, err := v.master.StatFS(ctx)
+	return err != nil || bytes <= int64(room.Available+room.Yields)
 }
 
 // Seek finds the next data or hole at or after off, like lseek(2) with SEEK_DATA and SEEK_HOLE.

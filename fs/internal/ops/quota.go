@@ -141,13 +141,18 @@ func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) er
 		return err
 	}
 	v.space.written.Store(true)
-	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim), f.Ino, f.FID, off, p, v.names.Now())
+	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim.Project), f.Ino, f.FID, off, p, v.names.Now())
 }
 
-// withReplicas returns the context for a write under a claim; see filedata.WithReplicas.
-func (q quotas) withReplicas(ctx context.Context, c rooms.Claim) context.Context {
-	if c.Project == 0 {
+// preparesMapping reports whether a write is a single zero behind the start of a file. SQLite and
+// other programs extend a file in this way before they map it. If the byte were lost, the file
+// would shrink, and the kernel would drop the mapped pages.
+func preparesMapping(off int64, p []byte) bool { return len(p) == 1 && p[0] == 0 && off > 0 }
+
+// withReplicas returns the context for a write in a project; see filedata.WithReplicas.
+func (q quotas) withReplicas(ctx context.Context, id lcfs.ProjectID) context.Context {
+	if id == 0 || q.rooms == nil {
 		return ctx
 	}
-	return filedata.WithReplicas(ctx, q.rooms.Replicas(c.Project))
+	return filedata.WithReplicas(ctx, q.rooms.Replicas(id))
 }
