@@ -78,7 +78,7 @@ func (t *Tally) Add(o *Tally) {
 type MountEvents struct {
 	Ended  map[string]string // by session: why the masters ended it
 	Undone map[string]Undone // by HOST:PATH: the last time that the mount undid changes
-	// by HOST:PATH: the last time, by its clock, that the mount had no room for stores through a mapping
+	// by HOST:PATH: the last time that the mount had no room for stores through a mapping
 	LostPages map[string]int64
 }
 

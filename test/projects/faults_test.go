@@ -80,8 +80,8 @@ func TestTakeover(t *testing.T) {
 	r.wantCounted("p")
 }
 
-// TestShortAppend kills the worker when the masters have answered its commit of an append that fits only in
-// part. The program gets the short count, and the file gets the bytes once.
+// TestShortAppend kills the worker when the masters have answered its commit of an append that
+// fits only in part. The program gets the short count, and the file gets the bytes once.
 func TestShortAppend(t *testing.T) {
 	const quota = 200
 	r := newRigIn(t, cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2, Faults: true}))

@@ -27,8 +27,8 @@ type program struct {
 	prepare     string
 	// reader runs beside the other scripts until its input ends. It prints a line when it is ready.
 	reader string
-	// commit makes up to $N commits of about 256 KiB, and prints "committed" after each. It stops at
-	// the first error.
+	// commit makes up to $N commits of about 256 KiB, and prints "committed" after each. It stops
+	// at the first error.
 	commit string
 	says   string // the program's own words for a failed write, as a regular expression
 	count  string // checks the data, and prints the number of commits

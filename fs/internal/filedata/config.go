@@ -39,7 +39,8 @@ type Config struct {
 	// Keep may be called with locks held, including those of package metadata. It must neither
 	// block nor call back.
 	Keep func(*Lost)
-	// LostPages is called, like Keep, when stores through a mapping are lost for lack of room; nil = none.
+	// LostPages is called, like Keep, when stores through a mapping are lost for lack of room;
+	// nil = none.
 	LostPages func()
 	Losses    *losses.Log  // records failed writes; nil = a private log
 	Log       *slog.Logger // nil = none

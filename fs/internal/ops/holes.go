@@ -119,6 +119,12 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 			return err
 		}
 	}
+	return v.allocateSparse(ctx, ino, mode, r)
+}
+
+// allocateSparse is Allocate with holes in the place of zeros.
+func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) error {
+	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	for off := r.Off; off < r.End(); {
 		end := r.End()
 		err := v.names.Change(ctx, func(tx *metadata.Tx) error {

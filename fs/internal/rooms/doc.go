@@ -15,6 +15,8 @@
 // the journal ahead of itself. Growth moves in that same order, so a request may count some growth
 // twice, but misses none. At the quota, the mount flushes the files first (written.go).
 //
+// Pages of mappings may overdraw the quotas (Need). The masters hold that room like any other.
+//
 // The masters may take a reservation away 10 s after the last request, so the spare room expires
 // after 8 s. A mount returns its room after 5 s without a claim, or when the leader recalls it.
 //

@@ -117,9 +117,9 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 	}
 }
 
-// holdsReplaced reports whether a mount may be holding a file within a project only because a rename
-// has replaced it. It leaves out the files of one session in one project, which that mount knows
-// better.
+// holdsReplaced reports whether a mount may be holding a file within a project only because a
+// rename has replaced it. It leaves out the files of one session in one project, which that mount
+// knows better.
 func (all *Mounts) holdsReplaced(within lcfs.ProjectID, sid lcfs.SessionID, project lcfs.ProjectID) (found bool) {
 	for after, more := lcfs.Ino(0), true; more && !found; {
 		all.term.View(func(v *state.View) {

@@ -25,8 +25,8 @@ type ReserveRoom struct {
 	Keep, Need, Want lcfs.Amount
 }
 
-// OverdrawRoom is like ReserveRoom, for bytes that no program can be refused any more. For Need, but
-// not for Want, each quota of bytes counts as larger by lcfs.MaxOverdraft.
+// OverdrawRoom is like ReserveRoom, for bytes that no program can be refused any more. For Need,
+// but not for Want, each quota of bytes counts as larger by lcfs.MaxOverdraft.
 type OverdrawRoom struct{ ReserveRoom }
 
 // ExpireReservation deletes the reservation of a silent session. It does nothing if the session has
