@@ -29,6 +29,7 @@ const (
 	OpenChunk  Kind = 19 // fs
 	madeChange Kind = 20 // see Note
 	Pages      Kind = 21 // fusefs: a file of which the kernel may have pages
+	KernelHold Kind = 22 // metadata: a removed inode that the kernel has; earlier releases ignore it
 )
 
 // The words of a slot's head.

@@ -127,17 +127,20 @@ func (fs *filesystem) link(r *request) error {
 		return err
 	}
 	a, err := fs.vol.Link(r.call, file, r.ino(), name)
+	if err == nil {
+		ops.ReleaseForKernel(fs.vol, file)
+	}
 	return fs.made(r, &a, err)
 }
 
 func (fs *filesystem) unlink(r *request) error {
 	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Unlink(r.call, r.ino(), name)), r.ino())
+	return r.renamed(fs.gone(r, name, fs.vol.Unlink(ops.ForKernel(r.call), r.ino(), name)), r.ino())
 }
 
 func (fs *filesystem) rmdir(r *request) error {
 	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(r.call, r.ino(), name)), r.ino())
+	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(ops.ForKernel(r.call), r.ino(), name)), r.ino())
 }
 
 // rename handles the request without flags: the names begin where the flags would be.
@@ -159,7 +162,8 @@ func (fs *filesystem) move(r *request, names uintptr, flags uint32) error {
 	if err := fs.vacant(r, to); err != nil && fs.vol.Known(dir, to) == 0 {
 		return err
 	}
-	err := r.renamed(fs.gone(r, from, fs.vol.Rename(r.call, r.ino(), from, dir, to, flags)), r.ino(), dir)
+	err := fs.vol.Rename(ops.ForKernel(r.call), r.ino(), from, dir, to, flags)
+	err = r.renamed(fs.gone(r, from, err), r.ino(), dir)
 	if err == nil {
 		r.changed(false, fs.vol.Known(dir, to), fs.vol.Known(r.ino(), from))
 	}

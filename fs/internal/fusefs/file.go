@@ -33,7 +33,7 @@ func (f *files) create(r *request) error {
 // tmpfile is open(2) with O_TMPFILE.
 func (f *files) tmpfile(r *request) error {
 	in := args[fuse.CreateIn](r)
-	a, file, err := f.vol.Tmpfile(r.call, r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
+	a, file, err := f.vol.Tmpfile(ops.ForKernel(r.call), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
 		in.Flags&unix.O_APPEND != 0)
 	return f.created(r, &a, file, err)
 }

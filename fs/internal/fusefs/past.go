@@ -113,14 +113,11 @@ func (r *request) fillPast(a *ops.Attr, node lcfs.Ino, out *fuse.EntryOut) {
 	out.NodeId = uint64(node)
 }
 
-// forget tells package snapshotfs which of its nodes the kernel has forgotten. Other nodes have no
-// state to drop.
+// forget passes on which nodes the kernel has forgotten.
 func (fs *filesystem) forget(r *request) {
 	in := args[fuse.ForgetIn](r)
 	if in.Opcode == opForget {
-		if snapshotfs.Is(r.ino()) {
-			fs.past.Forget(r.ino(), in.Nlookup)
-		}
+		fs.forgetNode(r.ino(), in.Nlookup)
 		return
 	}
 	// struct fuse_batch_forget_in: a count, then the node and the lookup count of each entry
@@ -128,10 +125,16 @@ func (fs *filesystem) forget(r *request) {
 	list := r.in[unsafe.Sizeof(*in):r.length()]
 	count := binary.NativeEndian.Uint32(r.in[unsafe.Sizeof(in.InHeader):])
 	for range min(int(count), len(list)/size) {
-		if node := lcfs.Ino(binary.NativeEndian.Uint64(list)); snapshotfs.Is(node) {
-			fs.past.Forget(node, binary.NativeEndian.Uint64(list[8:]))
-		}
+		fs.forgetNode(lcfs.Ino(binary.NativeEndian.Uint64(list)), binary.NativeEndian.Uint64(list[8:]))
 		list = list[size:]
+	}
+}
+
+func (t *trees) forgetNode(node lcfs.Ino, lookups uint64) {
+	if snapshotfs.Is(node) {
+		t.past.Forget(node, lookups)
+	} else {
+		ops.ReleaseForKernel(t.now, node)
 	}
 }
 

@@ -27,14 +27,15 @@ type Resend func(*wire.Command, func(*wire.Result, error))
 
 var errRecord = errors.New("the record of a pending change is damaged")
 
-// Inherit takes over the leases, the pending changes and the promises of the previous process. Call
-// it before any other use of v, and before the session says hello. The caller must keep the
-// promises.
+// Inherit takes over the leases, the pending changes, the promises and the kernel's holds of the
+// previous process. Call it before any other use of v, and before the session says hello. The
+// caller must keep the promises.
 func Inherit(v *DB, resend Resend) ([]*Promise, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.journal
 	v.leases.inherit(v.tick())
+	v.inheritKernelHolds()
 	var last uint64 // order of the last command
 	for _, r := range j.shared.Inherited(handover.Command) {
 		b, cmd, err := j.readCommand(r)

@@ -18,6 +18,8 @@ type open struct {
 	// after the last handle: the batch that the masters must answer before they hear of the close
 	last    *batch
 	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see opens.doubt
+
+	kernel *kernelHold // nil unless one of the handles is the kernel's
 }
 
 // opens holds the inodes that have handles, or whose close the masters have yet to hear of. Guarded
@@ -205,14 +207,15 @@ func (v *DB) Close(ino lcfs.Ino) (gone bool) {
 func (v *DB) close(ino lcfs.Ino) (gone bool) {
 	o := v.opens[ino]
 	if o.handles--; o.handles > 0 {
+		v.expectRoom(ino)
 		return false
 	}
 	o.firm = false
 	n := v.nodes[ino]
 	gone = n != nil && !n.gone && n.Rec.Nlink == 0
-	if !gone && n != nil && !o.told {
+	if n != nil && !o.told { // if the inode is gone, the batch that removes it is still unsent
 		delete(v.opens, ino)
-		return false
+		return gone
 	}
 	if n != nil && n.batch != nil && (n.Rec.V > 0 || !gone) {
 		if o.last = n.batch; o.last == v.journal.next {

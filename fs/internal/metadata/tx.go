@@ -34,11 +34,17 @@ type Tx struct {
 	kernel     time.Duration               // how long the kernel may cache all of these inodes
 	miss       func(context.Context) error // fetches the missing row, or waits for it
 	projects   projectWork
+
+	heldForKernel lcfs.Ino // the inode to which this run has given a kernelHold, or 0
 }
 
 func (tx *Tx) start() {
 	v := tx.v
 	tx.floor, tx.wrote, tx.miss, tx.b, tx.journaled, tx.held, tx.used = v.began.Load(), false, nil, nil, false, 0, 0
+	if tx.heldForKernel != 0 { // the masters have refused the previous run
+		v.releaseForKernel(tx.heldForKernel)
+		tx.heldForKernel = 0
+	}
 	if tx.strict {
 		tx.floor = tx.begin
 	}

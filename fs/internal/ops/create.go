@@ -148,11 +148,15 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 		if err != nil {
 			return err
 		}
+		if dir.Rec.Nlink == 0 {
+			return &lcfs.Error{Op: "create", Kind: lcfs.NotPermitted, Ino: parent} // as on ext4
+		}
 		n, err := newInode(tx, dir, mode, 0, who)
 		if err != nil {
 			return err
 		}
 		tx.Hold(n)
+		holdForKernel(ctx, tx, n)
 		tx.Edit(n).Flags |= metadata.FlagUnnamed
 		completes(ctx, tx, n)
 		a = v.attr(tx, n)

@@ -188,3 +188,30 @@ func longestACL() []byte {
 	add(other)
 	return list
 }
+
+// TestRefusedRemovalKeepsData has the kernel forget a file with unwritten data while the masters
+// have yet to refuse its removal.
+func TestRefusedRemovalKeepsData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t).withData(t)
+		m := w.mount(t, false)
+		ino := m.create(t, lcfs.RootIno, "f", meta.TypeFile)
+		must(t, m.Write(bg, m.openFile(t, ino), 0, []byte("text")))
+		refuseNext(w, m, lcfs.NoSpace)
+		go func() { wantKind(t, "unlink", m.Unlink(ops.ForKernel(bg), lcfs.RootIno, "f"), lcfs.NoSpace) }()
+		synctest.Wait()
+		m.Release(ino)
+		ops.ReleaseForKernel(m.Volume, ino)
+		m.conn.Resume()
+		synctest.Wait()
+		ops.ReviewKernelHolds(m.Volume, func(lcfs.Ino, bool) bool { return true })
+		m.names.Holdings(func(open, _, _, _ []lcfs.Ino) {
+			if len(open) > 0 {
+				t.Errorf("the mount still holds %v", open)
+			}
+		})
+		if got := string(m.read(t, m.openFile(t, ino))); got != "text" {
+			t.Errorf("the file has %q", got)
+		}
+	})
+}

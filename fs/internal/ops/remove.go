@@ -57,6 +57,7 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 		Touch(tx, dir, now)
 		tx.Edit(n).Ctime = now
 		completes(ctx, tx, dir)
+		holdForKernel(ctx, tx, n)
 		gone = unused(tx, n)
 		return nil
 	})
@@ -132,6 +133,8 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 			gone, replaced, project = 0, gone, old.Rec.Project()
 			tx.Hold(old)
 		}
+		holdForKernel(ctx, tx, old)
+		gone = unused(tx, old)
 		return nil
 	})
 	if err == nil && gone != 0 {

@@ -1,0 +1,51 @@
+package fusefs
+
+import (
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"lcfs/fs/internal/ops"
+	"lcfs/pkg/lcfs"
+)
+
+// The volume keeps a removed inode until its FORGET (ops.ForKernel). The mount counts no lookups:
+// the kernel forgets an inode with all of them at once. But a FORGET may never come:
+//
+//   - The previous process has read it.
+//   - The kernel never knew the inode, because another mount had just given it the name.
+//   - The kernel caches another name of the inode, which another mount has removed.
+//
+// So the mount asks the kernel about each inode that stays for more than a second.
+
+// reviewRemoved releases the removed inodes that no program uses.
+func (s *Server) reviewRemoved() {
+	if s.serving.TryRLock() {
+		defer s.serving.RUnlock()
+		ops.ReviewKernelHolds(s.fs.vol, s.conn.uses)
+	}
+}
+
+// releaseRemoved waits for the end of the mount, at which the kernel sends no FORGET.
+func (s *Server) releaseRemoved() {
+	<-s.conn.lost
+	ops.EndKernelHolds(s.fs.vol)
+}
+
+// uses reports whether a program still uses a removed inode. It first has the kernel drop the
+// inode's unused names. Linux before 6.18 cannot do that, and might keep a name for weeks. There a
+// regular file counts as unused, so that its space becomes free.
+func (c *conn) uses(ino lcfs.Ino, file bool) bool {
+	prune := struct {
+		fuse.OutHeader
+		fuse.NotifyPruneOut
+		node uint64
+	}{fuse.OutHeader{Status: -fuse.NOTIFY_PRUNE}, fuse.NotifyPruneOut{Count: 1}, uint64(ino)}
+	prune.Length = uint32(unsafe.Sizeof(prune))
+	if _, err := unix.Write(c.fd, bytesOf(&prune)); err == unix.EINVAL && file {
+		return false
+	}
+	_, err := unix.Write(c.fd, invalidation(ino, -1, 0))
+	return err != unix.ENOENT
+}

@@ -1,0 +1,123 @@
+package metadata
+
+import (
+	"lcfs/internal/handover"
+	"lcfs/pkg/lcfs"
+)
+
+// kernelHold is a handle that stands for the kernel's use of an inode without a name. Programs
+// reach such an inode without opening it in the mount: as a working directory, through O_PATH, or
+// as an open FIFO. Guarded by DB.mu.
+type kernelHold struct {
+	record  handover.Record
+	file    bool // the inode is a regular file
+	project lcfs.ProjectID
+	// The removal, if it was sent alone. The masters may still refuse it while it is in flight.
+	removal *batch
+	// ends the wait for the inode's room; nil: no operation waits. See expectRoom.
+	released func()
+	old      bool // the hold was the inode's only handle at the last review
+}
+
+func (s opens) kernelHold(ino lcfs.Ino) *kernelHold {
+	if o := s[ino]; o != nil {
+		return o.kernel
+	}
+	return nil
+}
+
+// The words of a handover.KernelHold.
+const (
+	kernelHoldIno = iota
+	kernelHoldFile
+)
+
+// HoldForKernel keeps an inode without a name until ReleaseForKernel. It does nothing if the inode
+// has a name. The Tx must not fail after HoldForKernel.
+func HoldForKernel(tx *Tx, n *Node) {
+	v, ino := tx.v, n.Rec.Ino
+	if n.Rec.Nlink > 0 || v.opens.kernelHold(ino) != nil {
+		return
+	}
+	h := &kernelHold{file: n.Rec.IsFile(), project: n.Rec.Project()}
+	h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file))
+	if !tx.journaled {
+		h.removal = tx.b
+	}
+	o := v.opens.hold(ino, n)
+	o.dir, o.firm, o.kernel, tx.heldForKernel = n.Rec.Home(), true, h, ino
+	v.expectRoom(ino)
+}
+
+// expectRoom makes operations in a full project wait for the room of an inode that only the kernel
+// holds. The kernel usually forgets the inode at once. If not, a review ends the wait.
+func (v *DB) expectRoom(ino lcfs.Ino) {
+	h := v.opens.kernelHold(ino)
+	if h != nil && h.project != 0 && h.released == nil && v.rooms != nil && v.opens.handles(ino) == 1 {
+		h.released = v.rooms.ExpectRoom(h.project)
+	}
+}
+
+func (h *kernelHold) endWait() {
+	if h.released != nil {
+		h.released()
+		h.released = nil
+	}
+}
+
+// ReleaseForKernel ends the hold of HoldForKernel, if the inode has one. gone is as for DB.Close.
+func ReleaseForKernel(v *DB, ino lcfs.Ino) (gone bool) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.releaseForKernel(ino)
+}
+
+func (v *DB) releaseForKernel(ino lcfs.Ino) (gone bool) {
+	h := v.opens.kernelHold(ino)
+	if h == nil {
+		return false
+	}
+	if _, open := v.journal.inFlight[h.removal]; open {
+		return false // the inode may keep its name and needs its data then; a review ends the hold
+	}
+	v.opens[ino].kernel = nil
+	h.record.Drop()
+	defer h.endWait()
+	return v.close(ino)
+}
+
+// ReviewKernelHolds calls review, without the lock, for each inode that only the kernel has held
+// since the previous call. If all is set, it calls review for every hold.
+func ReviewKernelHolds(v *DB, all bool, review func(ino lcfs.Ino, file bool)) {
+	due := map[lcfs.Ino]*kernelHold{}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for ino, o := range v.opens {
+		switch h, only := o.kernel, o.handles == 1; {
+		case h == nil:
+		case h.removal != nil && h.removal.err != nil: // the inode has kept its name
+			v.releaseForKernel(ino)
+		case all || only && h.old:
+			due[ino] = h
+		default:
+			h.old = only
+		}
+	}
+	for ino, h := range due {
+		v.mu.Unlock()
+		review(ino, h.file)
+		v.mu.Lock()
+		h.endWait()
+	}
+}
+
+func (v *DB) inheritKernelHolds() {
+	for _, r := range v.journal.shared.Inherited(handover.KernelHold) {
+		ino := lcfs.Ino(r.Word(kernelHoldIno))
+		if v.opens.kernelHold(ino) != nil { // an earlier release has served the mount in between
+			r.Drop()
+			continue
+		}
+		v.opens.reopen(ino, lcfs.FID{}).kernel = &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0}
+	}
+}

@@ -1,0 +1,46 @@
+package ops
+
+import (
+	"context"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/pkg/lcfs"
+)
+
+type kernelKey struct{}
+
+// ForKernel returns the context for an operation of the kernel that may leave an inode without a
+// name. The volume then keeps the inode until ReleaseForKernel, because programs may still use it.
+func ForKernel(ctx context.Context) context.Context {
+	return context.WithValue(ctx, kernelKey{}, true)
+}
+
+// holdForKernel keeps n as ForKernel says.
+func holdForKernel(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
+	if ctx.Value(kernelKey{}) != nil {
+		metadata.HoldForKernel(tx, n)
+	}
+}
+
+// ReleaseForKernel says that the kernel has forgotten an inode, or has given it a name. It does not
+// wait, and does nothing for an inode that the volume does not keep for the kernel.
+func ReleaseForKernel(v *Volume, ino lcfs.Ino) {
+	if metadata.ReleaseForKernel(v.names, ino) {
+		v.data.Forget(ino)
+	}
+}
+
+// ReviewKernelHolds releases the inodes that the kernel no longer uses. Call it every second. It
+// asks only about inodes that have had no other handle since the previous call.
+func ReviewKernelHolds(v *Volume, uses func(ino lcfs.Ino, file bool) bool) {
+	metadata.ReviewKernelHolds(v.names, false, func(ino lcfs.Ino, file bool) {
+		if !uses(ino, file) {
+			ReleaseForKernel(v, ino)
+		}
+	})
+}
+
+// EndKernelHolds releases all inodes that the volume keeps for a mount that has ended.
+func EndKernelHolds(v *Volume) {
+	metadata.ReviewKernelHolds(v.names, true, func(ino lcfs.Ino, _ bool) { ReleaseForKernel(v, ino) })
+}
