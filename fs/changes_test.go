@@ -107,6 +107,25 @@ func TestDiffSameTime(t *testing.T) {
 	must(t, v.Close(bg))
 }
 
+// TestDatedOverwrite overwrites a file under a lease and sets its time. The bytes must not reach
+// the masters after the new ctime: a scheduled snapshot in between would differ from the present
+// in its bytes alone.
+func TestDatedOverwrite(t *testing.T) {
+	v := open(t, newConfig(t))
+	waitFor(t, v, true)
+	f, err := v.ops.Open(bg, store(t, v, "file", "old"), false)
+	must(t, err)
+	must(t, v.Sync(bg))
+	must(t, v.ops.Write(bg, f, 0, []byte("new")))
+	_, err = v.ops.SetAttr(bg, f.Ino, ops.Change{Mtime: new(int64)})
+	must(t, err)
+	if n := v.data.PendingBytes(f.Ino); n > 0 {
+		t.Errorf("%d bytes are not committed", n)
+	}
+	v.ops.Release(f.Ino)
+	must(t, v.Close(bg))
+}
+
 // explain checks that differences name each path that is not the same before and after.
 func explain(t *testing.T, before, after map[string]string, list []Difference) {
 	t.Helper()

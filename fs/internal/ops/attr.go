@@ -31,9 +31,9 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 			return a, err
 		}
 	}
-	if c.Mtime != nil && !v.names.Owns(ino) {
-		// commit first: otherwise other mounts would see this mtime both without and with the new
-		// bytes
+	if c.Mtime != nil && (!v.names.Owns(ino) || v.overwrites(ctx, ino)) {
+		// commit first: otherwise other mounts, or snapshots, would see these times both without
+		// and with the new bytes
 		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
 			return a, err
 		}
@@ -84,6 +84,16 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 		return nil
 	})
 	return a, err
+}
+
+// overwrites reports whether a file has uncommitted bytes that will not change its size.
+func (v *Volume) overwrites(ctx context.Context, ino lcfs.Ino) bool {
+	size, _, dirty := v.data.Pending(ino)
+	if !dirty {
+		return false
+	}
+	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	return err == nil && size <= rec.Size
 }
 
 func setTime(t, to *int64, now int64) {
