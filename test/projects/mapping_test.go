@@ -66,5 +66,8 @@ func TestOverdraft(t *testing.T) {
 	}
 	r.awaitUse("o", quota+overdraft, 3)
 	r.awaitEvent("stores-lost")
+	if r.Command("sync", r.path(0, "o")).Run() == nil { // or the next test would get the report
+		t.Error("lcfs sync reports no loss")
+	}
 	r.Must(os.Remove(r.path(0, "o/p/file")))
 }
