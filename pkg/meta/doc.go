@@ -13,8 +13,8 @@
 // Commit whole or not at all, and only if each inode record replaces the version that it was made
 // from. An inode's V rises by one with each Commit that changes the inode or one of its rows. So a
 // mount may work from cached rows: if the versions are current, the rows are, too. Otherwise the
-// answer has the current records, and the mount repeats the operation. The one exception is a change
-// of an inode that the masters have freed: they leave it out (Commit.WithoutFreed).
+// answer has the current records, and the mount repeats the operation. The one exception is a
+// change of an inode that the masters have freed: they leave it out (Commit.WithoutFreed).
 //
 // For this to hold, a Commit must include:
 //

@@ -6,8 +6,8 @@
 // Node ids are inode numbers, so the mount keeps no state between a LOOKUP and its FORGET. Nodes in
 // snapshots are the exception: package snapshotfs allocates them and must learn when the kernel
 // forgets them. Requests about these nodes have a table of their own (past.go). The name
-// "latest" leads different programs to different snapshots (latest.go). An inode that loses its last
-// name stays until its FORGET, because programs may use it without a handle (removed.go).
+// "latest" leads different programs to different snapshots (latest.go). An inode that loses its
+// last name stays until its FORGET, because programs may use it without a handle (removed.go).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/adr/0006). The kernel may cache metadata only as long as the mount trusts its leases. So

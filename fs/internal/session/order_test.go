@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// TestFollowedResultStays checks that the masters must keep the result of a command, although it has
-// arrived, while a command that follows it is open.
+// TestFollowedResultStays checks that the masters must keep the result of a command, although it
+// has arrived, while a command that follows it is open.
 func TestFollowedResultStays(t *testing.T) {
 	play(t, func(t *testing.T, m *masters, _ *happened, cfg Config) {
 		s, p := m.open(cfg)

@@ -120,7 +120,7 @@ func (t *tx) sessionCommand(k *SessionCommand) *Result {
 	return r
 }
 
-// tookEffect reports whether a command of a session has an unacknowledged result that is no refusal.
+// tookEffect reports whether a command of a session has a recorded result that is no refusal.
 func (t *tx) tookEffect(sid lcfs.SessionID, seq uint64) bool {
 	r, ok := row(&t.reader, resultKey(sid, seq), parse[recorded])
 	return ok && r.Result.Kind == 0
