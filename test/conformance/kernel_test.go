@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"bytes"
+	"context"
 	"debug/elf"
 	"errors"
 	"fmt"
@@ -18,18 +19,21 @@ import (
 )
 
 // guestChecks need no other programs and little time: QEMU imitates each instruction.
-const guestChecks = "^Test(AppendByFcntl|ForAppending|Links|MapWhileAppending|Mmap|Positions|RareUses|RenameOver|" +
-	"UnlinkWhileOpen|UnnamedFile)$"
+const guestChecks = "^Test(AppendByFcntl|ForAppending|Links|MapWhileAppending|Mmap|Positions|RareUses|" +
+	"RenameOver|SeekBesideMapping|UnlinkWhileOpen|UnnamedFile)$"
 
 // inGuest is a variable that the kernel of TestDebian12 gives to its first process, which is this
 // program.
 const inGuest = "LCFS_TEST_GUEST"
 
-// kernelScript prints a directory with Debian 12's kernel and its module for FUSE, and fetches them
-// if they are missing.
+// guestPassed is the last line of a guest in which nothing has failed.
+const guestPassed = "the guest has passed"
+
+// kernelScript prints a directory with Debian 12's kernel and its modules for FUSE and autofs,
+// and fetches them if they are missing.
 const kernelScript = `set -eu
 cache=${XDG_CACHE_HOME:-${HOME:-/tmp}/.cache}/lcfs-tools
-kernel=$cache/linux-6.1
+kernel=$cache/linux-6.1-autofs
 if [ ! -d "$kernel" ]; then
   mkdir -p "$cache"
   new=$(mktemp -d "$kernel.XXXXXX")
@@ -42,7 +46,7 @@ if [ ! -d "$kernel" ]; then
   download || { apt-get update -qq && download; } ||
     { echo "the package lists of this machine have no Linux 6.1, as those of Debian 12 do"; exit 1; } >&2
   dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x --wildcards --transform 's|.*/||' --transform 's|^vmlinuz.*|vmlinuz|' \
-    './boot/vmlinuz-*' '*/fuse.ko'
+    './boot/vmlinuz-*' '*/fuse.ko' '*/autofs4.ko'
   rm linux-image-*.deb
   mv -T "$new" "$kernel" || [ -d "$kernel" ] # another test may have been quicker
 fi
@@ -75,7 +79,8 @@ func TestDebian12(t *testing.T) {
 
 	files := filepath.Join(t.TempDir(), "files")
 	must(t, os.WriteFile(files, archive(t, map[string]string{
-		"init": "/proc/self/exe", "lcfs": "../../bin/lcfs", "fuse.ko": filepath.Join(kernel, "fuse.ko")}), 0o600))
+		"init": "/proc/self/exe", "lcfs": "../../bin/lcfs", "fuse.ko": filepath.Join(kernel, "fuse.ko"),
+		"autofs4.ko": filepath.Join(kernel, "autofs4.ko")}), 0o600))
 	machine := exec.Command("qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-m", "1500",
 		"-nographic", "-no-reboot", "-nic", "none", "-kernel", filepath.Join(kernel, "vmlinuz"), "-initrd", files,
 		"-append", "console=ttyS0 quiet panic=-1 "+inGuest+"=1")
@@ -84,7 +89,7 @@ func TestDebian12(t *testing.T) {
 	must(t, err)
 	console := strings.ReplaceAll(string(out), "\r", "")
 	t.Log(console)
-	if !regexp.MustCompile(`(?m)^PASS$`).MatchString(console) {
+	if !regexp.MustCompile(`(?m)^PASS$`).MatchString(console) || !strings.Contains(console, guestPassed) {
 		t.Error("the checks did not pass")
 	}
 }
@@ -114,33 +119,50 @@ func archive(t *testing.T, files map[string]string) []byte {
 	return b.Bytes()
 }
 
-// guest is all that runs on that machine: it mounts lcfs, and has this program run checks there.
+// guest is all that runs on that machine: it mounts lcfs on an automount, has this program run
+// checks there, and lets the mount expire.
 func guest() error {
 	for _, m := range []struct{ fs, dir string }{{"proc", "/proc"}, {"devtmpfs", "/dev"}, {"tmpfs", "/tmp"}} {
 		if err := errors.Join(os.MkdirAll(m.dir, 0o755), unix.Mount(m.fs, m.dir, m.fs, 0, "")); err != nil {
 			return fmt.Errorf("mount %s: %w", m.dir, err)
 		}
 	}
-	module, err := os.Open("/fuse.ko")
-	if err != nil {
-		return err
-	}
-	if err := unix.FinitModule(int(module.Fd()), "", 0); err != nil {
-		return fmt.Errorf("load fuse.ko: %w", err)
+	for _, path := range []string{"/fuse.ko", "/autofs4.ko"} {
+		module, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(unix.FinitModule(int(module.Fd()), "", 0), module.Close()); err != nil {
+			return fmt.Errorf("load %s: %w", path, err)
+		}
 	}
 	if err := errors.Join(os.Mkdir("/mnt", 0o755), loopback()); err != nil {
 		return fmt.Errorf("prepare the machine: %w", err)
 	}
-	for _, args := range [][]string{
-		{"/lcfs", "mount", "--data-dir", "/tmp/data", "--state-dir", "/tmp/state", "--replicas", "1", "/mnt"},
-		{"/init", "-test.v", "-test.run=" + guestChecks},
-	} {
-		cmd := exec.Command(args[0], args[1:]...)
-		cmd.Env = []string{"LCFS_TEST_DIR=/mnt", "HOME=/tmp", "PATH=/"}
-		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-		if err := cmd.Run(); err != nil {
-			return fmt.Errorf("%s: %w", args[0], err)
-		}
+	auto, err := newAutomount("/mnt")
+	if err != nil {
+		return fmt.Errorf("mount autofs: %w", err)
+	}
+	if err := runInGuest(context.Background(), "/lcfs", "mount", "--data-dir", "/tmp/data", "--state-dir", "/tmp/state",
+		"--replicas", "1", "/mnt"); err != nil {
+		return err
+	}
+	if err := runInGuest(context.Background(), "/init", "-test.v", "-test.run="+guestChecks); err != nil {
+		return err
+	}
+	if err := auto.expire(); err != nil {
+		return fmt.Errorf("unmount the idle automount: %w", err)
+	}
+	fmt.Println(guestPassed)
+	return nil
+}
+
+func runInGuest(ctx context.Context, program string, args ...string) error {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = []string{"LCFS_TEST_DIR=/mnt", "HOME=/tmp", "PATH=/"}
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	if err := cmd.Run(); err != nil {
+		return fmt.Errorf("%s: %w", program, err)
 	}
 	return nil
 }
