@@ -28,7 +28,8 @@ func TestPromises(t *testing.T) {
 		{"append by fcntl", promiseAppendLater}, {"readdir", promiseReaddir},
 		{"rewinddir", promiseRewind},
 		{"mmap", promiseMmap}, {"locks", promiseLocks}, {"end after a cut", promiseEnd},
-		{"removed directory", promiseRemoved},
+		{"removed directory", promiseRemoved}, {"moved directory", promiseMoved},
+		{"moved beside others", promiseMovedBeside},
 	} {
 		t.Run(line.name, func(t *testing.T) {
 			here := filepath.Join(c.Mounts[0], line.name)

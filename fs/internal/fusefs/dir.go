@@ -21,6 +21,7 @@ type dirs struct {
 	vol *ops.Volume
 	trees
 	handles *handles
+	places  *places
 }
 
 // dirHandle is an open directory.
@@ -195,6 +196,9 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 					r.fillPast(a, d.past.Node(r.ino(), a), entry)
 				} else {
 					r.fillEntry(a, entry)
+					if a.IsDir() {
+						d.places.noteEntry(place{r.ino(), e.Name}, a.Ino)
+					}
 				}
 			} else if may && in.Offset == 0 {
 				return true, nil

@@ -36,7 +36,7 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	return &filesystem{vol: t.now, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
 		latest: latest{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
 		files: files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
-		dirs:  dirs{vol: t.now, trees: t, handles: h}, fileLocks: l}
+		dirs:  dirs{vol: t.now, trees: t, handles: h, places: newPlaces()}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -94,10 +94,15 @@ var operations = [...]operation{
 }
 
 const (
+	opLookup     = 1
+	opGetattr    = 3
+	opMkdir      = 9
+	opRename     = 12
 	opRead       = 15
 	opWrite      = 16
 	opRelease    = 18
 	opReleaseDir = 29
+	opRename2    = 45
 )
 
 // Requests that are not operations.
@@ -128,6 +133,9 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	if !isOperation(h.Opcode) {
 		return fuse.ENOSYS
 	}
+	if h.Opcode == opLookup || h.Opcode == opGetattr {
+		fs.awaitMove(r)
+	}
 	r.begin()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
@@ -136,6 +144,9 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 		err = fs.runDurably(r, op, do)
 	} else {
 		err = do(fs, r)
+	}
+	if err == nil {
+		fs.places.noteAnswer(r)
 	}
 	status := fs.status(op, err)
 	r.count(h.Opcode, status)

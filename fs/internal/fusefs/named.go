@@ -17,12 +17,18 @@ func (s *Server) Named(dir lcfs.Ino, name string) {
 	}
 	defer s.conn.usable.RUnlock()
 	s.conn.told.changes[kind(true)].Add(1)
+	s.conn.dropEntry(dir, name)
+	s.conn.invalidateNames(dir)
+}
+
+// dropEntry makes the kernel drop a name, and the unused names below it. It waits for the lock of
+// dir.
+func (c *conn) dropEntry(dir lcfs.Ino, name string) {
 	head := struct {
 		fuse.OutHeader
 		fuse.NotifyInvalEntryOut
 	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_ENTRY},
 		fuse.NotifyInvalEntryOut{Parent: uint64(dir), NameLen: uint32(len(name))}}
 	head.Length = uint32(int(unsafe.Sizeof(head)) + len(name) + 1)
-	s.conn.notifyPages(append(append(bytesOf(&head), name...), 0), 0)
-	s.conn.invalidateNames(dir)
+	c.notifyPages(append(append(bytesOf(&head), name...), 0), 0)
 }

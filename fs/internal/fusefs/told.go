@@ -111,6 +111,12 @@ func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(invalidatio
 // request keeps the pages of a directory locked.
 func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(invalidation(dir, 0, 0), 0) }
 
+// knows reports whether the kernel has an inode in memory. If so, it asks for the attributes again.
+func (c *conn) knows(ino lcfs.Ino) bool {
+	_, err := unix.Write(c.fd, invalidation(ino, -1, 0))
+	return err != unix.ENOENT
+}
+
 func invalidation(ino lcfs.Ino, off, n int64) []byte {
 	out := struct {
 		fuse.OutHeader

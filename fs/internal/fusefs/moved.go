@@ -1,0 +1,93 @@
+package fusefs
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/lcfs"
+)
+
+// The kernel has a directory in one place only. If a lookup finds it under another parent, because
+// another mount has moved it, the kernel moves its own entry. For that it only tries the locks of
+// the old parent and of all renames (d_splice_alias). If another program holds one of them, or if
+// the call is itself a rename between directories, the lookup fails with ESTALE. The kernel then
+// repeats the system call once.
+//
+// The mount removes the obstacle before that second try. It cannot do so during the lookup, whose
+// thread may hold the very locks. It would also harm the usual case in which the kernel succeeds:
+// to drop an entry detaches the mounts below it. So the mount acts at the thread's next request,
+// when the entry has moved or the call has let go of its locks.
+
+// move is a directory that a lookup has found under another parent.
+type move struct {
+	ino   lcfs.Ino
+	from  place // zero if unknown
+	start sync.Once
+	done  chan struct{} // closed when clearMove has ended
+}
+
+// awaitMove runs before each request that may begin the second try. If an earlier lookup of the
+// thread has met a move, awaitMove waits for clearMove. The wait has a limit, because the thread may
+// hold a lock after all.
+func (fs *filesystem) awaitMove(r *request) {
+	m := fs.places.moveOf(r.thread)
+	switch {
+	case m == nil:
+		return
+	case r.ino() == m.ino && workingNode(r.thread, fs.files.handles.dev) != m.ino:
+		fs.places.endMove(m) // the thread has reached the directory by its new name
+	case r.ino() == m.from.dir && r.opcode == opLookup:
+		return // the thread may hold the old parent's lock
+	default:
+		m.start.Do(func() {
+			c := r.conn
+			c.running.Go(func() { fs.clearMove(c, m) })
+		})
+		select {
+		case <-m.done:
+		case <-r.Done():
+		case <-time.After(patience):
+		}
+	}
+	fs.places.releaseThread(r.thread)
+}
+
+// clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then
+// forgets the directory, unless a program uses it. In that case only a lookup that holds no lock can
+// move the entry. Another process makes that lookup, for the reason that syncFiles gives.
+func (fs *filesystem) clearMove(c *conn, m *move) {
+	defer close(m.done)
+	if m.from.dir != 0 && !fs.places.isTaken(m.from) {
+		c.dropEntry(m.from.dir, m.from.name)
+	}
+	fs.places.endMove(m)
+	below, point := fs.places.pathOf(m.ino), fs.syncer.dir
+	if !c.knows(m.ino) || below == "" || device(point) != fs.files.handles.dev {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "/proc/self/exe", filepath.Join(point, below))
+	cmd.Args[0] = lookUpName
+	_ = cmd.Run() // after a failure, the program may get ESTALE
+}
+
+// lookUpName is the name under which this program does nothing but look up the path in its argument.
+const lookUpName = "lcfs-look-up"
+
+// init does the work of the process that clearMove starts. It tries until it is killed.
+func init() {
+	if len(os.Args) != 2 || os.Args[0] != lookUpName {
+		return
+	}
+	for err := error(unix.ESTALE); err == unix.ESTALE || err == unix.EINTR; {
+		err = unix.Lstat(os.Args[1], &unix.Stat_t{})
+	}
+	os.Exit(0)
+}

@@ -1,0 +1,169 @@
+package fusefs
+
+import (
+	"path"
+	"sync"
+	"unsafe"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"lcfs/fs/internal/snapshotfs"
+	"lcfs/pkg/lcfs"
+)
+
+// maxPlaces bounds places; beyond it, any directory is evicted. It also bounds the moves and the
+// threads that places tracks.
+const maxPlaces = 1 << 14
+
+// place is a name in a directory.
+type place struct {
+	dir  lcfs.Ino
+	name string
+}
+
+// places records under which name the kernel has got each directory; see moved.go. The next process
+// begins without these records. mu guards all fields.
+type places struct {
+	mu      sync.Mutex
+	of      map[lcfs.Ino]place
+	at      map[place]lcfs.Ino // the inverse of of
+	moves   map[lcfs.Ino]*move // the directories that the kernel may still have in an old place
+	threads map[uint32]*move   // the threads whose lookups have found such a directory
+}
+
+func newPlaces() *places {
+	return &places{of: map[lcfs.Ino]place{}, at: map[place]lcfs.Ino{}, moves: map[lcfs.Ino]*move{},
+		threads: map[uint32]*move{}}
+}
+
+// noteAnswer runs after each request that has succeeded, and records where its answer puts a
+// directory. Directories in snapshots never move.
+func (p *places) noteAnswer(r *request) {
+	out := (*fuse.EntryOut)(unsafe.Pointer(&r.payload(page)[0]))
+	switch in := args[fuse.RenameIn](r); r.opcode {
+	case opLookup:
+		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.Is(ino) {
+			if name := name[fuse.InHeader](r); name != "." && name != ".." {
+				p.noteLookup(r, name, ino)
+			}
+		}
+	case opMkdir:
+		p.noteEntry(place{r.ino(), name[fuse.MkdirIn](r)}, lcfs.Ino(out.NodeId))
+	case opRename:
+		p.noteRename(r, unsafe.Offsetof(in.Flags), false)
+	case opRename2:
+		p.noteRename(r, unsafe.Sizeof(*in), in.Flags&unix.RENAME_EXCHANGE != 0)
+	}
+}
+
+// noteLookup records the answer to a lookup that has found a directory.
+func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.moves)+len(p.threads) >= maxPlaces { // most of these threads have exited
+		clear(p.moves)
+		clear(p.threads)
+	}
+	old := p.of[ino]
+	if old.dir != r.ino() && r.conn.knows(ino) {
+		p.moves[ino] = &move{ino: ino, from: old, done: make(chan struct{})}
+	}
+	if m := p.moves[ino]; m != nil {
+		p.threads[r.thread] = m
+	}
+	p.put(ino, place{r.ino(), name})
+}
+
+// noteEntry records a directory that the kernel gets from a listing or from mkdir. A listing does
+// not fail if the kernel cannot move the directory, so a move waits for the next lookup.
+func (p *places) noteEntry(at place, ino lcfs.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if old, known := p.of[ino]; !known || old.dir == at.dir {
+		p.put(ino, at)
+	}
+}
+
+// noteRename records a rename by a program of this mount. The request has its names at that offset.
+func (p *places) noteRename(r *request, names uintptr, exchange bool) {
+	from, to := place{dir: r.ino()}, place{dir: lcfs.Ino(args[fuse.RenameIn](r).Newdir)}
+	from.name, names = r.text(names)
+	to.name, _ = r.text(names)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	moved, other := p.at[from], p.at[to]
+	if moved != 0 {
+		p.put(moved, to)
+	}
+	if other != 0 && exchange {
+		p.put(other, from)
+	}
+}
+
+// put gives a directory its place, and takes that place from any other directory. mu is held.
+func (p *places) put(ino lcfs.Ino, at place) {
+	if p.of[ino] == at {
+		return
+	}
+	p.remove(ino)
+	p.remove(p.at[at])
+	if len(p.of) >= maxPlaces {
+		for evicted := range p.of {
+			p.remove(evicted)
+			break
+		}
+	}
+	p.of[ino], p.at[at] = at, ino
+}
+
+func (p *places) remove(ino lcfs.Ino) {
+	delete(p.at, p.of[ino])
+	delete(p.of, ino)
+}
+
+// isTaken reports whether the kernel has got a directory under a name.
+func (p *places) isTaken(at place) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.at[at] != 0
+}
+
+// pathOf returns the path from the root to a directory, or "" if a part of it is unknown.
+func (p *places) pathOf(ino lcfs.Ino) (below string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for range len(p.of) + 1 { // old records may form a circle
+		at, known := p.of[ino]
+		if !known {
+			break
+		}
+		if below, ino = path.Join(at.name, below), at.dir; ino == lcfs.RootIno {
+			return below
+		}
+	}
+	return ""
+}
+
+// moveOf returns the move that a thread has met, or nil.
+func (p *places) moveOf(thread uint32) *move {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.threads[thread]
+}
+
+// endMove keeps further lookups from meeting a move.
+func (p *places) endMove(m *move) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.moves[m.ino] == m {
+		delete(p.moves, m.ino)
+	}
+}
+
+// releaseThread undoes the record that a thread has met a move.
+func (p *places) releaseThread(thread uint32) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.threads, thread)
+}
