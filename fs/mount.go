@@ -104,7 +104,7 @@ func (m *Mount) Seize(patience time.Duration) (used bool) {
 	return true
 }
 
-// LostStores returns an error if Seize could not write back all memory mappings. Call it after Wait.
+// LostStores returns an error if Seize could not write back all mappings. Call it after Wait.
 func (m *Mount) LostStores() error { return m.srv.LostStores() }
 
 // Device returns the mount's device number, as in the third field of /proc/self/mountinfo.

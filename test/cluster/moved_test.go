@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// promiseMoved has the other mount move a directory that this mount's kernel knows. The first rename
-// by the new name works.
+// promiseMoved has the other mount move a directory that this mount's kernel knows. The first
+// rename by the new name works.
 func promiseMoved(t *testing.T, here, there string) {
 	for _, dir := range []string{"new", "doing", "done"} {
 		must(t, os.Mkdir(here+"/"+dir, 0o755))
@@ -66,8 +66,8 @@ func promiseMoved(t *testing.T, here, there string) {
 	must(t, errors.Join(os.Remove(here+"/doing/covered/sub/file"), unix.Unmount(here+"/doing/covered/sub", unix.MNT_DETACH)))
 }
 
-// promiseMovedBeside opens files in directories that the other mount has just moved. Meanwhile other
-// programs hold the kernel's locks of the old parent and of all renames.
+// promiseMovedBeside opens files in directories that the other mount has just moved. Meanwhile
+// other programs hold the kernel's locks of the old parent and of all renames.
 func promiseMovedBeside(t *testing.T, here, there string) {
 	for _, dir := range []string{"new", "doing", "x"} {
 		must(t, os.Mkdir(here+"/"+dir, 0o755))

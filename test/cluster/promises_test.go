@@ -317,8 +317,8 @@ func count(path string) error {
 	return err
 }
 
-// promiseEnd lengthens a file in each way, and has the other mount shorten it under a lock. The next
-// holder of the lock finds the new end.
+// promiseEnd lengthens a file in each way, and has the other mount shorten it under a lock. The
+// next holder of the lock finds the new end.
 func promiseEnd(t *testing.T, here, there string) {
 	const long, short = 9000, 10
 	must(t, os.WriteFile(filepath.Join(here, "source"), make([]byte, long), 0o644))

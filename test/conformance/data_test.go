@@ -194,7 +194,8 @@ func TestMmap(t *testing.T) {
 	wantAt(t, again, size-10, "mapped")
 }
 
-// TestSeekBesideMapping looks for data and holes through a descriptor that is older than the stores.
+// TestSeekBesideMapping looks for data and holes through a descriptor that is older than the
+// stores.
 func TestSeekBesideMapping(t *testing.T) {
 	f := create(t, "mapped")
 	const step, size = 64 << 10, 4 << 20

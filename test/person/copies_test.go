@@ -50,7 +50,8 @@ func TestUmountBesideContainer(t *testing.T) {
 
 // TestMappedInBindMount stores through a mapping in a bind mount, as a program in a container does,
 // when no path leads through the mount point any more. A snapshot, lcfs sync and a stop keep the
-// stores. The file is closed, because a new process would close its copy and so write the pages back.
+// stores. The file is closed, because a new process would close its copy and so write the pages
+// back.
 func TestMappedInBindMount(t *testing.T) {
 	const size = 1 << 20
 	h := newHome(t)

@@ -3,7 +3,7 @@
 // about an error. The package knows nothing of masters or chunks. It is the product's only importer
 // of go-fuse, and uses only that library's protocol structures.
 //
-// Node ids are inode numbers, so the mount keeps no state between a LOOKUP and its FORGET. Nodes in
+// Node ids are inode numbers, so the mount need not count the lookups before a FORGET. Nodes in
 // snapshots are the exception: package snapshotfs allocates them and must learn when the kernel
 // forgets them. Requests about these nodes have a table of their own (past.go). The name
 // "latest" leads different programs to different snapshots (latest.go). An inode that loses its
@@ -49,7 +49,14 @@
 // Only the kernel knows the bytes that programs store through shared mappings, until it writes them
 // back. It does so when a program syncs or unmaps them, when a program opens the file and the
 // answer lacks FOPEN_KEEP_CACHE, or after half a minute. mapped.go makes the kernel write them back
-// in time.
+// in time: by a sync through the mount point if there still is one, and otherwise by a notification
+// that drops the pages.
+//
+// # Moved directories
+//
+// The kernel cannot always follow when another mount moves a directory, and fails with ESTALE. So
+// the mount records where the kernel has each directory (places.go), and clears the old place
+// before the kernel tries again (moved.go).
 //
 // # Unreachable masters
 //

@@ -208,7 +208,7 @@ func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 }
 
 func (f *files) fsync(r *request) error {
-	if f.syncer.asks(r) {
+	if f.syncer.noteSync(r) {
 		return nil // the kernel has already written back its dirty pages
 	}
 	h := f.handles.open(args[fuse.FsyncIn](r).Fh)

@@ -62,8 +62,8 @@ func (c *conn) greet() error {
 }
 
 // hasDefaultTimeout reports whether the kernel aborts a connection on which one request takes
-// longer than a default time. A program may wait for a lock for any time, so the mount then asks for
-// the longest limit that there is.
+// longer than a default time. A program may wait for a lock for any time, so the mount then asks
+// for the longest limit that there is.
 func hasDefaultTimeout() bool {
 	seconds, err := os.ReadFile("/proc/sys/fs/fuse/default_request_timeout")
 	return err == nil && strings.TrimSpace(string(seconds)) != "0"

@@ -41,9 +41,9 @@ func newSyncer(dir string, h *handles) *syncer {
 // data, like any write. writeBack fails only if ctx has ended.
 //
 // The kernel writes a file back when a program syncs it. But no path may lead to the file, as when
-// only a container still has the mount. For each file that is not synced, writeBack makes the kernel
-// drop the pages. That is the second choice: the kernel writes one page at a time, and programs
-// have to read the file again.
+// only a container still has the mount. For each file that is not synced, writeBack makes the
+// kernel drop the pages. That is the second choice: the kernel writes one page at a time, and
+// programs have to read the file again.
 func (s *syncer) writeBack(ctx context.Context, c *conn) error {
 	ctx.Done() // if ctx is a request, another reader must answer the writes
 	for batch := range slices.Chunk(s.handles.listMappable(), syncBatch) {
@@ -100,8 +100,8 @@ func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	return lcfs.Ino(n), err == nil && s.handles.mappable(lcfs.Ino(n))
 }
 
-// asks reports whether an FSYNC comes from a process of syncFiles, and if so records its file.
-func (s *syncer) asks(r *request) bool {
+// noteSync records the file of an FSYNC if a process of syncFiles asks, and reports that.
+func (s *syncer) noteSync(r *request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	files, ours := s.synced[r.thread]

@@ -33,8 +33,8 @@ type move struct {
 }
 
 // awaitMove runs before each request that may begin the second try. If an earlier lookup of the
-// thread has met a move, awaitMove waits for clearMove. The wait has a limit, because the thread may
-// hold a lock after all.
+// thread has met a move, awaitMove waits for clearMove. The wait has a limit, because the thread
+// may hold a lock after all.
 func (fs *filesystem) awaitMove(r *request) {
 	m := fs.places.moveOf(r.thread)
 	switch {
@@ -59,8 +59,8 @@ func (fs *filesystem) awaitMove(r *request) {
 }
 
 // clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then
-// forgets the directory, unless a program uses it. In that case only a lookup that holds no lock can
-// move the entry. Another process makes that lookup, for the reason that syncFiles gives.
+// forgets the directory, unless a program uses it. In that case only a lookup that holds no lock
+// can move the entry. Another process makes that lookup, for the reason that syncFiles gives.
 func (fs *filesystem) clearMove(c *conn, m *move) {
 	defer close(m.done)
 	if m.from.dir != 0 && !fs.places.isTaken(m.from) {
@@ -78,7 +78,8 @@ func (fs *filesystem) clearMove(c *conn, m *move) {
 	_ = cmd.Run() // after a failure, the program may get ESTALE
 }
 
-// lookUpName is the name under which this program does nothing but look up the path in its argument.
+// lookUpName is the name under which this program does nothing but look up the path in its
+// argument.
 const lookUpName = "lcfs-look-up"
 
 // init does the work of the process that clearMove starts. It tries until it is killed.

@@ -46,6 +46,5 @@ func (c *conn) uses(ino lcfs.Ino, file bool) bool {
 	if _, err := unix.Write(c.fd, bytesOf(&prune)); err == unix.EINVAL && file {
 		return false
 	}
-	_, err := unix.Write(c.fd, invalidation(ino, -1, 0))
-	return err != unix.ENOENT
+	return c.knows(ino)
 }

@@ -27,7 +27,7 @@ type mount struct {
 	seized sync.Once
 	gone   chan struct{} // closed when the final flush has ended
 	err    error         // valid once gone is closed
-	// aborted says that the kernel has ended the mount without an unmount; valid once gone is closed
+	// the kernel has ended the mount without an unmount; valid once gone is closed
 	aborted bool
 }
 

@@ -28,7 +28,7 @@ const (
 	// replaces flushLimit once the process is told to stop, because service managers and shutdowns
 	// kill slow processes
 	stopLimit = 40 * time.Second
-	// how long a mount in use may take before that to write back data stored through memory mappings
+	// how long a mount in use may take before that to write back its memory mappings
 	seizeLimit = 20 * time.Second
 	// how long the process waits beyond these limits for a request that does not end
 	graceLimit = 15 * time.Second
