@@ -50,14 +50,13 @@ var chores = map[string]string{
 		wait
 		test ! -e tree
 		if grep -v 'No such file or directory$' said; then exit 1; fi`,
-	// On an idle machine, chmod seldom reaches an inode that rm has just removed. This chmod always
-	// does. It may fail, and must not harm the other chores.
+	// On an idle machine, chmod seldom reaches an inode that rm has just removed. This one always does.
 	"chmod after rm": `
 		mkdir gone
 		cd gone
 		sync .
 		rmdir ../gone
-		for i in {1..20}; do chmod g+w . 2>/dev/null || true; done`,
+		for i in {1..20}; do chmod g+w .; done`,
 }
 
 // TestChores runs a compile, git and SQLite beside a loop of chmod -R and rm -rf, in a mount with a

@@ -22,6 +22,9 @@ func (t *twin) write() {
 		return
 	}
 	off, b := t.chooseOffset(slot), t.chooseBytes(t.chooseSize())
+	if flags, _ := unix.FcntlInt(uintptr(t.local.fds[slot]), unix.F_GETFL, 0); off == -1 && flags&unix.O_APPEND != 0 {
+		t.lookAt(descriptor(slot)) // see "The size" in docs/CONSISTENCY.md
+	}
 	t.compare(fmt.Sprintf("write fd%d, %d bytes at %d", slot, len(b), off), func(s *side) (any, error) {
 		return unix.Pwritev2(s.fds[slot], [][]byte{b}, off, 0)
 	})
@@ -116,6 +119,7 @@ func (t *twin) copyRange() {
 	if !ok {
 		return
 	}
+	t.lookAt(descriptor(from)) // see "The size" in docs/CONSISTENCY.md
 	fromOff, toOff, size := pick(t, 0, t.chooseSize()), t.chooseSize(), int(1+t.chooseSize())
 	what := fmt.Sprintf("copy_file_range fd%d at %d to fd%d at %d, %d bytes", from, fromOff, to, toOff, size)
 	t.compare(what, func(s *side) (any, error) {
@@ -181,12 +185,9 @@ func (t *twin) lock() {
 		t.do(fmt.Sprintf("flock fd%d %d", slot, how), func(s *side) error { return unix.Flock(s.fds[slot], how|unix.LOCK_NB) })
 		return
 	}
-	lock := unix.Flock_t{Type: pick[int16](t, unix.F_RDLCK, unix.F_WRLCK), Start: t.Int64N(4), Len: 1 + t.Int64N(4)}
-	command := pick(t, unix.F_OFD_GETLK, unix.F_OFD_SETLK, unix.F_OFD_SETLK)
-	if command == unix.F_OFD_SETLK && t.chance(4) {
-		lock.Type = unix.F_UNLCK
-	}
-	t.lockRange(slot, command, lock)
+	kind := pick[int16](t, unix.F_RDLCK, unix.F_RDLCK, unix.F_WRLCK, unix.F_WRLCK, unix.F_UNLCK)
+	t.lockRange(slot, pick(t, unix.F_OFD_GETLK, unix.F_OFD_SETLK, unix.F_OFD_SETLK),
+		unix.Flock_t{Type: kind, Start: t.Int64N(4), Len: 1 + t.Int64N(4)})
 }
 
 func (t *twin) lockRange(slot, command int, lock unix.Flock_t) {

@@ -20,7 +20,7 @@ type mapping struct {
 
 func (t *twin) mapFile() {
 	slot, ok := t.chooseFile()
-	if !ok {
+	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && linuxBefore(6, 6) { // see docs/CONSISTENCY.md
 		return
 	}
 	i, access := t.IntN(len(t.mappings)), unix.PROT_READ|pick(t, 0, unix.PROT_WRITE, unix.PROT_WRITE, unix.PROT_WRITE)

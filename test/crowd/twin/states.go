@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -92,8 +93,13 @@ func (t *twin) enterMount() {
 	t.giveUpRemoved()
 }
 
-// giveUpRemoved lets go of the objects that have no name, except for open files.
+// giveUpRemoved lets go of the objects that have no name, except for open files, if another mount
+// may have removed them. Before Linux 6.18, a mount does not keep all that it has removed itself,
+// either. docs/CONSISTENCY.md lists both.
 func (t *twin) giveUpRemoved() {
+	if len(t.pairs) == 1 && !linuxBefore(6, 18) {
+		return
+	}
 	t.asRoot()
 	for slot, o := range t.held {
 		if o.kind != 0 && !o.isOpenFile() && t.changeRemoved(descriptor(slot)) {
@@ -106,7 +112,7 @@ func (t *twin) giveUpRemoved() {
 }
 
 // refresh gives the kernel the present mode and owner of a target and of its directory, before a
-// call of an ordinary user; see "permission checks" in docs/CONSISTENCY.md. It returns the target.
+// call of an ordinary user; see "Permission checks" in docs/CONSISTENCY.md. It returns the target.
 func (t *twin) refresh(x target) target {
 	if t.user != 0 {
 		t.lookAt(x)
@@ -133,7 +139,7 @@ func (t *twin) lookAt(x target) {
 }
 
 // changeRemoved reports whether an object has no name. If so, it gives the object the owner that it
-// has. That may fail, as another mount may have removed the object, but it must do no harm.
+// has. That may fail, but it must do no harm.
 func (t *twin) changeRemoved(x target) bool {
 	st := t.statLocal(x)
 	if st.Nlink > 0 {
@@ -150,4 +156,12 @@ func (t *twin) changeRemoved(x target) bool {
 		return nil
 	})
 	return true
+}
+
+func linuxBefore(major, minor int) bool {
+	var name unix.Utsname
+	var version [2]int
+	_ = unix.Uname(&name) // cannot fail
+	_, _ = fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &version[0], &version[1])
+	return slices.Compare(version[:], []int{major, minor}) < 0
 }

@@ -78,7 +78,7 @@ func Run(config Config) error {
 	for t.step = 1; t.step <= t.Steps && t.failed == nil; t.step++ {
 		t.user = pick(t, 0, 0, 0, 0, 0, 0, alice, bob)
 		pick(t, choices...)(t)
-		t.giveUpRemoved() // a mount keeps a removed inode only for an open file
+		t.giveUpRemoved()
 	}
 	t.user = 0
 	t.compareTrees()
