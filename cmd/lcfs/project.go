@@ -21,8 +21,8 @@ func projectCommand() *cobra.Command {
 	cmd := group("project", "Give directories a quota and rules of their own")
 	cmd.Long = `A project is a directory with a quota and rules of its own. A write beyond the quota fails with "Disk
 quota exceeded", and 'df DIR' shows the use and the room. Projects can lie inside one another; the outer quota then
-includes the inner projects. Hard links cannot cross the border of a project; 'mv' across it makes a new file, without
-copying bytes.
+includes the inner projects. Hard links cannot cross the border of a project. 'mv' takes files and whole projects
+across it, and copies other directories.
 
 Run these commands as the user who has mounted the volume. To change projects, the mount's key needs the right to
 manage them. The key that made the volume has it, and 'lcfs key add --projects' gives it.`

@@ -52,7 +52,7 @@ func (n *Inode) IsDir() bool { return n.Mode&TypeMask == TypeDir }
 // IsFile reports whether the inode is a regular file.
 func (n *Inode) IsFile() bool { return n.Mode&TypeMask == TypeFile }
 
-// Project returns the project in which the inode was created. It never changes.
+// Project returns the number of the inode's project. Only a rename changes it; see Crossing.
 func (n *Inode) Project() lcfs.ProjectID { return lcfs.ProjectID(n.Quota) }
 
 // Home returns the directory whose lease covers the inode: a directory itself, and for any other

@@ -2,6 +2,7 @@ package projects
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -10,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestBorder tries to give files a name in another project.
+// TestBorder gives inodes a name in another project. Only a rename of a single name may.
 func TestBorder(t *testing.T) {
 	r := newRig(t)
 	dirs := []string{".", "a", "b", "a/inner"}
@@ -18,7 +19,7 @@ func TestBorder(t *testing.T) {
 		r.project("create", dir)
 	}
 	for _, dir := range dirs {
-		r.shell(1, "cd "+dir+"; mkdir dir; echo "+dir+" >file")
+		r.shell(1, "cd "+dir+"; mkdir dir; echo "+dir+" >file; ln -s file link; mkfifo fifo; touch twin; ln twin second")
 	}
 	for _, from := range dirs {
 		for _, to := range dirs {
@@ -27,15 +28,20 @@ func TestBorder(t *testing.T) {
 			}
 			file, fresh, what := r.path(1, from+"/file"), r.path(1, to+"/new"), " from "+from+" to "+to
 			r.wantErr("link"+what, os.Link(file, fresh), unix.EXDEV)
-			r.wantErr("rename"+what, os.Rename(file, fresh), unix.EXDEV)
-			r.wantErr("rename over a file"+what, os.Rename(file, r.path(1, to+"/file")), unix.EXDEV)
 			r.wantErr("rename of a directory"+what, os.Rename(r.path(1, from+"/dir"), fresh), unix.EXDEV)
-			r.wantErr("exchange"+what, unix.Renameat2(unix.AT_FDCWD, file, unix.AT_FDCWD, r.path(1, to+"/file"),
-				unix.RENAME_EXCHANGE), unix.EXDEV)
+			r.wantErr("rename of a hard link"+what, os.Rename(r.path(1, from+"/twin"), fresh), unix.EXDEV)
+			r.wantErr("exchange with a directory"+what, unix.Renameat2(unix.AT_FDCWD, file, unix.AT_FDCWD,
+				r.path(1, to+"/dir"), unix.RENAME_EXCHANGE), unix.EXDEV)
+			for _, name := range []string{"/fifo", "/link", "/file"} { // each replaces the one before
+				r.Must(r.rename(1, from+name, to+"/new"))
+			}
+			r.wantContent(to+"/new", []byte(from+"\n"))
+			r.Must(errors.Join(r.rename(2, to+"/new", from+"/file"), unix.Mkfifo(r.path(1, from+"/fifo"), 0o644),
+				os.Symlink("file", r.path(1, from+"/link"))))
 		}
 		r.wantContent(from+"/file", []byte(from+"\n"))
 	}
-	r.wantErr("rename of a project into another", os.Rename(r.path(1, "b"), r.path(1, "a/b")), unix.EXDEV)
+	r.shell(1, "rm a/second a/inner/second") // wantCounted counts names
 	r.Must(os.Rename(r.path(1, "a/inner"), r.path(1, "a/dir/inner")))
 	r.Must(os.Rename(r.path(1, "a"), r.path(1, "dir/a")))
 	r.wantCounted("dir/a")

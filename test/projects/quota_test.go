@@ -159,12 +159,12 @@ func TestDeleteUnderWriters(t *testing.T) {
 		return "o/" + name, flags
 	})
 	r.put(0, "o/p/moved", 0)
-	r.wantErr("rename", os.Rename(r.path(1, "o/p/moved"), r.path(1, "o/moved")), unix.EXDEV)
+	r.wantErr("link", os.Link(r.path(1, "o/p/moved"), r.path(1, "o/moved")), unix.EXDEV)
 
 	c.trickle(func() { r.project("delete", "o/p") })
 	c.fillTo(outer)
 	r.Must(os.Rename(r.path(1, "o/p/moved"), r.path(1, "o/moved")))
-	r.wantErr("rename", os.Rename(r.path(1, "o/moved"), r.path(1, "moved")), unix.EXDEV)
+	r.wantErr("link", os.Link(r.path(1, "o/moved"), r.path(1, "moved")), unix.EXDEV)
 	r.wantCounted("o")
 
 	c.trickle(func() { r.project("delete", "o") })

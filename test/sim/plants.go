@@ -18,6 +18,9 @@ var elsewhere = map[string][2]string{
 	// Only old and hostile mounts send such commits.
 	"quota: the masters let names cross a border": {"master/internal/state", "TestProjects"},
 	"quota: the masters trust a mount's number":   {"master/internal/state", "TestProjects"},
+	// The state's tests predict each verdict, and read every snapshot.
+	"quota: a move needs no room":                  {"master/internal/state", "TestProjects"},
+	"quota: earlier snapshots follow a moved file": {"master/internal/state", "TestLackingSnapshots"},
 	// A master that comes back with old data asks the other masters first, so no state diverges in
 	// a simulation.
 	"masters give up changes that a leader lacks": {"master/internal/consensus", "TestLeaderLacksCommittedEntries"},

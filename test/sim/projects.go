@@ -30,6 +30,8 @@ type projects struct {
 	doubts    []*doubt
 	// between these times, faults may delay changes
 	shaken, steady time.Time
+	moving         bool      // a call moves a project
+	moved          time.Time // when the last such call returned
 	named          int
 	seen           map[string]int // outcomes of calls
 }
@@ -38,6 +40,7 @@ type projects struct {
 type project struct {
 	id    lcfs.ProjectID
 	top   lcfs.Ino
+	at    name // of the top
 	outer *project
 	quota lcfs.Amount // unlimited: no limit
 	// deleting and deleted: the call that deletes the project has begun, and has returned
@@ -145,13 +148,14 @@ func (s *projects) mostUsed(p *project, t *tenant, began time.Time) lcfs.Amount 
 	return sum
 }
 
-// checkFull fails the test unless a quota around p may lack room for need.
-func (s *projects) checkFull(what string, p *project, need lcfs.Amount, t *tenant, began time.Time) {
-	if time.Since(began) >= roomPatience && began.Before(s.steady) {
+// checkFull fails the test unless a quota around p may lack room for need. The quotas around from
+// count need already.
+func (s *projects) checkFull(what string, p, from *project, need lcfs.Amount, t *tenant, began time.Time) {
+	if time.Since(began) >= roomPatience && began.Before(s.steady) || s.moving || !s.moved.Before(began) {
 		return
 	}
 	var around string
-	for ; p != nil; p = p.outer {
+	for ; !from.within(p); p = p.outer {
 		most := s.mostUsed(p, t, began)
 		if p.changing || !p.changed.Before(began) || !p.quota.Sub(most).Max(lcfs.Amount{}).Covers(need) {
 			s.seen[what+" at the quota"]++
@@ -242,7 +246,8 @@ func (s *projects) someFolder(rnd *rand.Rand, t *tenant) *folder {
 func (s *projects) createProject() {
 	dir := s.someFolder(s.rnd, nil)
 	quota, change := s.someQuota(lcfs.Amount{Files: 5})
-	p, name, began := &project{outer: dir.in, quota: quota, ceiling: quota}, s.newName(), time.Now()
+	p, began := &project{at: name{dir.ino, s.newName()}, outer: dir.in, quota: quota, ceiling: quota}, time.Now()
+	name := p.at.name
 	growth := &doubt{Amount: lcfs.Amount{Files: 1}, in: dir.in, by: s.manager}
 	s.doubts = append(s.doubts, growth)
 	var err error
@@ -260,7 +265,7 @@ func (s *projects) createProject() {
 		growth.Files = 0
 		s.all, s.folders = append(s.all, p), append(s.folders, &folder{ino: p.top, in: p})
 	case lcfs.Quota:
-		s.checkFull("project create", dir.in, oneFile, nil, began)
+		s.checkFull("project create", dir.in, nil, oneFile, nil, began)
 	case lcfs.Limit: // too deep
 	default:
 		s.Errorf("create a project: %v", err)
@@ -291,16 +296,39 @@ func (s *projects) changeProject(p *project, deletes bool) {
 	}
 }
 
+// moveProject renames the top of a project into any directory outside it.
+func (s *projects) moveProject(p *project) {
+	dir, err := s.someFolder(s.rnd, nil), error(nil)
+	if dir.in.within(p) {
+		dir = s.folders[0]
+	}
+	to := name{dir.ino, s.newName()}
+	s.moving = true
+	s.wait(func() { err = s.manager.files.Rename(bg, p.at.dir, p.at.name, to.dir, to.name, 0) })
+	s.moving, s.moved = false, time.Now()
+	s.note("project %s moves to directory %d: %v", p.id, dir.ino, err)
+	switch lcfs.KindOf(err) {
+	case 0:
+		p.at, p.outer = to, dir.in
+		s.seen["project move"]++
+	case lcfs.Quota, lcfs.TooManyLinks:
+	default:
+		s.Errorf("move project %s: %v", p.id, err)
+	}
+}
+
 // manage changes projects and takes snapshots until ctx ends.
 func (s *projects) manage(ctx context.Context) {
 	for pause(ctx, s.some(2*time.Second)) {
 		s.model.Lock()
 		p, ok := pick(s.rnd, s.all, func(p *project) bool { return !p.deleted })
-		switch n := s.rnd.IntN(10); {
+		switch n := s.rnd.IntN(12); {
 		case n < 1 || !ok:
 			s.createProject()
 		case n < 7:
 			s.changeProject(p, n == 1)
+		case n < 9:
+			s.moveProject(p)
 		default:
 			name := s.newName()
 			s.wait(func() {

@@ -99,7 +99,7 @@ func (t *tenant) grow(what string, in *project, most lcfs.Amount, call func() (l
 		return err
 	}
 	if t.mount.keeps() {
-		t.s.checkFull(what, in, lacking, t, began)
+		t.s.checkFull(what, in, nil, lacking, t, began)
 	}
 	return nil
 }
@@ -155,7 +155,8 @@ func (t *tenant) mkdir(dir *folder) error {
 	})
 }
 
-// move renames or links a file, perhaps across a border, and perhaps over a name of another file.
+// move renames or links a file, perhaps over a name of another file. Only a rename of a file's one
+// name may cross a border.
 func (t *tenant) move(d *document, dir *folder, other *document) error {
 	if len(d.names) == 0 {
 		return nil
@@ -166,6 +167,11 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 		to, in = other.names[0], other.in
 	}
 	joined := len(d.in.borders()) == 1 && slices.Equal(d.in.borders(), in.borders())
+	crosses, weight := !links && len(d.names) == 1, lcfs.Amount{Bytes: stored(d.content), Files: 1}
+	growth, began := &doubt{in: in, by: t.mount, of: t}, time.Now()
+	if crosses && !joined {
+		growth.Amount, t.s.doubts = weight, append(t.s.doubts, growth)
+	}
 	err := t.call(fmt.Sprint("move ", from, " to ", to, ", link: ", links), d,
 		func(ctx context.Context, v *fs.Files) (err error) {
 			if links {
@@ -174,12 +180,24 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 			}
 			return v.Rename(ctx, from.dir, from.name, to.dir, to.name, 0)
 		})
+	if err == nil || t.mount.keeps() {
+		growth.Amount, growth.ended = lcfs.Amount{}, time.Now()
+	}
 	switch {
-	case lcfs.KindOf(err) == lcfs.CrossDomain && !joined:
-		t.s.seen["move across a border"]++
+	case lcfs.KindOf(err) == lcfs.CrossDomain && !joined && !crosses:
+		t.s.seen["link across a border"]++
+		return nil
+	case lcfs.KindOf(err) == lcfs.Quota && !joined && crosses:
+		if t.mount.keeps() {
+			t.s.checkFull("move", in, d.in, weight, t, began)
+		}
 		return nil
 	case err != nil:
 		return err
+	case crosses && !joined:
+		t.s.seen["move across a border"]++
+		t.shrunk(d.in, weight)
+		d.in, d.names = in, nil
 	case !slices.ContainsFunc(d.in.borders(), func(p *project) bool { return slices.Contains(in.borders(), p) }):
 		return errors.New("a name has crossed a border")
 	case !links:

@@ -45,6 +45,8 @@ type batch struct {
 	windows int // number of window records
 	size    int // at least the bytes of the rows in names, extents and xattrs
 
+	crossing []*Node // see Cross
+
 	held []uint64      // inodes that the command declares open
 	sent uint64        // moment of sending
 	done chan struct{} // closed when answered
@@ -168,6 +170,7 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 		c.Windows = n.sealWindows(c.Windows)
 		buf = n.Rec.Fields(buf[:0])
 		rec := n.Rec
+		rec.Quota = b.number(known, n)
 		rec.Auth = n.key.Authenticate(buf, n.sums)
 		c.Inodes = append(c.Inodes, rec)
 	}

@@ -19,7 +19,8 @@ type open struct {
 	last    *batch
 	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see opens.doubt
 
-	kernel *kernelHold // nil unless one of the handles is the kernel's
+	kernel   *kernelHold // nil unless one of the handles is the kernel's
+	accepted accepted    // see ProjectOfWrite
 }
 
 // opens holds the inodes that have handles, or whose close the masters have yet to hear of. Guarded

@@ -44,8 +44,11 @@ func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
 func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c rooms.Claim, fits int64,
 	err error) {
 	id, err := q.projectOf(ctx, f)
-	if err != nil || id == 0 || q.rooms == nil {
+	if err != nil || q.rooms == nil {
 		return c, r.Len, err
+	}
+	if id = metadata.ProjectOfWrite(q.files.names, f.Ino, id); id == 0 {
+		return c, r.Len, nil
 	}
 	c, ok := q.rooms.Try(id, lcfs.Amount{Bytes: r.Len})
 	if ok {

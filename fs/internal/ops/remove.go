@@ -106,7 +106,7 @@ func (r *replaced) next() (old []func()) {
 // Rename moves a name, and replaces an existing target unless the flags forbid that. RenameWhiteout
 // leaves a whiteout under the old name, which hides the lower layers of an overlayfs. Kinds
 // NotFound, Exist, NotDir, IsDir, NotEmpty, Invalid (a directory into itself, unknown flags),
-// CrossDomain (into another project).
+// and at the border of a project CrossDomain, Quota, NotPermitted and TooManyLinks.
 func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string,
 	flags uint32) error {
 	if flags > RenameExchange && flags&^RenameNoReplace != RenameWhiteout {
@@ -120,23 +120,30 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	}
 	var gone, replaced lcfs.Ino
 	var project lcfs.ProjectID
-	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
+	r := &renaming{from: from, name: name, to: to, newName: newName, flags: flags}
+	change := func(tx *metadata.Tx) error {
 		gone, replaced = 0, 0
-		n, old, err := Move(tx, from, name, to, newName, flags)
+		n, old, err := r.move(tx)
 		if err != nil {
 			return err
 		}
 		if completes(ctx, tx, n); old == nil {
 			return nil
 		}
-		if gone = unused(tx, old); gone != 0 && old.Rec.IsFile() {
-			gone, replaced, project = 0, gone, old.Rec.Project()
+		// The masters may refuse a rename across a border. A last close must not drop the old
+		// file's data before they have answered.
+		if gone = unused(tx, old); old.Rec.IsFile() && (gone != 0 || r.across && old.Rec.Nlink == 0) {
+			gone, replaced, project = 0, old.Rec.Ino, old.Rec.Project()
 			tx.Hold(old)
 		}
 		holdForKernel(ctx, tx, old)
 		gone = unused(tx, old)
 		return nil
-	})
+	}
+	err := v.names.Change(ctx, change)
+	if lcfs.KindOf(err) == lcfs.CrossDomain {
+		err = v.renameAcross(ctx, r, change)
+	}
 	if err == nil && gone != 0 {
 		v.data.Forget(gone)
 	}
@@ -150,49 +157,73 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	return err
 }
 
-// Move changes the names for Rename. It returns the moved inode, and the inode that had the new
-// name, if any.
+// Move changes the names as Rename does, inside one border. It returns the moved inode, and the
+// inode that had the new name, if any.
 func Move(tx *metadata.Tx, from lcfs.Ino, name string, to lcfs.Ino, newName string,
 	flags uint32) (n, old *metadata.Node, err error) {
-	src, n, err := existing(tx, "rename", from, name)
-	if err != nil {
-		return nil, nil, err
+	return (&renaming{from: from, name: name, to: to, newName: newName, flags: flags}).move(tx)
+}
+
+// renaming holds the arguments of Rename.
+type renaming struct {
+	from, to      lcfs.Ino
+	name, newName string
+	flags         uint32
+	across        bool // the inodes may cross the border of a project (cross.go)
+}
+
+// resolve returns the inode n with the old name in src, and the inode old with the new name in dst,
+// if there is one. It checks that the rename is allowed.
+func (r *renaming) resolve(tx *metadata.Tx) (src, n, dst, old *metadata.Node, err error) {
+	if src, n, err = existing(tx, "rename", r.from, r.name); err == nil {
+		dst, old, err = tx.Resolve(r.to, r.newName)
 	}
-	dst, old, err := tx.Resolve(to, newName)
-	if err != nil {
-		return nil, nil, err
+	if err == nil {
+		err = vacant(dst, r.newName)
 	}
-	if err := vacant(dst, newName); err != nil {
-		return nil, nil, err
+	if err == nil && !r.across {
+		err = metadata.CheckBorder(tx, src, dst)
 	}
-	if err := metadata.CheckBorder(tx, src, dst); err != nil {
-		return nil, nil, err
+	if err == nil {
+		err = mayRename(tx, src, n, dst, old, r.flags)
 	}
-	if err := mayRename(tx, src, n, dst, old, flags); err != nil || old == n {
+	return src, n, dst, old, err
+}
+
+func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
+	src, n, dst, old, err := r.resolve(tx)
+	if err != nil || old == n {
 		return n, nil, err // two names of one inode: POSIX says that nothing happens
 	}
-	left, err := successor(tx, src, old, flags)
+	crossers, err := r.crossers(src, n, dst, old)
+	if err != nil {
+		return nil, nil, err
+	}
+	left, err := successor(tx, src, old, r.flags)
 	if err != nil {
 		return nil, nil, err
 	}
 	now := max(tx.Now(src), tx.Now(dst), tx.Now(n))
-	if err := tx.Unlink(src, name, n); err != nil {
+	if err := tx.Unlink(src, r.name, n); err != nil {
 		return nil, nil, err
 	}
 	if old != nil {
 		now = max(now, tx.Now(old))
-		if err := tx.Unlink(dst, newName, old); err != nil {
+		if err := tx.Unlink(dst, r.newName, old); err != nil {
 			return nil, nil, err
 		}
 		tx.Edit(old).Ctime = now
 	}
-	if err := tx.Link(dst, newName, n); err != nil {
+	if err := tx.Link(dst, r.newName, n); err != nil {
 		return nil, nil, err
 	}
 	if left != nil {
-		if err := tx.Link(src, name, left); err != nil {
+		if err := tx.Link(src, r.name, left); err != nil {
 			return nil, nil, err
 		}
+	}
+	for _, c := range crossers {
+		metadata.Cross(tx, c.n, c.to)
 	}
 	Touch(tx, src, now)
 	Touch(tx, dst, now)

@@ -2,6 +2,7 @@ package rooms
 
 import (
 	"context"
+	"time"
 
 	"lcfs/pkg/lcfs"
 )
@@ -43,4 +44,45 @@ func (rs *Rooms) remember(id, ruling lcfs.ProjectID) {
 		clear(rs.rulings)
 	}
 	rs.rulings[id] = ruling
+}
+
+// Enter calls try, which asks the masters to move inodes into these projects, until the masters
+// give a verdict that freeing room would not change. A move claims no room: only the masters know
+// which of the outer projects count the inodes already. Kind Quota: a project is full.
+func (rs *Rooms) Enter(ctx context.Context, ids []lcfs.ProjectID, try func() error) error {
+	var targets []*room
+	var expected []int
+	for _, id := range ids {
+		if id != 0 {
+			r, leave := rs.use(id)
+			defer leave()
+			n, _ := rs.expectations(r)
+			targets, expected = append(targets, r), append(expected, n)
+		}
+	}
+	freed, waited := false, time.Duration(0)
+	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
+		err := try()
+		// Busy: reservations are in the way, and the leader recalls them
+		switch kind := lcfs.KindOf(err); {
+		case kind != lcfs.Quota && kind != lcfs.Busy || kind == lcfs.Quota && freed:
+			return err
+		case waited >= patience:
+			return lcfs.E("cross projects", lcfs.Quota, err)
+		}
+		began := rs.master.Clock()
+		freed = true
+		for i, r := range targets {
+			_, released := rs.expectations(r)
+			again, err := rs.master.MakeRoom(ctx, r.id, waited)
+			if err != nil {
+				return err
+			}
+			freed = freed && !again && released >= expected[i]
+		}
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+		waited += min(rs.master.Clock()-began, longestRound)
+	}
 }

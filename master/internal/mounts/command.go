@@ -154,7 +154,9 @@ func (q *commands) translate(p *proposal) ([]byte, error) {
 	switch b := c.Body.(type) {
 	case *wire.Command_Commit:
 		m.Body = &state.Commit{Rows: b.Commit, After: q.follows(c)}
-		p.commit, err = q.checkCommit(b.Commit)
+		if p.commit, err = q.checkCommit(b.Commit); err == nil {
+			err = q.checkCrossing(c.Seq, p.commit)
+		}
 	case *wire.Command_OpenChunk:
 		// a repeated command needs no servers: it gets its first result, even if none is up now
 		m.Body = &state.OpenChunk{}
@@ -365,6 +367,8 @@ func (q *commands) after(p *proposal, r *state.Result) {
 	if r.Kind != 0 {
 		if r.Kind == lcfs.Fenced {
 			q.t.all.ForgetSession(q.t.sid)
+		} else if p.commit != nil {
+			q.t.all.clearWay(p.commit, r.Full)
 		}
 		return
 	}

@@ -118,7 +118,9 @@ type SessionCommand struct {
 // rows are refused. Conflict: Result.Inodes are gone, or have other versions than the commit
 // replaces. ChunkClosed with Result.Length 0: an extent refers to bytes of Result.Chunk that are
 // gone; write them again elsewhere. Quota: a project has no room. CrossDomain: a name would cross
-// the border of a project. Other refusals are Exist, NotEmpty and Invalid.
+// the border of a project. A move (meta.Crossing) also gets Busy if only reservations are in its
+// way, and TooManyLinks if projects would lie too deep. Other refusals are Exist, NotEmpty and
+// Invalid.
 //
 // From Release5 on, the rows take effect without the changes of freed inodes, if nothing else is in
 // their way (meta.Commit.WithoutFreed). Result.Inodes then lists these inodes.

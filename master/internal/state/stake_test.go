@@ -10,20 +10,26 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// checkStakes recomputes the rows of stake.go and rule.go from the extents, old ones included.
-func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) int) {
-	t.Helper()
-	type use struct {
-		meta.Extent
-		ino lcfs.Ino
-		old bool
-		// the key of the old extent in tLeftBehind
-		behind string
-	}
-	var uses []use
-	projects, have := map[lcfs.Ino]lcfs.ProjectID{}, map[string]stake{}
-	kept, levels := map[lcfs.Ino]keptFile{}, map[Rule]Levels{}
-	left := map[string]lcfs.ProjectID{}
+// stakeRows holds the rows of stake.go and rule.go, and those from which they follow.
+type stakeRows struct {
+	uses     []extentUse
+	projects map[lcfs.Ino]lcfs.ProjectID
+	stakes   map[string]stake
+	kept     map[lcfs.Ino]keptFile
+	levels   map[Rule]Levels
+	left     map[string]lcfs.ProjectID
+}
+
+type extentUse struct {
+	meta.Extent
+	ino    lcfs.Ino
+	old    bool
+	behind string // the key of an old extent in tLeftBehind
+}
+
+func readStakeRows(m *Machine) stakeRows {
+	r := stakeRows{projects: map[lcfs.Ino]lcfs.ProjectID{}, stakes: map[string]stake{}, kept: map[lcfs.Ino]keptFile{},
+		levels: map[Rule]Levels{}, left: map[string]lcfs.ProjectID{}}
 	allRows(m, func(key, val []byte) {
 		old := table(key[0]) == tOldRow && !isNothing(val)
 		var behind string
@@ -32,24 +38,32 @@ func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) in
 		}
 		switch table(key[0]) {
 		case meta.Extents:
-			uses = append(uses, use{parsed(key, val, meta.ParseExtent), inodeIn(key), old, behind})
+			r.uses = append(r.uses, extentUse{parsed(key, val, meta.ParseExtent), inodeIn(key), old, behind})
 		case meta.Inodes:
 			n := parsed(key, val, meta.ParseInode)
-			projects[n.Ino] = n.Project() // old records come first, in ascending order
+			r.projects[n.Ino] = n.Project() // old records come first, in ascending order
 		case tLeftBehind:
-			left[string(key)] = parsed(key, val, parse[former]).Project
+			r.left[string(key)] = parsed(key, val, parse[former]).Project
 		case tStake:
-			have[string(key)] = parsed(key, val, parse[stake])
+			r.stakes[string(key)] = parsed(key, val, parse[stake])
 		case tKeptFile:
-			kept[lcfs.Ino(lastID(key))] = parsed(key, val, parse[keptFile])
+			r.kept[lcfs.Ino(lastID(key))] = parsed(key, val, parse[keptFile])
 		case tRuleLevels:
-			levels[Rule(key[1])] = parsed(key, val, parse[Levels])
+			r.levels[Rule(key[1])] = parsed(key, val, parse[Levels])
 		}
 	})
+	return r
+}
+
+// checkStakes recomputes the rows of stake.go and rule.go from the extents, old ones included.
+func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) int) {
+	t.Helper()
+	r := readStakeRows(m)
+	have, kept, levels, left := r.stakes, r.kept, r.levels, r.left
 	want, wantKept, ruled := map[string]stake{}, map[lcfs.Ino]keptFile{}, map[lcfs.ChunkID]RuledBytes{}
 	m.View(func(v *View) {
-		for _, u := range uses {
-			id, ok := projects[u.ino]
+		for _, u := range r.uses {
+			id, ok := r.projects[u.ino]
 			if _, lives := v.Inode(u.ino); !ok || !lives && kept[u.ino].Project != 0 {
 				id = kept[u.ino].Project
 			}

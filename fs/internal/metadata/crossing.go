@@ -1,0 +1,73 @@
+package metadata
+
+import (
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// CheckCrossing fails with Kind CrossDomain if the masters would not take n, which has a name in
+// dir, across a border. They may still refuse an inode that passes.
+func CheckCrossing(dir, n *Node) error {
+	if n.Rec.IsDir() && n.Rec.Project() == dir.Rec.Project() || !n.Rec.IsDir() && n.Rec.Nlink > 1 {
+		return &lcfs.Error{Op: "cross projects", Kind: lcfs.CrossDomain, Ino: n.Rec.Ino}
+	}
+	return nil
+}
+
+// Cross asks the masters to move n, which the Tx has renamed into dir, into the project of dir.
+// They may refuse that, so the Tx must come from ChangeAndWait.
+func Cross(tx *Tx, n, dir *Node) {
+	if tx.journaled {
+		panic("metadata: a change in the journal crosses a border")
+	}
+	tx.b.crossing = append(tx.b.crossing, n)
+	if !n.Rec.IsDir() {
+		tx.Edit(n).Quota = dir.Rec.Quota
+	}
+}
+
+// accepted says in which project the mount has accepted the writes to an open file.
+type accepted struct {
+	project lcfs.ProjectID // of the latest write
+	some    bool           // there has been a write
+	mixed   bool           // an earlier write had another project
+}
+
+// ProjectOfWrite returns the project in which a write to an open file has to claim room: that of
+// the cached record, because the file may have moved. known is the project at the open. It never
+// waits.
+func ProjectOfWrite(v *DB, ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	o := v.opens[ino]
+	if o == nil {
+		return known
+	}
+	a := &o.accepted
+	if n := v.nodes[ino]; n != nil && !n.gone {
+		known = n.Rec.Project()
+	} else if a.some {
+		known = a.project
+	}
+	*a = accepted{project: known, some: true, mixed: a.mixed || a.some && a.project != known}
+	return known
+}
+
+// number returns the Quota with which the batch sends the record of n; see meta.Crossing. A batch
+// with names marks only the inodes of Cross, because the masters would try to move the others, too.
+func (b *batch) number(known *cache, n *Node) lcfs.Ino {
+	if slices.Contains(b.crossing, n) {
+		return meta.Crossing
+	}
+	if b.alone && len(b.names) == 0 {
+		if o := known.opens[n.Rec.Ino]; o != nil && o.accepted.outside(n.Rec.Project()) {
+			return meta.Crossing
+		}
+	}
+	return n.Rec.Quota
+}
+
+// outside reports whether a write has claimed its room in another project than id.
+func (a *accepted) outside(id lcfs.ProjectID) bool { return a.mixed || a.some && a.project != id }

@@ -1,0 +1,73 @@
+package ops
+
+import (
+	"context"
+
+	"lcfs/fs/internal/metadata"
+	"lcfs/pkg/lcfs"
+)
+
+// crosser is an inode that a rename takes from one directory into the project of another.
+type crosser struct{ n, from, to *metadata.Node }
+
+// crossers returns the inodes that a rename takes across a border. n has the old name in src, and
+// old has the new name in dst, or is nil. Kind CrossDomain: one of them cannot cross.
+func (r *renaming) crossers(src, n, dst, old *metadata.Node) (list []crosser, err error) {
+	if !r.across {
+		return nil, nil
+	}
+	if list = []crosser{{n, src, dst}}; r.flags == RenameExchange {
+		list = append(list, crosser{old, dst, src})
+	}
+	for _, c := range list {
+		if err := metadata.CheckCrossing(c.from, c.n); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+// renameAcross runs change, the transaction of a rename that has met a border. The masters may
+// refuse it, so it waits for them even under write leases.
+func (v *Volume) renameAcross(ctx context.Context, r *renaming, change func(*metadata.Tx) error) error {
+	r.across = true
+	var files []lcfs.Ino
+	var targets []lcfs.ProjectID
+	err := v.names.View(ctx, func(tx *metadata.Tx) error {
+		src, n, dst, old, err := r.resolve(tx)
+		if err != nil {
+			return err
+		}
+		list, err := r.crossers(src, n, dst, old)
+		for _, c := range list {
+			if targets = append(targets, c.to.Rec.Project()); c.n.Rec.IsFile() {
+				files = append(files, c.n.Rec.Ino)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	// The dirty bytes must be committed before the masters weigh the file. Programs may go on
+	// writing, and close the file: the handle keeps the record of where these bytes were accepted.
+	for _, ino := range files {
+		if err := v.names.Open(ctx, ino); lcfs.KindOf(err) == lcfs.Stale {
+			continue // another mount has removed the file, as change will find
+		} else if err != nil {
+			return err
+		}
+		defer func() {
+			_ = v.data.WriteOut(ctx, ino) // the programs of the file learn of a loss
+			v.letGo(ino)
+		}()
+		if err := v.data.WriteOut(ctx, ino); err != nil {
+			return err
+		}
+	}
+	try := func() error { return v.names.ChangeAndWait(ctx, change) }
+	if v.quotas.rooms == nil {
+		return try()
+	}
+	return v.quotas.rooms.Enter(ctx, targets, try)
+}

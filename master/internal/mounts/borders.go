@@ -1,0 +1,66 @@
+package mounts
+
+import (
+	"slices"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// crossingTops returns the projects that a commit would move. ok is false if the commit marks a
+// directory that the state would not move now. A project's top never changes, so the result still
+// holds when the commit is applied.
+func crossingTops(v *state.View, c *meta.Commit) (projects []lcfs.ProjectID, ok bool) {
+	for ino := range c.Crossers() {
+		n, exists := v.Inode(ino)
+		if exists && !n.IsDir() {
+			continue
+		}
+		p, _ := v.Project(n.Project())
+		if p.Top != ino || p.Deleted || v.ClusterVersion() < state.Release5 {
+			return nil, false
+		}
+		projects = append(projects, p.ID)
+	}
+	return projects, true
+}
+
+// checkCrossing returns an error unless the member has the right over each project that a commit
+// takes across a border.
+func (q *commands) checkCrossing(seq uint64, c *meta.Commit) error {
+	if !slices.ContainsFunc(c.Inodes, isCrossingDir) || q.repeated(seq) {
+		return nil
+	}
+	var projects []lcfs.ProjectID
+	var ok bool
+	if q.term.View(func(v *state.View) { projects, ok = crossingTops(v, c) }); !ok {
+		return lcfs.Errorf("move a directory", lcfs.CrossDomain, "only a project crosses a border, once all masters can")
+	}
+	for _, id := range projects {
+		if err := q.t.checkManager(seq, (*uint64)(&id)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isCrossingDir(n meta.Inode) bool { return n.Quota == meta.Crossing && n.IsDir() }
+
+// clearWay recalls the reservations that may have kept a commit from crossing a border: those under
+// the quota that has refused it, and those that a moved project would take along. The mount tries
+// again.
+func (all *Mounts) clearWay(c *meta.Commit, full lcfs.ProjectID) {
+	if full == 0 || len(c.Dentries) == 0 || c.Crossers() == nil {
+		return
+	}
+	var list []state.Reservation
+	all.term.View(func(v *state.View) {
+		projects, _ := crossingTops(v, c)
+		concerned := func(p state.Project) bool { return p.ID == full || slices.Contains(projects, p.ID) }
+		list = slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {
+			return !slices.ContainsFunc(v.Chain(r.Project), concerned)
+		})
+	})
+	all.recallRoom(list)
+}
