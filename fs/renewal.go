@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/keyrenewal"
+	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -26,6 +27,7 @@ func (v *Volume) renewOn(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
 	}
+	ctx = metadata.ForUpkeep(ctx)
 	w := keyrenewal.New(keyrenewal.Config{Older: v.session.Older, Renew: v.names.ResealInode, Small: v.names.RenewSmall,
 		Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
 	for {

@@ -2109,10 +2109,13 @@ type Get struct {
 	// Window rows of a file from that index on, ascending, at most 4,096. With `from`, only the rows
 	// changed after this version of the inode, as far as the leader remembers. Older masters ignore
 	// `from`.
-	WindowLists   []*WindowRef `protobuf:"bytes,8,rep,name=window_lists,json=windowLists,proto3" json:"window_lists,omitempty"`
-	Alone         bool         `protobuf:"varint,9,opt,name=alone,proto3" json:"alone,omitempty"`        // answer when no other mount has a lease on their directories: a Commit follows
-	Snapshot      uint64       `protobuf:"varint,10,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // rows as of this snapshot, 0: the present; chunk rows are always the present ones
-	Turn          bool         `protobuf:"varint,11,opt,name=turn,proto3" json:"turn,omitempty"`         // with `alone`: other mounts want to change `inodes`, too; answer at this mount's turn
+	WindowLists []*WindowRef `protobuf:"bytes,8,rep,name=window_lists,json=windowLists,proto3" json:"window_lists,omitempty"`
+	Alone       bool         `protobuf:"varint,9,opt,name=alone,proto3" json:"alone,omitempty"`        // answer when no other mount has a lease on their directories: a Commit follows
+	Snapshot    uint64       `protobuf:"varint,10,opt,name=snapshot,proto3" json:"snapshot,omitempty"` // rows as of this snapshot, 0: the present; chunk rows are always the present ones
+	Turn        bool         `protobuf:"varint,11,opt,name=turn,proto3" json:"turn,omitempty"`         // with `alone`: other mounts want to change `inodes`, too; answer at this mount's turn
+	// No program waits for the rows. The leader refuses the request with Kind Busy rather than end a
+	// session for it. Older masters ignore this.
+	Upkeep        bool `protobuf:"varint,12,opt,name=upkeep,proto3" json:"upkeep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2220,6 +2223,13 @@ func (x *Get) GetSnapshot() uint64 {
 func (x *Get) GetTurn() bool {
 	if x != nil {
 		return x.Turn
+	}
+	return false
+}
+
+func (x *Get) GetUpkeep() bool {
+	if x != nil {
+		return x.Upkeep
 	}
 	return false
 }
@@ -9807,7 +9817,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x10\n" +
 	"\x03now\x18\x02 \x01(\x03R\x03now\x12\x1f\n" +
 	"\vprobe_round\x18\x03 \x01(\rR\n" +
-	"probeRound\"\xd4\x02\n" +
+	"probeRound\"\xec\x02\n" +
 	"\x03Get\x12\x16\n" +
 	"\x06inodes\x18\x01 \x03(\x04R\x06inodes\x12#\n" +
 	"\x05names\x18\x02 \x03(\v2\r.lcfs.v1.NameR\x05names\x12!\n" +
@@ -9820,7 +9830,8 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05alone\x18\t \x01(\bR\x05alone\x12\x1a\n" +
 	"\bsnapshot\x18\n" +
 	" \x01(\x04R\bsnapshot\x12\x12\n" +
-	"\x04turn\x18\v \x01(\bR\x04turn\"2\n" +
+	"\x04turn\x18\v \x01(\bR\x04turn\x12\x16\n" +
+	"\x06upkeep\x18\f \x01(\bR\x06upkeep\"2\n" +
 	"\x04Name\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\x04R\x06parent\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\"\\\n" +

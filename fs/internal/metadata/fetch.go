@@ -23,6 +23,12 @@ type fetcher struct {
 	soon    chan lcfs.Ino // directories whose next inodes should be prefetched
 }
 
+type upkeepKey struct{}
+
+// ForUpkeep returns a context for operations that no program waits for. They end the session of no
+// other mount: if one does not return its write lease, they fail with Kind Busy.
+func ForUpkeep(ctx context.Context) context.Context { return context.WithValue(ctx, upkeepKey{}, true) }
+
 // get reads rows, and returns them with the moment just before the request.
 func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
 	if settled := f.journal.inherited.settled; settled != nil {
@@ -33,6 +39,7 @@ func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, err
 	f.cache.mu.Lock()
 	at := f.cache.tick()
 	f.cache.mu.Unlock()
+	g.Upkeep = ctx.Value(upkeepKey{}) != nil
 	rows, err := f.master.Get(ctx, g)
 	return rows, at, err
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/filedata"
@@ -81,6 +82,9 @@ func (s ExtentStore) Commit(ctx context.Context, cuts []filedata.FileUpdate, chu
 // for an update that replaces very many extents.
 func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(attend bool)) {
+	if len(cuts) > 0 && !slices.ContainsFunc(cuts, func(c filedata.FileUpdate) bool { return c.Instead == nil }) {
+		ctx = metadata.ForUpkeep(ctx)
+	}
 	var rest []filedata.FileUpdate
 	return s.Names.StartChange(ctx, func(tx *metadata.Tx) error {
 		plan, left, err := s.plan(tx, cuts)

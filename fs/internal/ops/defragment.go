@@ -98,8 +98,10 @@ func (d *defragmenter) Compact(c *wire.Compact) {
 
 // defragmentOn defragments and compacts windows until ctx ends.
 func (d *defragmenter) defragmentOn(ctx context.Context) {
+	ctx = metadata.ForUpkeep(ctx)
 	one := func(w window) {
-		if err := d.defragment(ctx, w); err != nil && ctx.Err() == nil && lcfs.KindOf(err) != lcfs.Stale {
+		err := d.defragment(ctx, w)
+		if kind := lcfs.KindOf(err); err != nil && ctx.Err() == nil && kind != lcfs.Stale && kind != lcfs.Busy {
 			d.log.Warn("extents stay as they are", "ino", w.ino, "err", err)
 		}
 	}

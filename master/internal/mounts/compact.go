@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"time"
+
 	"lcfs/master/internal/sessions"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -8,15 +10,31 @@ import (
 
 // Compact asks mounts to move the live bytes out of chunks. It reports whether any mount can do so.
 func (all *Mounts) Compact(c *wire.Compact) bool {
-	inos := make([]uint64, len(c.Windows))
-	for i, w := range c.Windows {
-		inos[i] = w.Ino
-	}
-	parts, ok := all.divide(c, all.withDirs(inos))
+	parts, ok := all.divide(all.spareSleepers(c))
 	for t, part := range parts {
 		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: part}})
 	}
 	return ok
+}
+
+// spareSleepers returns a request without the windows under the write leases of silent mounts, and
+// the directories of the remaining windows. A mount of an earlier release would wait for such a
+// lease as if for a program, and so end the holder's session.
+func (all *Mounts) spareSleepers(c *wire.Compact) (rest *wire.Compact, files []sessions.Opened) {
+	inos := make([]uint64, len(c.Windows))
+	for i, w := range c.Windows {
+		inos[i] = w.Ino
+	}
+	found := all.withDirs(inos)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	now, rest := time.Now(), &wire.Compact{Chunks: c.Chunks}
+	for i, file := range found {
+		if !all.table.Sleeps(now, file.Dir) {
+			rest.Windows, files = append(rest.Windows, c.Windows[i]), append(files, file)
+		}
+	}
+	return rest, files
 }
 
 // divide assigns each window to the mount that holds the write lease on the file's directory, or to

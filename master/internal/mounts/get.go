@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lcfs/master/internal/sessions"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -21,6 +22,9 @@ const (
 
 	maxCapabilities = pki.OpRead | pki.OpAppend | pki.OpSync
 )
+
+var errLeased = lcfs.Errorf("read for upkeep", lcfs.Busy,
+	"another mount has the write lease on the directory, and is silent or slow; the upkeep goes on later")
 
 // answer collects the rows for a Get, each inode and chunk once.
 type answer struct {
@@ -95,16 +99,29 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 			t.all.turns.await(t.ctx, inodes(g.Inodes))
 			gate = answer()
 		}
-		for gate != nil {
-			select {
-			case <-gate:
-				gate = answer()
-			case <-t.ctx.Done():
-				t.done()
-				return
-			}
-		}
+		t.retryGet(id, g, gate, answer)
 	})
+}
+
+// retryGet calls answer each time its gate is closed, until it returns no gate.
+func (t *mountStream) retryGet(id uint64, g *wire.Get, gate <-chan struct{}, answer func() <-chan struct{}) {
+	var late <-chan time.Time
+	if g.Upkeep { // programs in its mount may be waiting for the same inode
+		late = time.After(sessions.SilentLimit)
+	}
+	for gate != nil {
+		select {
+		case <-gate:
+			gate = answer()
+		case <-late:
+			t.refuse(id, errLeased)
+			t.done()
+			return
+		case <-t.ctx.Done():
+			t.done()
+			return
+		}
+	}
 }
 
 // tryGet answers a Get unless another session has a conflicting lease; in that case the caller
@@ -112,8 +129,11 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 // rows. Reading may reveal more such directories; tryGet then adds them and reads again.
 func (t *mountStream) tryGet(id uint64, g *wire.Get, dirs *dirSet) (gate <-chan struct{}) {
 	for {
-		access, gate := t.enter(g.Alone, dirs.list, nil)
+		access, gate := t.enterGet(g, dirs.list)
 		if access == nil {
+			if gate == nil {
+				t.refuse(id, errLeased)
+			}
 			return gate
 		}
 		rows, found := t.get(g, access.Alone())

@@ -122,12 +122,31 @@ func dirsOf(c *meta.Commit) []lcfs.Ino {
 	return s.list
 }
 
-// enter begins an access, see sessions.Table.BeginAccess. If it returns no access, the caller tries
-// again when gate is closed. made are the directories that the request creates.
+// enterGet begins the access of a Get, see sessions.Table.BeginAccess. If it returns no access, the
+// caller tries again when gate is closed. gate is nil if upkeep would have to wait for a silent
+// mount.
+func (t *mountStream) enterGet(g *wire.Get, dirs []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
+	t.all.mu.Lock()
+	defer t.all.mu.Unlock()
+	now, table := time.Now(), t.all.table
+	begin := table.BeginAccess
+	if g.Upkeep {
+		if slices.ContainsFunc(dirs, func(dir lcfs.Ino) bool { return table.Sleeps(now, dir) }) {
+			return nil, nil
+		}
+		begin = table.BeginPatientAccess
+	}
+	access, actions := begin(now, t.sid, g.Alone, dirs)
+	t.all.tellLeases(actions)
+	return access, t.all.gate
+}
+
+// enter is like enterGet, for a commit. made are the directories that it creates. Its recalls have
+// no deadline: the mount follows a refused commit with a Get, which says whether a program waits.
 func (t *mountStream) enter(write bool, dirs, made []lcfs.Ino) (access *sessions.Access, gate <-chan struct{}) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	access, actions := t.all.table.BeginAccess(time.Now(), t.sid, write, dirs)
+	access, actions := t.all.table.BeginPatientAccess(time.Now(), t.sid, write, dirs)
 	t.all.tellLeases(actions)
 	if access != nil {
 		t.all.table.GrantNewDirs(t.sid, made)

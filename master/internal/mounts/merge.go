@@ -13,6 +13,7 @@ import (
 func (all *Mounts) Merge(c *wire.Compact, turn int) bool {
 	t := all.chooseMerger(turn)
 	if t != nil {
+		c, _ = all.spareSleepers(c)
 		t.out.push(&wire.Down{Body: &wire.Down_Compact{Compact: c}})
 	}
 	return t != nil

@@ -216,7 +216,7 @@ func (t *Table) end(now time.Time, due []*session) (actions []Action) {
 			why = "did not find the new leader while others wait"
 		case recently(now, s.locked) || !s.hello && t.waiting.locks:
 			why = "silent while others wait for its locks"
-		case len(s.recalled) > 0 && t.waiting.anybody && !(t.Notes && s.forgets && t.reads(s.sid)):
+		case len(s.recalled) > len(s.unhurried) && t.waiting.anybody && !(t.Notes && s.forgets && t.reads(s.sid)):
 			why = "silent, or late with its leases, while others wait for those"
 		case s.hello && !s.asleep && (silent >= noteAfter || len(s.recalled) > 0) && !recently(now, s.noted):
 			s.noted = now

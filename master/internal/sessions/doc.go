@@ -99,6 +99,14 @@
 //   - An older master would stop at a sleep note. So the leader writes none until all masters
 //     support them (state.Release2); until then it waits for silent sessions or ends them.
 //
+// # Upkeep
+//
+// Compaction, merging, defragmentation and key renewal change files that no program has asked for.
+// Their requests are patient (BeginPatientAccess): they recall write leases, but without a
+// deadline, so they block nobody in the sense of invariant 4. The leader refuses such a request if
+// the lease does not come back, and the upkeep tries again later. The deadline begins when another
+// request wants the lease. Commits are always patient, because they do not wait (below).
+//
 // # Why there is no deadlock
 //
 // Only reads wait for leases, and they do not hold up the mount's other requests. A Commit does not

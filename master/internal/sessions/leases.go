@@ -57,13 +57,24 @@ type Lease struct {
 // Access with EndAccess. The Access is nil if other sessions must first return leases or report
 // them; the caller may then try again after each change of the table.
 func (t *Table) BeginAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
+	return t.begin(now, use{sid, write}, dirs, false)
+}
+
+// BeginPatientAccess is BeginAccess for a request that no program waits for. The write leases that
+// it recalls have no deadline, so it costs no holder its session.
+func (t *Table) BeginPatientAccess(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (*Access, []Action) {
+	return t.begin(now, use{sid, write}, dirs, true)
+}
+
+func (t *Table) begin(now time.Time, u use, dirs []lcfs.Ino, patient bool) (*Access, []Action) {
+	sid, write := u.sid, u.write
 	if t.alone != (lcfs.SessionID{}) {
 		dirs = []lcfs.Ino{lcfs.WholeVolume} // the volume lease covers all directories
 	}
 	if !t.Settled() && !t.covers(sid, write, dirs) {
 		return nil, nil
 	}
-	recalls, free := t.clear(now, sid, write, dirs)
+	recalls, free := t.clear(now, sid, write, dirs, patient)
 	if !free {
 		return nil, recalls
 	}
@@ -90,7 +101,8 @@ func (t *Table) covers(sid lcfs.SessionID, write bool, dirs []lcfs.Ino) bool {
 
 // clear recalls the leases of other sessions that conflict with a request. free says that there are
 // none.
-func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino) (recalls []Action, free bool) {
+func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs.Ino,
+	patient bool) (recalls []Action, free bool) {
 	free = true
 	for _, ino := range dirs {
 		d := t.dirs[ino]
@@ -105,11 +117,16 @@ func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs
 			free = false
 			if !h.recalled {
 				t.disputes.begin(now, ino, sid)
-				recalls = t.recall(recalls, now, ino, h)
+				recalls = t.recall(recalls, now, ino, h, patient)
 				if t.sessions[h.sid].often(now) {
 					// this session is walking a tree that the holder has made
-					recalls = t.trim(recalls, now, h.sid, 0)
+					recalls = t.trim(recalls, now, h.sid, 0, patient)
 				}
+			} else if s := t.sessions[h.sid]; !patient && !s.hurries(ino) {
+				// the deadline begins now; a second recall could cross the return
+				delete(s.unhurried, ino)
+				s.recalled[ino] = now
+				t.changed(s)
 			}
 		}
 	}
@@ -117,11 +134,14 @@ func (t *Table) clear(now time.Time, sid lcfs.SessionID, write bool, dirs []lcfs
 }
 
 // recall asks for the return of a lease.
-func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder) []Action {
+func (t *Table) recall(actions []Action, now time.Time, ino lcfs.Ino, h *holder, patient bool) []Action {
 	h.recalled = true
-	if _, before := t.sessions[h.sid].recalled[ino]; !before {
-		t.sessions[h.sid].recalled[ino] = now
-		t.changed(t.sessions[h.sid])
+	s := t.sessions[h.sid]
+	if _, before := s.recalled[ino]; !before {
+		if s.recalled[ino] = now; patient && h.write {
+			s.unhurried[ino] = struct{}{}
+		}
+		t.changed(s)
 	}
 	if ino == lcfs.WholeVolume { // the session has no other lease
 		return append(actions, Action{Kind: Recall, SID: h.sid, Dirs: []lcfs.Ino{ino}, Number: t.number})
@@ -173,7 +193,7 @@ func (t *Table) EndAccess(now time.Time, v *Access, done bool,
 		actions = append(actions, gift)
 	}
 	if s != nil && len(s.leases)-len(s.recalled) > maxLeases {
-		actions = t.trim(actions, now, v.sid, maxLeases/2)
+		actions = t.trim(actions, now, v.sid, maxLeases/2, false)
 	}
 	return actions
 }
@@ -230,6 +250,7 @@ func (t *Table) drop(ino lcfs.Ino, sid lcfs.SessionID) {
 	}
 	delete(s.leases, ino)
 	delete(s.recalled, ino)
+	delete(s.unhurried, ino)
 	t.changed(s)
 }
 
@@ -258,11 +279,11 @@ func (s *session) often(now time.Time) bool {
 
 // RecallAll recalls all leases of a session that has just said hello.
 func (t *Table) RecallAll(now time.Time, sid lcfs.SessionID) []Action {
-	return t.trim(nil, now, sid, 0)
+	return t.trim(nil, now, sid, 0, false)
 }
 
 // trim recalls a session's leases; but is the number of leases to spare.
-func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but int) []Action {
+func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but int, patient bool) []Action {
 	for ino := range t.sessions[sid].leases {
 		d := t.dirs[ino]
 		i := slices.IndexFunc(d.holders, func(h holder) bool { return h.sid == sid })
@@ -271,7 +292,7 @@ func (t *Table) trim(actions []Action, now time.Time, sid lcfs.SessionID, but in
 		case but > 0:
 			but--
 		default:
-			actions = t.recall(actions, now, ino, h)
+			actions = t.recall(actions, now, ino, h, patient)
 		}
 	}
 	return actions

@@ -97,10 +97,11 @@ func (t *Table) FinishWake(sid lcfs.SessionID) {
 	}
 }
 
-// reads reports whether all leases that a session has yet to return are read leases.
+// reads reports whether all leases that a session has to return in time are read leases.
 func (t *Table) reads(sid lcfs.SessionID) bool {
-	for ino := range t.sessions[sid].recalled {
-		if t.writes(ino, sid) {
+	s := t.sessions[sid]
+	for ino := range s.recalled {
+		if s.hurries(ino) && t.writes(ino, sid) {
 			return false
 		}
 	}

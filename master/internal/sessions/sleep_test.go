@@ -182,3 +182,25 @@ func TestSleeperKeepsWhatNobodyWaitsFor(t *testing.T) {
 		t.Error("it comes back and has lost its lease")
 	}
 }
+
+// TestPatientRecall: upkeep recalls a write lease, but only another request can end its holder.
+func TestPatientRecall(t *testing.T) {
+	tab, now := sleeping(time.Second, true)
+	if v, recalls := tab.BeginPatientAccess(now, worker, true, []lcfs.Ino{2}); v != nil || len(recalls) != 1 {
+		t.Fatalf("access %v, recalls %v", v, recalls)
+	}
+	for range 2 * recallLimit / time.Second {
+		now = now.Add(time.Second)
+		tab.RecordKeepAlive(now, worker, false)
+		if slices.ContainsFunc(tab.Decide(now), func(a Action) bool { return a.Kind == End }) {
+			t.Fatal("upkeep ends a session")
+		}
+	}
+	if !tab.Sleeps(now, 2) || tab.Sleeps(now, 1) || tab.Overdue(now, sleeper) {
+		t.Error("the leader mistakes the sleeper's leases, or would not welcome it")
+	}
+	if v, recalls := tab.BeginAccess(now, worker, false, []lcfs.Ino{2}); v != nil || len(recalls) != 0 {
+		t.Errorf("access %v, further recalls %v", v, recalls)
+	}
+	decides(t, tab, now, End)
+}

@@ -52,14 +52,23 @@ type session struct {
 	borders  bool // the mount knows the borders of projects
 	leases   map[lcfs.Ino]struct{}
 	recalled map[lcfs.Ino]time.Time // the leases that it has yet to return, with the time of the recall
-	wanted   time.Time              // when another session last wanted one of its leases
-	times    int                    // how often that happened in quick succession
+	// the recalled write leases that only patient requests have wanted; these have no deadline
+	unhurried map[lcfs.Ino]struct{}
+	wanted    time.Time // when another session last wanted one of its leases
+	times     int       // how often that happened in quick succession
+}
+
+// hurries reports whether the recall of a lease has a deadline.
+func (s *session) hurries(ino lcfs.Ino) bool {
+	_, unhurried := s.unhurried[ino]
+	return !unhurried
 }
 
 // add adds a blank session, replacing any earlier record of it.
 func (t *Table) add(sid lcfs.SessionID, heard time.Time) *session {
 	t.forget(sid)
-	s := &session{heard: heard, leases: map[lcfs.Ino]struct{}{}, recalled: map[lcfs.Ino]time.Time{}}
+	s := &session{heard: heard, leases: map[lcfs.Ino]struct{}{}, recalled: map[lcfs.Ino]time.Time{},
+		unhurried: map[lcfs.Ino]struct{}{}}
 	t.sessions[sid] = s
 	t.enlist(sid, s)
 	return s
@@ -109,6 +118,7 @@ func (t *Table) Hello(now time.Time, sid lcfs.SessionID, claim uint64) (kept boo
 		!s.hello && len(t.dirs) == 0 && t.granted&0xffffffff == 0)
 	s.hello, s.heard, t.retry = true, now, true
 	since, recalled := s.recalled[lcfs.WholeVolume]
+	recalled = recalled && s.hurries(lcfs.WholeVolume)
 	t.drop(lcfs.WholeVolume, sid) // the grant or the return may have been lost
 	if kept {
 		t.hold(sid, claim)
@@ -167,7 +177,10 @@ func (t *Table) Overdue(now time.Time, sid lcfs.SessionID) bool {
 		return true
 	}
 	unwanted := latest(t.deserted, s.only) // the deadline does not run while no other session is awake
-	for _, since := range s.recalled {
+	for ino, since := range s.recalled {
+		if !s.hurries(ino) {
+			continue
+		}
 		late := now.Sub(latest(since, unwanted))
 		if late >= 5*recallLimit || late >= recallLimit && now.Sub(s.asked) >= SilentLimit {
 			return true
@@ -253,6 +266,9 @@ func (t *Table) Silent(now time.Time, sid lcfs.SessionID) bool {
 	s := t.sessions[sid]
 	return s != nil && now.Sub(s.heard) >= SilentLimit
 }
+
+// Sleeps reports whether a silent session has a write lease that covers a directory.
+func (t *Table) Sleeps(now time.Time, dir lcfs.Ino) bool { return t.Silent(now, t.Writer(dir)) }
 
 // State describes a session for people: "live", "late", or "lost" if it has not said hello to this
 // leader. It returns "" for an unknown session.
