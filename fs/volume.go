@@ -45,7 +45,7 @@ type Config struct {
 	Zone        string         // this machine's zone: replicas there are read first
 	ReadOnly    bool           // neither programs nor background work change the volume
 	NoSnapshots bool           // nothing leads into a snapshot; see ErrNoSnapshots
-	MemoryLimit int64          // bytes for data not written yet and for caches; 0 = 256 MiB
+	MemoryLimit int64          // bytes for file data; metadata takes half as much again; 0 = 256 MiB for each
 	Network     client.Network // zero = TCP
 	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
@@ -215,13 +215,14 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		GID: uint32(os.Getgid()), Told: v.session.Undid, Log: v.cfg.Log})
 	v.rooms = rooms.New(v.session)
 	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
-		Keep: v.keeper, Rooms: v.rooms, Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
+		Keep: v.keeper, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
+		Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
 		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
 	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,
-		Off: v.cfg.NoSnapshots, Log: v.cfg.Log})
+		Off: v.cfg.NoSnapshots, MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
 			Fragmented: fragmented},

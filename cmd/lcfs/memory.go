@@ -44,8 +44,8 @@ func smallLimit(group int64) int64 {
 }
 
 // limitHeap sets Go's memory limit for the worker of a mount. limit is --memory-limit, or 0. Go
-// does not count the shared memory, where dirty data takes up to a quarter of the limit, and waiting
-// requests an eighth.
+// does not count the shared memory, where dirty data takes up to a quarter of the limit, and
+// waiting requests an eighth.
 func limitHeap(limit int64) {
 	const defaultShared = defaultMemory / 8 * 3
 	if limit > 0 {

@@ -40,6 +40,16 @@ func countCalls(pid, call int) (n int) {
 	return n
 }
 
+// awaitWrites waits until so many threads of a process are blocked in write(2).
+func awaitWrites(t *testing.T, pid, want int) {
+	cluster.Wait(t, "the writes wait", func() error {
+		if n := countCalls(pid, syscall.SYS_WRITE); n < want {
+			return fmt.Errorf("only %d do", n)
+		}
+		return nil
+	})
+}
+
 // TestWaitingWrites has many threads write while the master hangs. The mount keeps to its memory
 // limit, a signal still ends a call, and the writes survive a takeover.
 func TestWaitingWrites(t *testing.T) {
@@ -74,15 +84,7 @@ func TestWaitingWrites(t *testing.T) {
 	defer c.Signal(t, "master-1", syscall.SIGCONT)
 	_, err = input.Write([]byte("second"))
 	must(t, err)
-	awaitWrites := func(pid, want int) {
-		cluster.Wait(t, "the writes wait", func() error {
-			if n := countCalls(pid, syscall.SYS_WRITE); n < want {
-				return fmt.Errorf("only %d do", n)
-			}
-			return nil
-		})
-	}
-	awaitWrites(program.Process.Pid, 1)
+	awaitWrites(t, program.Process.Pid, 1)
 	for i, f := range files[:writers] {
 		writing.Go(func() {
 			if _, err := f.Write(content(i)); err != nil {
@@ -90,7 +92,7 @@ func TestWaitingWrites(t *testing.T) {
 			}
 		})
 	}
-	awaitWrites(os.Getpid(), writers)
+	awaitWrites(t, os.Getpid(), writers)
 
 	must(t, program.Process.Kill())
 	cluster.Wait(t, "the signal ends the write", func() error {

@@ -120,14 +120,15 @@ func expectsAnswer(opcode uint32) bool {
 }
 
 // isOpen asks the kernel whether a request still waits for its answer. If the request was
-// interrupted, the kernel sends the INTERRUPT again; the previous process may have read the first one.
+// interrupted, the kernel sends the INTERRUPT again; the previous process may have read the first
+// one.
 func (c *conn) isOpen(unique uint64) bool {
 	err := c.askAgain(unique)
 	return err == nil || err == unix.EINVAL
 }
 
-// askAgain asks the kernel to repeat a request's interrupt, whose number is odd. The error is EINVAL
-// if the request is open and not interrupted. See fuse_dev_do_write.
+// askAgain asks the kernel to repeat a request's interrupt, whose number is odd. The error is
+// EINVAL if the request is open and not interrupted. See fuse_dev_do_write.
 func (c *conn) askAgain(unique uint64) error {
 	h := fuse.OutHeader{Status: -int32(unix.EAGAIN), Unique: unique | 1}
 	h.Length = uint32(unsafe.Sizeof(h))

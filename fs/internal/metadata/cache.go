@@ -3,6 +3,7 @@ package metadata
 import (
 	"cmp"
 	"sync"
+	"sync/atomic"
 
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
@@ -14,12 +15,11 @@ import (
 // cache holds the inodes, leases and open handles of a mount, and the moments at which the inodes
 // were read. Its lock is the lock of the whole package; callers of its methods hold it.
 type cache struct {
-	ring     *keys.Ring
-	root     lcfs.FID
-	maxNodes int
-	maxNames int
-	saw      func(change int64) // receives the ctime of each record that is read
-	restart  func(why error)    // ends the session; see contradicts
+	ring    *keys.Ring
+	root    lcfs.FID
+	saw     func(change int64) // receives the ctime of each record that is read
+	restart func(why error)    // ends the session; see contradicts
+	limits
 
 	mu     sync.Mutex
 	clock  uint64 // counts moments
@@ -34,12 +34,13 @@ type cache struct {
 	era      uint64 // see sweep
 	// reads in flight that began in this era (index era%2) and in the previous era
 	reads        [2]int
-	contradicted bool // a contradiction has ended the session; see contradicts
+	contradicted bool         // a contradiction has ended the session; see contradicts
+	weighed      int          // the bytes of all rows after the last trim
+	newBytes     atomic.Int64 // an estimate of the rows that have come since then
 }
 
-func newCache(ring *keys.Ring, root lcfs.FID, maxNodes, maxNames int, saw func(int64),
-	restart func(error)) *cache {
-	return &cache{ring: ring, root: root, maxNodes: maxNodes, maxNames: maxNames, saw: saw,
+func newCache(ring *keys.Ring, root lcfs.FID, l limits, saw func(int64), restart func(error)) *cache {
+	return &cache{ring: ring, root: root, limits: l, saw: saw,
 		restart: restart, nodes: map[lcfs.Ino]*Node{},
 		opens:  opens{},
 		kept:   map[lcfs.Ino]*known{},
@@ -142,9 +143,7 @@ func (c *cache) tick() uint64 {
 // previous era is left. A removed inode has no other use and is evicted as soon as this rule
 // allows, so removing millions of files does not push other nodes out.
 func (c *cache) sweep() {
-	if c.reads[(c.era+1)%2] == 0 {
-		c.era++
-	}
+	c.nextEra()
 	for len(c.removed) > 0 && c.removed[0].applied+1 < c.era {
 		n := c.removed[0]
 		c.removed = c.removed[1:]
@@ -158,15 +157,31 @@ func (c *cache) sweep() {
 			return
 		}
 		visits++
-		switch {
-		case n.batch != nil || n.busy != nil || n.applied+1 >= c.era:
-		case n.used:
-			n.used = false
-		default:
-			delete(c.nodes, ino)
+		if c.evict(ino, n) {
 			freed++
 		}
 	}
+}
+
+// nextEra begins a new era, if no read of the previous one is left.
+func (c *cache) nextEra() {
+	if c.reads[(c.era+1)%2] == 0 {
+		c.era++
+	}
+}
+
+// evict evicts a node unless it must stay or was used since the last call, and reports whether it
+// did.
+func (c *cache) evict(ino lcfs.Ino, n *Node) bool {
+	switch {
+	case n.batch != nil || n.busy != nil || n.applied+1 >= c.era:
+	case n.used:
+		n.used = false
+	default:
+		delete(c.nodes, ino)
+		return true
+	}
+	return false
 }
 
 // refresh installs the record of n that was read at moment at. The caller keeps n busy. refresh
@@ -264,6 +279,7 @@ func (c *cache) noteMissing(asked []lcfs.Ino, rows *wire.Rows, at uint64) {
 	came := inodesIn(rows)
 	for _, ino := range asked {
 		if n := c.nodes[ino]; !came[ino] && (n == nil || n.idle() && n.checked < at) {
+			c.sweep()
 			c.nodes[ino] = &Node{gone: true, checked: at}
 		}
 	}

@@ -88,6 +88,11 @@
 // previous answer, so a reader finishes even while other mounts commit. If a file has millions of
 // small extents, the cache evicts the extents that were read first, but keeps the list of windows.
 //
+// # Memory
+//
+// The cache bounds the number of its inodes (cache.sweep), and the bytes of their rows (memory.go).
+// It evicts an inode with all its rows, and never one with a pending change.
+//
 // # Vast directories
 //
 // A directory is vast if it has more than half of Config.MaxNames names, 65,536 by default. The

@@ -41,6 +41,7 @@ func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, err
 	f.cache.mu.Unlock()
 	g.Upkeep = ctx.Value(upkeepKey{}) != nil
 	rows, err := f.master.Get(ctx, g)
+	f.cache.newBytes.Add(int64(answerBytes(g, rows)))
 	return rows, at, err
 }
 

@@ -40,7 +40,7 @@ type journal struct {
 // busy reports whether new changes must wait, because too many are in flight or these will be
 // refused.
 func (j *journal) busy() bool {
-	return len(j.inFlight) >= maxInFlight || j.sent >= maxSent || j.order.undoing
+	return len(j.inFlight) >= j.cache.maxInFlight || j.sent >= j.cache.maxSent || j.order.undoing
 }
 
 // send passes a batch to the session. by is Master.Submit or Master.Queue.
@@ -62,6 +62,7 @@ func (j *journal) track(b *batch) {
 	b.sent = j.cache.tick()
 	j.inFlight[b] = struct{}{}
 	j.sent += len(b.touched)
+	j.cache.newBytes.Add(int64(len(b.names)*cachedName + len(b.extents)*cachedExtent + b.size))
 }
 
 // finish handles the masters' answer to a batch.

@@ -18,9 +18,7 @@ import (
 )
 
 const (
-	batchAge    = 20 * time.Millisecond // a change waits at most this long before it is sent
-	maxInFlight = 256                   // unanswered batches; further changes wait
-	maxSent     = 1 << 15               // inodes in unanswered batches; further changes wait
+	batchAge = 20 * time.Millisecond // a change waits at most this long before it is sent
 	// runs of one operation; more are needed only if the masters answer nonsense
 	maxTries  = 10_000
 	turnPause = 5 * time.Millisecond // between two checks whether operations may continue
@@ -49,6 +47,9 @@ type Master interface {
 type Config struct {
 	Ring *keys.Ring
 	Root lcfs.FID // fid that the root directory must have
+	// approximate limit of the cache and the journal, in bytes; 0 = 256 MiB, which is also the
+	// most. The defaults of the next two limits shrink with it.
+	MemoryLimit int64
 	// approximate limit of cached inodes, far more than one operation needs; 0 = 200,000
 	MaxNodes int
 	// approximate limit of cached names per directory, including names known not to exist; a little
@@ -89,13 +90,7 @@ type inoRange struct {
 
 // New returns a DB in through mode. The caller starts Run in a goroutine.
 func New(cfg Config, m Master) *DB {
-	if cfg.MaxNodes == 0 {
-		cfg.MaxNodes = 200_000
-	}
-	if cfg.MaxNames == 0 {
-		cfg.MaxNames = 1 << 17
-	}
-	c := newCache(cfg.Ring, cfg.Root, cfg.MaxNodes, cfg.MaxNames, m.Saw, m.Restart)
+	c := newCache(cfg.Ring, cfg.Root, newLimits(cfg), m.Saw, m.Restart)
 	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
@@ -198,6 +193,7 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	defer tx.projects.claim.End()
+	v.trim()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
 		tx.begin, tx.strict = v.tick(), !tx.writes && !tx.peek && v.fault.At("names.current") == nil

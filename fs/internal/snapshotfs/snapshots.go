@@ -17,8 +17,9 @@ import (
 )
 
 const (
-	maxOpen  = 8      // snapshots with rows in memory
-	maxNodes = 25_000 // cached inodes of each snapshot, roughly
+	maxOpen    = 8        // snapshots with rows in memory
+	maxNodes   = 25_000   // cached inodes of each snapshot, roughly
+	fullMemory = 32 << 20 // bytes that so many inodes take
 )
 
 // Master is the part of the session that this package needs.
@@ -35,6 +36,8 @@ type Config struct {
 	Gaps   string     // directory in which the gaps outlive the process; "" = none
 	Off    bool       // no snapshot can be opened; their list and the hidden name are still known
 	Log    *slog.Logger
+	// MemoryLimit is metadata.Config.MemoryLimit, shared by the open snapshots; 0 = the default.
+	MemoryLimit int64
 }
 
 // ErrOff is the error of Find with Config.Off.
@@ -173,8 +176,12 @@ func (s *Snapshots) use(i *Info) *Snapshot {
 
 // make returns a snapshot with an empty cache.
 func (s *Snapshots) make(i *Info) *Snapshot {
-	n := metadata.New(metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, MaxNodes: maxNodes,
-		Log: s.cfg.Log}, rows{s.cfg.Master, i.Number})
+	cfg := metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, Log: s.cfg.Log,
+		MemoryLimit: s.cfg.MemoryLimit / maxOpen}
+	if cfg.MemoryLimit == 0 || cfg.MemoryLimit > fullMemory {
+		cfg.MemoryLimit, cfg.MaxNodes = 0, maxNodes
+	}
+	n := metadata.New(cfg, rows{s.cfg.Master, i.Number})
 	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
 	slot := i.slot()
 	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n}, master: s.cfg.Master,

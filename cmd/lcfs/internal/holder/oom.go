@@ -38,8 +38,8 @@ func (h *holder) rank(s *worker) {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", s.process.Pid), []byte(strconv.Itoa(score)), 0)
 }
 
-// awaitRoom waits until the control groups have room to start a worker, or ctx ends. With less room,
-// the OOM killer may strike before rank has run, and take the holder.
+// awaitRoom waits until the control groups have room to start a worker, or ctx ends. With less
+// room, the OOM killer may strike before rank has run, and take the holder.
 func (h *holder) awaitRoom(ctx context.Context) {
 	const startRoom = 8 << 20
 	for told := false; h.cfg.Room != nil && h.cfg.Room() < startRoom; told = true {

@@ -26,7 +26,8 @@ type pace struct {
 }
 
 // starve takes note of a worker that has ended now for lack of memory, after next. The holder
-// waits longer each time, but never gives up: memory may come back, and the unwritten data would not.
+// waits longer each time, but never gives up: memory may come back, and the unwritten data would
+// not.
 func (p *pace) starve(now, served time.Time) (wait time.Duration) {
 	if !served.IsZero() && now.Sub(served) >= fedAfter {
 		p.starved = 0
