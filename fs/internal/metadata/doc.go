@@ -62,7 +62,7 @@
 // request prefetches more of them (ahead.go).
 //
 // In a project, a Tx claims room and checks borders before its first write (projects.go). Waiting
-// for room is a fetch like any other.
+// for room is a fetch like any other. A rename across a border bypasses the journal (crossing.go).
 //
 // # Verification
 //
