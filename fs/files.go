@@ -24,7 +24,7 @@ type (
 )
 
 // Files gives access to the files of a volume without the kernel. It has all operations of a mount.
-// Those rely on the kernel to check their arguments, so the methods that are listed here check them
+// These operations rely on the kernel to check their arguments, so the methods of Files check them
 // first. Kind Invalid means that the kernel would never have passed such an argument.
 type Files struct {
 	*operations
