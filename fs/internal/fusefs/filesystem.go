@@ -133,9 +133,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	if !isOperation(h.Opcode) {
 		return fuse.ENOSYS
 	}
-	if h.Opcode == opLookup || h.Opcode == opGetattr {
-		fs.awaitMove(r)
-	}
+	fs.awaitMove(r)
 	r.begin()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind

@@ -32,14 +32,19 @@ type move struct {
 	done  chan struct{} // closed when clearMove has ended
 }
 
-// awaitMove runs before each request that may begin the second try. If an earlier lookup of the
-// thread has met a move, awaitMove waits for clearMove. The wait has a limit, because the thread
-// may hold a lock after all.
+// awaitMove runs before each request. If an earlier lookup of the thread has met a move, and this
+// request may begin the second try, awaitMove waits for clearMove. The wait has a limit, because
+// the thread may hold a lock after all.
 func (fs *filesystem) awaitMove(r *request) {
 	m := fs.places.moveOf(r.thread)
 	switch {
 	case m == nil:
 		return
+	case r.opcode != opLookup && r.opcode != opGetattr:
+		if r.thread == 0 { // many threads share that number
+			return
+		}
+		fs.places.endMove(m) // the call has got past its lookups
 	case r.ino() == m.ino && workingNode(r.thread, fs.files.handles.dev) != m.ino:
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:

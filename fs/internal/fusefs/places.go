@@ -3,6 +3,7 @@ package fusefs
 import (
 	"path"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -30,6 +31,7 @@ type places struct {
 	at      map[place]lcfs.Ino // the inverse of of
 	moves   map[lcfs.Ino]*move // the directories that the kernel may still have in an old place
 	threads map[uint32]*move   // the threads whose lookups have found such a directory
+	met     atomic.Bool        // false if threads is empty; every request reads it, without mu
 }
 
 func newPlaces() *places {
@@ -71,6 +73,7 @@ func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
 	}
 	if m := p.moves[ino]; m != nil {
 		p.threads[r.thread] = m
+		p.met.Store(true)
 	}
 	p.put(ino, place{r.ino(), name})
 }
@@ -147,6 +150,9 @@ func (p *places) pathOf(ino lcfs.Ino) (below string) {
 
 // moveOf returns the move that a thread has met, or nil.
 func (p *places) moveOf(thread uint32) *move {
+	if !p.met.Load() {
+		return nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.threads[thread]
@@ -166,4 +172,5 @@ func (p *places) releaseThread(thread uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.threads, thread)
+	p.met.Store(len(p.threads) > 0)
 }
