@@ -36,16 +36,19 @@ const (
 // has a name. The Tx must not fail after HoldForKernel.
 func HoldForKernel(tx *Tx, n *Node) {
 	v, ino := tx.v, n.Rec.Ino
-	if n.Rec.Nlink > 0 || v.opens.kernelHold(ino) != nil {
+	if n.Rec.Nlink > 0 {
 		return
 	}
-	h := &kernelHold{file: n.Rec.IsFile(), project: n.Rec.Project()}
-	h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file))
-	if !tx.journaled {
+	h := v.opens.kernelHold(ino) // not nil: the inode has outlived an earlier removal
+	if h == nil {
+		h = &kernelHold{file: n.Rec.IsFile(), project: n.Rec.Project()}
+		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file))
+		o := v.opens.hold(ino, n)
+		o.dir, o.firm, o.kernel = n.Rec.Home(), true, h
+	}
+	if h.removal, tx.heldForKernel = nil, ino; !tx.journaled {
 		h.removal = tx.b
 	}
-	o := v.opens.hold(ino, n)
-	o.dir, o.firm, o.kernel, tx.heldForKernel = n.Rec.Home(), true, h, ino
 	v.expectRoom(ino)
 }
 
@@ -57,6 +60,10 @@ func (v *DB) expectRoom(ino lcfs.Ino) {
 		h.released = v.rooms.ExpectRoom(h.project)
 	}
 }
+
+// refused reports whether the masters have refused the removal. The inode then has its name, and
+// they may know nothing of the hold. h may be nil.
+func (h *kernelHold) refused() bool { return h != nil && h.removal != nil && h.removal.err != nil }
 
 func (h *kernelHold) endWait() {
 	if h.released != nil {
@@ -95,7 +102,7 @@ func ReviewKernelHolds(v *DB, all bool, review func(ino lcfs.Ino, file bool)) {
 	for ino, o := range v.opens {
 		switch h, only := o.kernel, o.handles == 1; {
 		case h == nil:
-		case h.removal != nil && h.removal.err != nil: // the inode has kept its name
+		case h.refused():
 			v.releaseForKernel(ino)
 		case all || only && h.old:
 			due[ino] = h

@@ -119,6 +119,9 @@ func (v *DB) recheckOpens(ctx context.Context) {
 // they keep the inode after its last name is removed. Kind Stale if the last name is already gone.
 func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	v.mu.Lock()
+	if v.opens.kernelHold(ino).refused() {
+		v.releaseForKernel(ino)
+	}
 	o := v.opens.hold(ino, v.nodes[ino])
 	leased, tx := false, &Tx{v: v}
 	if n := v.nodes[ino]; n != nil && !n.gone {

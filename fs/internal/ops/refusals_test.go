@@ -13,6 +13,7 @@ import (
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
+	"lcfs/pkg/wire"
 )
 
 // TestChangeOfRemovedInode changes inodes that have lost their last name and handle. The masters
@@ -214,4 +215,20 @@ func TestRefusedRemovalKeepsData(t *testing.T) {
 			t.Errorf("the file has %q", got)
 		}
 	})
+}
+
+// TestOpenAfterRefusedRemoval opens a file whose removal the masters have refused. They must hear
+// of that handle, or another mount could remove the file under it.
+func TestOpenAfterRefusedRemoval(t *testing.T) {
+	w := newWorld(t)
+	m := w.mount(t, false)
+	ino := m.create(t, lcfs.RootIno, "f", meta.TypeFile)
+	refuseNext(w, m, lcfs.NoSpace)
+	m.conn.Resume()
+	wantKind(t, "unlink", m.Unlink(ops.ForKernel(bg), lcfs.RootIno, "f"), lcfs.NoSpace)
+	told := false
+	w.Answer = func(g *wire.Get, _ *wire.Rows) { told = told || g.Open }
+	if m.openFile(t, ino); !told {
+		t.Error("the masters have not heard of the handle")
+	}
 }
