@@ -25,6 +25,13 @@ func (t *twin) statLocal(x target) (st unix.Stat_t) {
 	return st
 }
 
+func (t *twin) isDirectory(x target) bool {
+	return t.local.run(0, func(s *side) (any, error) {
+		dir, path := s.at(x)
+		return nil, unix.Faccessat(dir, path+"/.", unix.F_OK, 0)
+	}).err == nil
+}
+
 func (t *twin) describeLocal(x target, flags int) object {
 	st := t.statLocal(x)
 	return object{kind: st.Mode & unix.S_IFMT, ino: st.Ino, flags: flags}
@@ -120,6 +127,7 @@ func (t *twin) releaseAll() {
 
 func (t *twin) changeDirectory() {
 	x := t.chooseObject()
+	// In another mount, ".." may lead to an earlier parent; see docs/CONSISTENCY.md.
 	if len(t.pairs) == 1 && t.chance(3) && t.cwd.ino != t.statLocal(target{name: "."}).Ino {
 		x = target{way: byCwd, name: ".."}
 	}

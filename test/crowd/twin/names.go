@@ -81,8 +81,9 @@ func (t *twin) rename() {
 }
 
 func (t *twin) move(from, to target, flags uint) {
-	t.lookAt(from) // a directory that another mount has moved gives ESTALE otherwise
-	t.lookAt(to)
+	if t.isDirectory(from) && t.isDirectory(to) {
+		t.lookAt(to) // docs/CONSISTENCY.md allows ESTALE if another mount has moved both
+	}
 	t.changeName(fmt.Sprintf("rename %v %v, flags %d", from, to, flags), func(s *side) error {
 		fromDir, fromPath := s.at(from)
 		toDir, toPath := s.at(to)
