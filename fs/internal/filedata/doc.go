@@ -32,6 +32,7 @@
 // Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while that half is
 // full. A quarter is for the cache, including prefetched data. An eighth is for free buffers that
 // await reuse. The requests being handled, one or two from the kernel, can exceed each limit.
+// While the segments in use exceed the cache's limit by half, reads wait and nothing is prefetched.
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go).
