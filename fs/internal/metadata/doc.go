@@ -50,9 +50,12 @@
 // the masters refuse the change, the cache drops its nodes and reads them again.
 //
 // If the masters refuse a batch of the journal, its operations have already returned. The journal
-// records the loss for each inode in Config.Losses, and drops unsent changes that build on the
-// batch. While the masters are out of space, changes bypass the journal, so that callers get the
-// error.
+// records the loss for each inode in Config.Losses, and all later pending changes are lost, too
+// (order.go). docs/adr/0002 says why a healthy mount's batches are not refused. While the masters
+// are out of space, changes bypass the journal, so that callers get the error.
+//
+// The masters free an inode without a name unless a handle keeps it, so a Tx changes no other such
+// inode. The kernel's use of a removed inode counts as a handle (kernelholds.go).
 //
 // link may return before the bytes of the file are durable: the mount promises the name, and
 // creates it once the bytes are durable. Later changes that other programs can see wait until then
