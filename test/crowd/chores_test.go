@@ -50,7 +50,7 @@ var chores = map[string]string{
 		wait
 		test ! -e tree
 		if grep -v 'No such file or directory$' said; then exit 1; fi`,
-	// On an idle machine, chmod seldom reaches an inode that rm has just removed. This one always does.
+	// The chmod above seldom reaches an inode that rm has just removed. This one always does.
 	"chmod after rm": `
 		mkdir gone
 		cd gone
