@@ -29,7 +29,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	bytes := [2]readable{{before.Rows(), before}, {v.names, v.ops}}
 	first, last := before.Number, uint64(0)
 	if to == "" {
-		err = v.ops.Persist(ctx) // the list of changed inodes comes from the masters
+		err = persistWhatFits(ctx, v.ops) // the list of changed inodes comes from the masters
 	} else if s, e := v.Snapshot(ctx, to); e != nil {
 		err = e
 	} else {

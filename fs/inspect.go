@@ -174,7 +174,7 @@ func (in *inspector) Info(ctx context.Context, path string) (*Info, error) {
 func (in *inspector) layout(ctx context.Context, path string) (*Info, []*wire.ChunkRow, error) {
 	at, ino, err := in.find(ctx, path)
 	if err == nil && at.rows == in.names {
-		err = in.ops.Persist(ctx, ino)
+		err = persistWhatFits(ctx, in.ops, ino)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -234,11 +234,20 @@ func (in *inspector) Contents(ctx context.Context, path string) (*Contents, erro
 	})
 }
 
+// persistWhatFits is like ops.Volume.Persist, but bytes that wait for room are no error: reports
+// are needed most on a full cluster.
+func persistWhatFits(ctx context.Context, v *ops.Volume, inos ...lcfs.Ino) error {
+	if err := v.Persist(ctx, inos...); lcfs.KindOf(err) != lcfs.NoSpace {
+		return err
+	}
+	return nil
+}
+
 // walk calls do for the extents of each file at or below path, file by file. It counts the files
 // and records the faults in c.
 func (in *inspector) walk(ctx context.Context, path string, c *Contents,
 	do func(file string, fid lcfs.FID, e meta.Extent)) error {
-	if err := in.ops.Persist(ctx); err != nil {
+	if err := persistWhatFits(ctx, in.ops); err != nil {
 		return err
 	}
 	at, ino, err := in.find(ctx, path)

@@ -174,7 +174,7 @@ func TestProgramsAtQuota(t *testing.T) {
 }
 
 // TestProgramsOnFullCluster lets all programs fill the disk of the only chunkserver together. A job
-// then stores its results through a mapping, and ends.
+// then stores its results in two files through mappings, and ends. Another mount empties one file.
 func TestProgramsOnFullCluster(t *testing.T) {
 	data := t.TempDir()
 	disk := filepath.Join(data, "data", heal.Server(0))
@@ -202,19 +202,33 @@ func TestProgramsOnFullCluster(t *testing.T) {
 	}
 	running.Wait()
 	results := r.random(16 * mib)
-	mem := r.mapFile("results", int64(len(results)))
-	copy(mem, results)
-	r.wantErr("msync", unix.Msync(mem, unix.MS_SYNC), unix.ENOSPC)
-	r.Must(unix.Munmap(mem))
+	for _, name := range []string{"results", "overtaken"} {
+		mem := r.mapFile(name, int64(len(results)))
+		copy(mem, results)
+		r.wantErr("msync", unix.Msync(mem, unix.MS_SYNC), unix.ENOSPC)
+		r.Must(unix.Munmap(mem))
+	}
+	r.Must(os.Truncate(r.path(1, "overtaken"), 0))
+	r.run(r.Command("info", r.path(0, "results"))) // people need it to find room
 
 	resize(900 * mib)
-	cluster.Wait(t, "the results to reach another mount", func() error {
-		got, err := os.ReadFile(r.path(1, "results"))
-		if err == nil && !bytes.Equal(got, results) {
-			err = errors.New("the file has other bytes")
-		}
-		return err
-	})
+	saved := filepath.Join(r.Mounts[1], "lost+found", "*[0-9]", r.dir, "overtaken")
+	for _, pattern := range []string{r.path(1, "results"), saved} {
+		cluster.Wait(t, pattern+" to reach another mount", func() error {
+			found, _ := filepath.Glob(pattern) // the pattern is right
+			if len(found) == 0 {
+				return os.ErrNotExist
+			}
+			got, err := os.ReadFile(found[0])
+			if err == nil && !bytes.Equal(got, results) {
+				err = errors.New("the file has other bytes")
+			}
+			return err
+		})
+	}
+	if got, err := os.ReadFile(r.path(1, "overtaken")); err != nil || len(got) > 0 {
+		t.Errorf("a file that another mount has emptied has %d bytes (%v)", len(got), err)
+	}
 	for _, trial := range trials {
 		trial.wantCommits()
 	}

@@ -168,10 +168,11 @@ func (b *batch) cuts(blockSize int) []FileUpdate {
 		last := j.extents[len(j.extents)-1]
 		end := last.Off + int64(last.Len)
 		i, ok := at[j.Ino]
-		if !ok || j.Append || cuts[i].Append || j.Instead != nil || cuts[i].Instead != nil {
+		if !ok || j.Append || cuts[i].Append || j.Instead != nil || cuts[i].Instead != nil ||
+			j.Overtaken != nil || cuts[i].Overtaken != nil {
 			at[j.Ino] = len(cuts)
 			cuts = append(cuts, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
-				Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead})
+				Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead, Overtaken: j.Overtaken})
 			continue
 		}
 		cut := &cuts[i]

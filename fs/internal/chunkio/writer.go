@@ -44,6 +44,8 @@ type Job struct {
 	Stored  *meta.Extent   // not nil: gets the extent of the only run before Done, and no file changes
 	Own     bool           // large or part of something large: goes into a chunk of the file's own
 	Later   bool           // more jobs follow: the commit may wait for them, or for Hurry
+
+	Overtaken func(changed int64) bool // as in FileUpdate
 	// Replicas is the number that the file's project asks for; 0: the cluster's setting. Jobs with
 	// different numbers share no chunk, unless the cluster is full.
 	Replicas uint8

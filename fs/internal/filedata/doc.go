@@ -14,7 +14,8 @@
 //
 // A job that fails loses the file's uncommitted bytes (lost.go). The exception is a file with pages
 // from a mapping, on a full cluster: its bytes become dirty again, while all such files together
-// have at most three quarters of the memory for dirty data (mapped.go).
+// have at most three quarters of the memory for dirty data (mapped.go). They are lost after all if
+// another mount changes the file meanwhile.
 //
 // # Reading
 //

@@ -40,6 +40,8 @@ type file struct {
 	mapped  bool      // the file has got pages from a mapping
 	waiting int64     // the memory of the file, while it has bytes that have found no room
 	failed  time.Time // when bytes last found no room
+	// when the dirty bytes first found no room, in nanoseconds since 1970; 0: they have not waited
+	waitsSince int64
 
 	record handover.Record // see inherit.go
 }
@@ -139,7 +141,7 @@ func (f *file) drop(r lcfs.Range) {
 	}
 	f.d.mem.add(-f.release(gone))
 	if f.dirty.Len() == 0 {
-		f.run = lcfs.Range{}
+		f.run, f.waitsSince = lcfs.Range{}, 0
 	}
 }
 

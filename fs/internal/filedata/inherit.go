@@ -19,7 +19,7 @@ const (
 	fileMtime   // file.mtime
 	fileRequest // the request that is appending; 0: none
 	fileEnd     // the end of the file before that request
-	fileMapped  // file.mapped
+	fileMapped  // 0: not file.mapped; otherwise 1, or when the bytes that still wait began to
 )
 
 // The words of a handover.Buffer, and of a handover.Cut.
@@ -141,6 +141,9 @@ func (d *Data) Inherit() error {
 				f.drop(lcfs.Range{Off: end, Len: lcfs.MaxFileSize - end})
 			}
 			f.record.Set(fileRequest, 0)
+		}
+		if since := f.record.Word(fileMapped); since > 1 {
+			f.waitsSince = int64(since)
 		}
 	}
 	return nil

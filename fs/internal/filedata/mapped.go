@@ -1,6 +1,7 @@
 package filedata
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -11,6 +12,11 @@ import (
 // A program gets no error from a store through a mapping, and the kernel writes each changed page
 // back only once. So a file with such pages keeps its bytes when the cluster has no room: they
 // become dirty again, and wait.
+//
+// Leases, locks and handles go back meanwhile, so another mount may change the file. The waiting
+// bytes must not replace that change. Their commit is skipped then, and they become a lost write.
+
+var errOvertaken = lcfs.Errorf("commit", lcfs.IO, "another mount has changed the file while these bytes waited for room")
 
 // restAfter is how long a flush leaves waiting bytes alone after they have found no room. Programs
 // flush at each unlock, and each try takes up to a second.
@@ -24,7 +30,7 @@ func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off 
 	f.mu.Lock()
 	f.wrote(fid, 0)
 	f.mapped = true
-	f.record.Set(fileMapped, 1)
+	f.recordWaiting()
 	f.mu.Unlock()
 	return d.Write(ctx, ino, fid, off, p, mtime)
 }
@@ -70,10 +76,35 @@ func (f *file) memory() (sum int64) {
 	return sum
 }
 
-// putBack makes the pieces of a failed job dirty again. It returns the parts that programs have
+// recordWaiting tells the next process that the file is mapped, and since when its bytes wait. The
+// caller holds mu.
+func (f *file) recordWaiting() {
+	since := f.waitsSince
+	for j := range f.jobs {
+		since = earlier(since, j.waitsSince)
+	}
+	f.record.Set(fileMapped, uint64(max(1, since)))
+}
+
+// earlier returns the earlier of two times; 0 stands for none.
+func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// guard makes the commit of a job depend on no other mount having changed the file after since.
+func (j *job) guard(since int64) {
+	j.waitsSince = since
+	j.Overtaken = func(changed int64) bool {
+		if changed > since {
+			j.overtaken.Store(true)
+		}
+		return j.overtaken.Load()
+	}
+}
+
+// putBack makes the pieces of the failed job j dirty again. It returns the parts that programs have
 // overwritten meanwhile. The caller holds mu.
-func (f *file) putBack(failed []ranges.Item[piece]) (outdated []ranges.Item[piece]) {
+func (f *file) putBack(j *job, failed []ranges.Item[piece]) (outdated []ranges.Item[piece]) {
 	f.failed = f.d.cfg.Now()
+	f.waitsSince = earlier(f.waitsSince, cmp.Or(j.waitsSince, f.failed.UnixNano()))
 	if f.dirty.Len() == 0 {
 		f.since = f.failed
 	}

@@ -2,6 +2,7 @@ package filedata
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"lcfs/fs/internal/chunkio"
@@ -91,6 +92,9 @@ type job struct {
 	reported bool          // file.lose has reported the job as lost
 	waits    bool          // the bytes have found no room, and are dirty again; set before done is closed
 	done     chan struct{} // closed when the file knows the outcome
+
+	waitsSince int64       // as in file
+	overtaken  atomic.Bool // the commit has skipped the job; see guard
 }
 
 // take hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes whose
@@ -126,7 +130,13 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 	for _, j := range jobs {
 		proto.Runs = j.Runs
 		j.Job = proto
+		if f.waitsSince != 0 {
+			j.guard(f.waitsSince)
+		}
 		f.send(j)
+	}
+	if f.dirty.Len() == 0 {
+		f.waitsSince = 0
 	}
 	return left
 }
@@ -186,6 +196,9 @@ func (f *file) lose(why error) {
 
 // done handles the outcome of a job.
 func (f *file) done(j *job, err error) {
+	if j.overtaken.Load() {
+		err = errOvertaken
+	}
 	f.mu.Lock()
 	if j.waits = f.mayWait(j, err); err != nil && !j.waits {
 		f.lose(err)
@@ -197,13 +210,16 @@ func (f *file) done(j *job, err error) {
 	}
 	over := f.flushing.CutAll(runs)
 	if j.waits {
-		over = f.putBack(over)
+		over = f.putBack(j, over)
 	}
 	freed := f.release(over)
 	if f.waiting > 0 {
 		f.setWaiting(min(f.waiting, f.memory()))
 	}
 	delete(f.jobs, j)
+	if f.mapped {
+		f.recordWaiting()
+	}
 	f.mu.Unlock()
 	f.d.mem.add(-freed)
 	close(j.done)

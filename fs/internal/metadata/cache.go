@@ -56,6 +56,7 @@ type Node struct {
 	toldAt   uint64     // a record read after this moment has at least version told
 	checked  uint64     // the record was current at some moment after this one
 	kept     uint64     // names has all changes that this mount has made since this moment
+	changed  int64      // see LastForeignChange
 	names    map[string]entry
 	entries  int          // number of cached names that exist
 	complete bool         // names has every name
@@ -76,6 +77,10 @@ type Node struct {
 	gone     bool
 	used     bool // since the last sweep
 }
+
+// LastForeignChange returns the ctime of the last change that another mount may have made to the
+// inode. A change of this mount counts only if the node has left the cache since.
+func LastForeignChange(n *Node) int64 { return n.changed }
 
 // xattr is a decrypted extended attribute, with its sealed name, its term of the digest, and its
 // key.
@@ -261,8 +266,12 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	}
 	before := cmp.Or(n.knows(), c.kept[rec.Ino])
 	delete(c.kept, rec.Ino)
+	changed := rec.Ctime
+	if rec.Ctime == n.Rec.Ctime { // upkeep has made this version
+		changed = n.changed
+	}
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		wide: n.large(), vast: n.vast}
+		changed: changed, wide: n.large(), vast: n.vast}
 	n.hold(rec)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false

@@ -119,7 +119,7 @@ type piece struct {
 }
 
 // plan reads all rows that the updates need. It returns the pieces that fit into one command, and
-// the remaining updates. It skips files that are gone.
+// the remaining updates. It skips files that are gone, and overtaken updates.
 func (s ExtentStore) plan(tx *metadata.Tx,
 	cuts []filedata.FileUpdate) (plan []piece, rest []filedata.FileUpdate, err error) {
 	inos, room := make([]lcfs.Ino, len(cuts)), cutRows
@@ -135,7 +135,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 				Err: errors.New("the session in which this was written has ended")}
 		}
 		n, err := tx.Inode(c.Ino)
-		if lcfs.KindOf(err) == lcfs.Stale || err == nil && unused(tx, n) != 0 {
+		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (unused(tx, n) != 0 || isOvertaken(&c, n)) {
 			continue
 		}
 		if err != nil {
@@ -189,6 +189,10 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 		plan = append(plan, p)
 	}
 	return plan, nil, nil
+}
+
+func isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool {
+	return c.Overtaken != nil && c.Overtaken(metadata.LastForeignChange(n))
 }
 
 func divide(e meta.Extent, at int64) (head, tail meta.Extent) {

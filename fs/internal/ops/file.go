@@ -172,7 +172,7 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 	o.space.written.Store(true)
 	if err == nil && f.Quiet && !o.mayCommitLater(f.Ino) {
 		// checked after the write: a recall flushes only earlier writes
-		if err = o.commit(ctx, f.Ino); err == nil {
+		if err = o.commit(ctx, f.Ino); err == nil || waitsForRoom(err) {
 			err = f.Heard.Write()
 		}
 	}
