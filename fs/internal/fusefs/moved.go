@@ -49,6 +49,8 @@ func (fs *filesystem) awaitMove(r *request) {
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
+	case m.from.dir == 0 && !fs.places.takeGuess(time.Now()):
+		fs.places.endMove(m)
 	default:
 		m.start.Do(func() {
 			c := r.conn

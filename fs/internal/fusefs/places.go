@@ -4,6 +4,7 @@ import (
 	"path"
 	"sync"
 	"sync/atomic"
+	"time"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -32,6 +33,7 @@ type places struct {
 	moves   map[lcfs.Ino]*move // the directories that the kernel may still have in an old place
 	threads map[uint32]*move   // the threads whose lookups have found such a directory
 	met     atomic.Bool        // false if threads is empty; every request reads it, without mu
+	guessed time.Time          // the guesses up to this time are taken; see takeGuess
 }
 
 func newPlaces() *places {
@@ -156,6 +158,22 @@ func (p *places) moveOf(thread uint32) *move {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.threads[thread]
+}
+
+// takeGuess reports whether the mount may treat a directory without a known place as moved. Such a
+// directory has seldom moved, and each guess starts a process. So there is one guess for each
+// second, and the mount saves those of a minute.
+func (p *places) takeGuess(now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if oldest := now.Add(-time.Minute); p.guessed.Before(oldest) {
+		p.guessed = oldest
+	}
+	if now.Sub(p.guessed) < time.Second {
+		return false
+	}
+	p.guessed = p.guessed.Add(time.Second)
+	return true
 }
 
 // endMove keeps further lookups from meeting a move.
