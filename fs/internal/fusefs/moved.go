@@ -2,9 +2,11 @@ package fusefs
 
 import (
 	"context"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -80,22 +82,24 @@ func (fs *filesystem) clearMove(c *conn, m *move) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "/proc/self/exe", filepath.Join(point, below))
+	cmd := exec.CommandContext(ctx, "/proc/self/exe")
 	cmd.Args[0] = lookUpName
-	_ = cmd.Run() // after a failure, the program may get ESTALE
+	cmd.Stdin = strings.NewReader(filepath.Join(point, below)) // all users can read arguments
+	_ = cmd.Run()                                              // after a failure, the program may get ESTALE
 }
 
-// lookUpName is the name under which this program does nothing but look up the path in its
-// argument.
+// lookUpName is the name under which this program does nothing but look up the path on its
+// standard input.
 const lookUpName = "lcfs-look-up"
 
 // init does the work of the process that clearMove starts. It tries until it is killed.
 func init() {
-	if len(os.Args) != 2 || os.Args[0] != lookUpName {
+	if len(os.Args) != 1 || os.Args[0] != lookUpName {
 		return
 	}
+	path, _ := io.ReadAll(io.LimitReader(os.Stdin, unix.PathMax)) // after an error, the lookup fails
 	for err := error(unix.ESTALE); err == unix.ESTALE || err == unix.EINTR; {
-		err = unix.Lstat(os.Args[1], &unix.Stat_t{})
+		err = unix.Lstat(string(path), &unix.Stat_t{})
 	}
 	os.Exit(0)
 }

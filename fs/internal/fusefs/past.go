@@ -130,11 +130,12 @@ func (fs *filesystem) forget(r *request) {
 	}
 }
 
-func (t *trees) forgetNode(node lcfs.Ino, lookups uint64) {
+func (fs *filesystem) forgetNode(node lcfs.Ino, lookups uint64) {
 	if snapshotfs.Is(node) {
-		t.past.Forget(node, lookups)
+		fs.past.Forget(node, lookups)
 	} else {
-		ops.ReleaseForKernel(t.now, node)
+		fs.places.noteForget(node)
+		ops.ReleaseForKernel(fs.now, node)
 	}
 }
 

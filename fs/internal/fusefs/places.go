@@ -14,7 +14,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxPlaces bounds places; beyond it, any directory is evicted. It also bounds the moves and the
+// maxPlaces bounds places; beyond it, directories are evicted. It also bounds the moves and the
 // threads that places tracks.
 const maxPlaces = 1 << 14
 
@@ -30,6 +30,7 @@ type places struct {
 	mu      sync.Mutex
 	of      map[lcfs.Ino]place
 	at      map[place]lcfs.Ino // the inverse of of
+	unused  map[lcfs.Ino]bool  // the directories in of that the kernel has forgotten
 	moves   map[lcfs.Ino]*move // the directories that the kernel may still have in an old place
 	threads map[uint32]*move   // the threads whose lookups have found such a directory
 	met     atomic.Bool        // false if threads is empty; every request reads it, without mu
@@ -38,7 +39,7 @@ type places struct {
 
 func newPlaces() *places {
 	return &places{of: map[lcfs.Ino]place{}, at: map[place]lcfs.Ino{}, moves: map[lcfs.Ino]*move{},
-		threads: map[uint32]*move{}}
+		unused: map[lcfs.Ino]bool{}, threads: map[uint32]*move{}}
 }
 
 // noteAnswer runs after each request that has succeeded, and records where its answer puts a
@@ -108,23 +109,43 @@ func (p *places) noteRename(r *request, names uintptr, exchange bool) {
 
 // put gives a directory its place, and takes that place from any other directory. mu is held.
 func (p *places) put(ino lcfs.Ino, at place) {
-	if p.of[ino] == at {
+	if delete(p.unused, ino); p.of[ino] == at {
 		return
 	}
 	p.remove(ino)
 	p.remove(p.at[at])
 	if len(p.of) >= maxPlaces {
-		for evicted := range p.of {
-			p.remove(evicted)
-			break
-		}
+		p.evictPlace()
 	}
 	p.of[ino], p.at[at] = at, ino
+}
+
+// noteForget makes a directory the first choice for eviction. Its place stays until then, because
+// a FORGET may be read after a later lookup.
+func (p *places) noteForget(ino lcfs.Ino) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if _, known := p.of[ino]; known {
+		p.unused[ino] = true
+	}
+}
+
+// evictPlace removes one place. mu is held.
+func (p *places) evictPlace() {
+	for ino := range p.unused {
+		p.remove(ino)
+		return
+	}
+	for ino := range p.of {
+		p.remove(ino)
+		return
+	}
 }
 
 func (p *places) remove(ino lcfs.Ino) {
 	delete(p.at, p.of[ino])
 	delete(p.of, ino)
+	delete(p.unused, ino)
 }
 
 // isTaken reports whether the kernel has got a directory under a name.
