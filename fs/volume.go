@@ -225,7 +225,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		Off: v.cfg.NoSnapshots, MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
 		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
-			Fragmented: fragmented},
+			Fragmented: fragmented, SessionID: v.session.ID},
 			v.past},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,

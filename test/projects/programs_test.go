@@ -209,6 +209,9 @@ func TestProgramsOnFullCluster(t *testing.T) {
 		r.Must(unix.Munmap(mem))
 	}
 	r.Must(os.Truncate(r.path(1, "overtaken"), 0))
+	for _, mount := range []int{1, 0, 1, 0} { // a change of attributes hides nothing, and loses nothing
+		r.shell(mount, "chmod u+x results; chmod u+x overtaken")
+	}
 	r.run(r.Command("info", r.path(0, "results"))) // people need it to find room
 
 	resize(900 * mib)

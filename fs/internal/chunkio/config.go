@@ -30,8 +30,8 @@ type FileUpdate struct {
 	// them that the update covers. The update takes effect only if the file still has exactly these
 	// extents there, and is skipped otherwise. It changes neither size nor times.
 	Instead []meta.Extent
-	// Overtaken is set for bytes that have waited. It gets the time of the file's last change by
-	// another mount, and the update is skipped if it returns true. It must not block.
+	// Overtaken is set for bytes that have waited. It gets the time at which another mount last
+	// changed the content, and the update is skipped if it returns true. It must not block.
 	Overtaken func(changed int64) bool
 }
 

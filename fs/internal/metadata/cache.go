@@ -27,6 +27,8 @@ type cache struct {
 	opens  opens
 	leases leases
 	kept   map[lcfs.Ino]*known // windows of files whose records must be fetched again
+	// the histories of the nodes that refusals have dropped
+	dropped map[lcfs.Ino]contentHistory
 	// nodes whose last name is gone, after the masters have applied that change; see sweep
 	removed []*Node
 	// the last moment at which the inodes of a refused change were dropped
@@ -42,9 +44,10 @@ type cache struct {
 func newCache(ring *keys.Ring, root lcfs.FID, l limits, saw func(int64), restart func(error)) *cache {
 	return &cache{ring: ring, root: root, limits: l, saw: saw,
 		restart: restart, nodes: map[lcfs.Ino]*Node{},
-		opens:  opens{},
-		kept:   map[lcfs.Ino]*known{},
-		leases: leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
+		opens:   opens{},
+		dropped: map[lcfs.Ino]contentHistory{},
+		kept:    map[lcfs.Ino]*known{},
+		leases:  leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
 }
 
 // Node is a cached inode. It is guarded by DB.mu: use it only inside the Tx that returned it.
@@ -56,7 +59,7 @@ type Node struct {
 	toldAt   uint64     // a record read after this moment has at least version told
 	checked  uint64     // the record was current at some moment after this one
 	kept     uint64     // names has all changes that this mount has made since this moment
-	changed  int64      // see LastForeignChange
+	content  contentHistory
 	names    map[string]entry
 	entries  int          // number of cached names that exist
 	complete bool         // names has every name
@@ -77,10 +80,6 @@ type Node struct {
 	gone     bool
 	used     bool // since the last sweep
 }
-
-// LastForeignChange returns the ctime of the last change that another mount may have made to the
-// inode. A change of this mount counts only if the node has left the cache since.
-func LastForeignChange(n *Node) int64 { return n.changed }
 
 // xattr is a decrypted extended attribute, with its sealed name, its term of the digest, and its
 // key.
@@ -266,12 +265,8 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	}
 	before := cmp.Or(n.knows(), c.kept[rec.Ino])
 	delete(c.kept, rec.Ino)
-	changed := rec.Ctime
-	if rec.Ctime == n.Rec.Ctime { // upkeep has made this version
-		changed = n.changed
-	}
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		changed: changed, wide: n.large(), vast: n.vast}
+		content: c.historyWith(n, &rec), wide: n.large(), vast: n.vast}
 	n.hold(rec)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false

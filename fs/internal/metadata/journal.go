@@ -103,6 +103,9 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 				j.cache.removed = append(j.cache.removed, n)
 			}
 		}
+		if err == nil {
+			n.content.known, n.content.mtime = true, n.Rec.Mtime
+		}
 		n.heard(b, err, j.cache.clock)
 		j.evictNames(n)
 		if b.alone && n.busy == b.done {
@@ -149,6 +152,7 @@ func (j *journal) forget(b *batch, why error) {
 			if b.alone && lcfs.KindOf(why) == lcfs.Conflict {
 				j.cache.keep(n, b)
 			}
+			j.cache.keepHistory(n)
 			delete(j.cache.nodes, n.Rec.Ino)
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
 				j.cache.leases.end(n.Rec.Ino)

@@ -21,6 +21,7 @@ type ExtentStore struct {
 	BlockSize  int
 	Written    *Written
 	Fragmented Fragmented
+	SessionID  func() lcfs.SessionID // needed only for updates with Overtaken
 }
 
 var (
@@ -135,7 +136,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 				Err: errors.New("the session in which this was written has ended")}
 		}
 		n, err := tx.Inode(c.Ino)
-		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (unused(tx, n) != 0 || isOvertaken(&c, n)) {
+		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (unused(tx, n) != 0 || s.isOvertaken(&c, n)) {
 			continue
 		}
 		if err != nil {
@@ -191,8 +192,8 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 	return plan, nil, nil
 }
 
-func isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool {
-	return c.Overtaken != nil && c.Overtaken(metadata.LastForeignChange(n))
+func (s ExtentStore) isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool {
+	return c.Overtaken != nil && c.Overtaken(metadata.ForeignChange(n, s.SessionID()))
 }
 
 func divide(e meta.Extent, at int64) (head, tail meta.Extent) {

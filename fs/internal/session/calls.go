@@ -56,6 +56,13 @@ type calls struct {
 	record handover.Record // see inherit.go
 }
 
+// ID returns the id of the present session.
+func (cs *calls) ID() lcfs.SessionID {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.sid
+}
+
 // Submit queues a command behind all earlier ones, has it sent, and returns at once. build gets the
 // session id and the command's number. It runs with a lock held, so it must not call the session,
 // and it does not run if the session is over. done is called once, from another goroutine, in any
