@@ -138,5 +138,8 @@ need_small_test_tools() {
 need_all_test_tools() {
   need_small_test_tools
   need chromium=chromium
-  apt_options=--no-install-recommends need qemu-system-x86_64=qemu-system-x86 pg_ctlcluster=postgresql
+  apt_options=--no-install-recommends need qemu-system-x86_64=qemu-system-x86
+  need_postgres
 }
+
+need_postgres() { apt_options=--no-install-recommends need pg_ctlcluster=postgresql; }
