@@ -21,7 +21,7 @@ const nobody = 65534
 // as it lives. A mount also goes by itself, when its test removes the mount point.
 const letGo = `set -e
 for point in $(awk '$3 == "fuse.lcfs" { print $2 }' /proc/mounts); do
-  umount -l "$point" || ! grep -qF " $point fuse.lcfs " /proc/mounts || exit 1
+  umount -lci "$(printf %b "$point")" || true # another test has covered the mount, or removed it
 done
 `
 

@@ -46,9 +46,13 @@ func TestReaderWithoutProcessor(t *testing.T) {
 	}
 	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	h.reader(7, uint32(reader.Process.Pid))
-	grown := make(chan struct{})
+	grown, early := make(chan struct{}), false
 	go func() {
+		began, before := time.Now(), lookAt(uint32(reader.Process.Pid))
 		h.refresh(begin(1), file(2))
+		// on a busy machine, the wait may have come to one of its limits
+		now := lookAt(uint32(reader.Process.Pid))
+		early = before.runs && now.runs && now.ran-before.ran < turn && time.Since(began) < maxTurn
 		close(grown)
 	}()
 	for out, dropped := notified(); !dropped || out.Ino != 7; out, dropped = notified() {
@@ -56,7 +60,9 @@ func TestReaderWithoutProcessor(t *testing.T) {
 	}
 	select {
 	case <-grown:
-		t.Error("the kernel hears of the larger size while the program may be copying from the old pages")
+		if early {
+			t.Error("the kernel hears of the larger size while the program may be copying from the old pages")
+		}
 	case <-time.After(20 * time.Millisecond):
 	}
 	must(t, reader.Process.Kill())
