@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
 )
 
 // create makes an empty file, open for reading and writing.
@@ -211,7 +213,8 @@ func TestSeekBesideMapping(t *testing.T) {
 		t.Errorf("the first data lies at %d, %v; want it at %d or before", off, err, 2*step)
 	}
 	copy(mem, bytes.Repeat([]byte{1}, 4*step)) // fills one hole, and the start of the next
-	if off, err := unix.Seek(int(reader.Fd()), 0, unix.SEEK_HOLE); err != nil || off < 4*step || off == size {
+	if off, err := unix.Seek(int(reader.Fd()), 0, unix.SEEK_HOLE); err != nil || off < 4*step ||
+		off == size && !cluster.LinuxBefore(6, 18) {
 		t.Errorf("the first hole lies at %d, %v; want it at %d or soon after", off, err, 4*step)
 	}
 }

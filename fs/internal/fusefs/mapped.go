@@ -158,12 +158,13 @@ func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
 }
 
 // seek is like ops.Volume.Seek, but never reports a hole in which a mapping has stored bytes.
-// Through a handle that may itself have a writable mapping, it reports no holes at all.
+// Through a handle that may itself have a writable mapping, it reports no holes at all. Nor does it
+// on an older kernel, which counts a page as written back before the mount has got the bytes.
 func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error) {
 	if !f.handles.mappable(r.ino()) {
 		return f.vol.Seek(r.call, r.ino(), off, hole)
 	}
-	if !f.handles.open(fh).maps {
+	if !f.handles.open(fh).maps && r.conn.isRecent() {
 		return f.seekMapped(r, off, hole)
 	}
 	a, err := f.vol.GetAttr(r.call, r.ino())

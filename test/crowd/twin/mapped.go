@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
 )
 
 // mappingSize is the length of all mappings. Most of them reach beyond the end of their file.
@@ -20,7 +22,7 @@ type mapping struct {
 
 func (t *twin) mapFile() {
 	slot, ok := t.chooseFile()
-	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && linuxBefore(6, 6) { // see docs/CONSISTENCY.md
+	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && cluster.LinuxBefore(6, 6) { // see docs/CONSISTENCY.md
 		return
 	}
 	i, access := t.IntN(len(t.mappings)), unix.PROT_READ|pick(t, 0, unix.PROT_WRITE, unix.PROT_WRITE, unix.PROT_WRITE)

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
 )
 
 // pause lets a mount send its batch. Now and then it lasts until the kernel's attributes have
@@ -97,7 +98,7 @@ func (t *twin) enterMount() {
 // may have removed them. Before Linux 6.18, a mount does not keep all that it has removed itself,
 // either. docs/CONSISTENCY.md lists both.
 func (t *twin) giveUpRemoved() {
-	if len(t.pairs) == 1 && !linuxBefore(6, 18) {
+	if len(t.pairs) == 1 && !cluster.LinuxBefore(6, 18) {
 		return
 	}
 	t.asRoot()
@@ -156,12 +157,4 @@ func (t *twin) changeRemoved(x target) bool {
 		return nil
 	})
 	return true
-}
-
-func linuxBefore(major, minor int) bool {
-	var name unix.Utsname
-	var version [2]int
-	_ = unix.Uname(&name) // cannot fail
-	_, _ = fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &version[0], &version[1])
-	return slices.Compare(version[:], []int{major, minor}) < 0
 }
