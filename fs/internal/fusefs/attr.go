@@ -14,15 +14,30 @@ import (
 )
 
 func (fs *filesystem) getattr(r *request) error {
-	if args[fuse.GetAttrIn](r).Flags()&fuse.FUSE_GETATTR_FH != 0 {
+	forRead := args[fuse.GetAttrIn](r).Flags()&fuse.FUSE_GETATTR_FH != 0
+	if forRead {
 		defer fs.files.handles.asking(r.ino(), r.thread)()
 	}
-	a, err := fs.cut.stat(r, fs.at(r.ino()))
+	a, err := fs.stat(r, !forRead)
 	if err == nil {
-		fs.dropOld(r, &a)
 		r.attr(&a)
 	}
 	return err
+}
+
+// stat returns the attributes for an answer, and adapts the kernel's cache to them. shown says
+// whether a program sees them, and not only the kernel.
+func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
+	resizes := &fs.files.handles.resizes
+	cuts := resizes.cuts.Load()
+	a, err := fs.cut.stat(r, fs.at(r.ino()))
+	if err == nil {
+		fs.dropOld(r, &a)
+		if shown {
+			resizes.raise(r, &a, cuts)
+		}
+	}
+	return a, err
 }
 
 // attr answers with attributes.
@@ -34,11 +49,10 @@ func (r *request) attr(a *ops.Attr) {
 
 // statx replaces getattr when a program asks for the birth time.
 func (fs *filesystem) statx(r *request) error {
-	a, err := fs.cut.stat(r, fs.at(r.ino()))
+	a, err := fs.stat(r, true)
 	if err != nil {
 		return err
 	}
-	fs.dropOld(r, &a)
 	var basic fuse.Attr
 	fillAttr(&a, &basic)
 	out := result[fuse.StatxOut](r)
@@ -70,6 +84,8 @@ func (fs *filesystem) setattr(r *request) error {
 	if size, ok := in.GetSize(); ok {
 		s := int64(size)
 		c.Size = &s
+		fh, _ := in.GetFh()
+		fs.files.handles.resizes.begin(r, r.ino(), fh)
 	}
 	c.Atime = timeOf(in, fuse.FATTR_ATIME, fuse.FATTR_ATIME_NOW, in.Atime, in.Atimensec)
 	c.Mtime = timeOf(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
@@ -79,7 +95,7 @@ func (fs *filesystem) setattr(r *request) error {
 		return err
 	}
 	if c.Size != nil {
-		fs.files.handles.cut(a.Ino, a.Size)
+		fs.files.handles.cut(r, a.Ino, a.Size)
 	}
 	if c.Size == nil || !fs.files.handles.mappable(a.Ino) {
 		// otherwise the kernel may have pages to write back, and holds them until this answer

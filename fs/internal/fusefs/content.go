@@ -128,7 +128,8 @@ func (h *handles) told(ino lcfs.Ino, now shown) (c *content, before shown, old b
 }
 
 // cut records that a program has truncated a file to size. The kernel knows that size already.
-func (h *handles) cut(ino lcfs.Ino, size int64) {
+func (h *handles) cut(r *request, ino lcfs.Ino, size int64) {
+	h.resizes.cut(r, ino)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if c := h.content[ino]; c != nil {

@@ -31,6 +31,7 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 		// the kernel does not say whether the program may keep the privileges
 		return err
 	}
+	f.handles.resizes.begin(r, to.Ino, in.FhOut)
 	var n int64
 	err := f.bypass(r, to.Ino, int64(in.OffOut), func() (err error) {
 		n, err = f.vol.Copy(r.call, from, int64(in.OffIn), to.File, int64(in.OffOut),

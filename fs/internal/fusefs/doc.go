@@ -52,6 +52,9 @@
 // in time: by a sync through the mount point if there still is one, and otherwise by a notification
 // that drops the pages.
 //
+// A program gets SIGBUS behind the end of the file as the kernel knows it. So the kernel must have
+// every size that stat shows, also while another program's write is under way (resizes.go).
+//
 // # Moved directories
 //
 // The kernel cannot always follow when another mount moves a directory, and fails with ESTALE. So

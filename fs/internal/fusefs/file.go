@@ -64,7 +64,7 @@ func (f *files) open(r *request) error {
 			return err
 		}
 		file.Size = 0
-		f.handles.cut(file.Ino, 0)
+		f.handles.cut(r, file.Ino, 0)
 	}
 	keep, out := f.mayKeep(r.call, r.ino()), result[fuse.OpenOut](r)
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
@@ -92,8 +92,12 @@ func (f *files) readFile(r *request) (err error) {
 // write answers a WRITE, and records its effect on the kernel's size and pages of the file.
 func (f *files) write(r *request) error {
 	in := args[fuse.WriteIn](r)
+	byCall := in.WriteFlags&fuse.WRITE_CACHE == 0
+	if byCall {
+		f.handles.resizes.begin(r, r.ino(), in.Fh)
+	}
 	n, err := f.writeBytes(r, in)
-	if in.WriteFlags&fuse.WRITE_CACHE == 0 {
+	if byCall {
 		if n > 0 {
 			f.handles.grow(r.ino(), in.Offset+uint64(n))
 		}
@@ -197,6 +201,7 @@ func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
 	if !found { // the previous process has released it
 		return nil
 	}
+	f.handles.resizes.release(ino, fh)
 	for _, owner := range h.owners {
 		err = errors.Join(err, f.vol.DropLocks(r.call, ino, owner.id))
 		owner.forget()
@@ -231,6 +236,7 @@ func (f *files) fallocate(r *request) error {
 		// the kernel does not say whether the program may keep the privileges
 		return err
 	}
+	f.handles.resizes.begin(r, r.ino(), in.Fh)
 	err := f.vol.Allocate(r.call, r.ino(), in.Mode, lcfs.Range{Off: int64(in.Offset), Len: int64(in.Length)})
 	if err != nil {
 		return err

@@ -14,7 +14,7 @@ import (
 )
 
 // handles is the table of open files and directories. mu guards all fields except sight, dev,
-// shared and mapsDirect, which never change.
+// shared and mapsDirect, which never change, and resizes.
 type handles struct {
 	mu    sync.RWMutex
 	files map[uint64]openFile
@@ -35,6 +35,7 @@ type handles struct {
 	content map[lcfs.Ino]*content
 	// for each file, the number of running writes that bypass the kernel's pages
 	bypassed map[lcfs.Ino]int
+	resizes  resizes
 	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
 	shared     *handover.Memory // has a record of each handle and owner; see records.go
@@ -52,7 +53,7 @@ type openFile struct {
 
 func newHandles(dev string, shared *handover.Memory) *handles {
 	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]uint64{},
-		maps: map[lcfs.Ino]int{}, shared: shared,
+		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizes{last: map[lcfs.Ino]resize{}},
 		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{}, watched: map[uint64]lcfs.Ino{},
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
 }
