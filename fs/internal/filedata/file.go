@@ -140,6 +140,7 @@ func (f *file) drop(r lcfs.Range) {
 		f.d.dirty.Add(-it.Len)
 	}
 	f.d.mem.add(-f.release(gone))
+	f.lowerWaiting()
 	if f.dirty.Len() == 0 {
 		f.run, f.waitsSince = lcfs.Range{}, 0
 	}

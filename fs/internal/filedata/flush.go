@@ -235,6 +235,7 @@ func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 func (d *Data) Forget(ino lcfs.Ino) {
 	change(d, ino, func(f *file) {
 		f.mapped = false
+		f.setWaiting(0) // jobs in flight will not come back
 		f.drop(everything)
 	})
 	d.cfg.Losses.Forget(ino)

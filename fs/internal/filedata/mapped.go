@@ -63,6 +63,13 @@ func (f *file) setWaiting(n int64) (sum int64) {
 	return f.d.waiting.Add(n)
 }
 
+// lowerWaiting is called after the file has freed buffers. The caller holds mu.
+func (f *file) lowerWaiting() {
+	if f.waiting > 0 {
+		f.setWaiting(min(f.waiting, f.memory()))
+	}
+}
+
 // memory returns the size of the file's buffers. The caller holds mu.
 func (f *file) memory() (sum int64) {
 	seen := map[*buffer]bool{}

@@ -106,8 +106,11 @@ func TestMappedBound(t *testing.T) {
 		wantLost(4, false)
 		wantLost(file(5, 2<<20).ino, true)
 
-		d.Forget(second.ino)
-		synctest.Wait()
+		d.flushOld(0)
+		d.Forget(second.ino) // with a job in flight
+		if n := d.waiting.Load(); n > 2<<20 {
+			t.Fatalf("%d bytes count as waiting after the removal", n)
+		}
 		last := file(6, 4<<20)
 		time.Sleep(3 * maxAge)
 		last.wantWaiting()

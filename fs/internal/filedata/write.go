@@ -213,9 +213,7 @@ func (f *file) done(j *job, err error) {
 		over = f.putBack(j, over)
 	}
 	freed := f.release(over)
-	if f.waiting > 0 {
-		f.setWaiting(min(f.waiting, f.memory()))
-	}
+	f.lowerWaiting()
 	delete(f.jobs, j)
 	if f.mapped {
 		f.recordWaiting()
