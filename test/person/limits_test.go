@@ -230,7 +230,9 @@ func TestLostDisk(t *testing.T) {
 		t.Errorf("written without a disk: %v", err)
 	}
 	command(t, "umount", disk)
-	command(t, "mount", "-o", "loop", image, disk)
+	// Another test's mount namespace may keep the aborted filesystem, and mount would reuse it.
+	command(t, "cp", image, image+".copy")
+	command(t, "mount", "-o", "loop", image+".copy", disk)
 	h.run(t, "mount", point, "--data-dir", "@/disk/data")
 	wantContent(t, point+"/before", "before")
 }
