@@ -7,11 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // TestListWhileRenamed lists a directory in one mount while another one gives a file there another
@@ -39,6 +42,29 @@ func TestListWhileRenamed(t *testing.T) {
 			t.Fatalf("a listing has %v", list)
 		}
 		_, _ = list[0].Info() // so that the kernel asks for attributes with the names
+	}
+}
+
+// TestACLOfOpenDirectory changes the mode of an open directory through its access control list, of
+// which the kernel learns only from the next attributes. The next call must obey the new mode, also
+// after a takeover, when the kernel's names count as stale.
+func TestACLOfOpenDirectory(t *testing.T) {
+	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
+	path := c.Mounts[0] + "/dir"
+	must(t, os.Mkdir(path, 0o755))
+	dir, err := os.Open(path)
+	must(t, err)
+	defer dir.Close()
+	for _, others := range []byte{0, 5} {
+		KillProcess(c.Worker(t, "mount-1"))(t)
+		acl := []byte{2, 0, 0, 0, 1, 0, 7, 0, 0, 0, 0, 0, 4, 0, others, 0, 0, 0, 0, 0, 32, 0, others, 0, 0, 0, 0, 0}
+		must(t, unix.Fsetxattr(int(dir.Fd()), "system.posix_acl_access", acl, 0))
+		cat := exec.Command("cat", "/proc/self/fd/3/missing")
+		cat.ExtraFiles, cat.Env = []*os.File{dir}, []string{"LC_ALL=C"}
+		cat.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		if out, _ := cat.CombinedOutput(); strings.Contains(string(out), "Permission denied") != (others == 0) {
+			t.Errorf("with the rights %d, another user gets: %s", others, out)
+		}
 	}
 }
 

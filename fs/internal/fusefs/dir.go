@@ -39,7 +39,13 @@ type dirHandle struct {
 // attributes have expired. The mtime can be set back, though: see dropOld.
 func (d *dirs) opendir(r *request) error {
 	out := result[fuse.OpenOut](r)
-	out.Fh, out.OpenFlags = d.handles.addDir(r.unique, d.vol.OpenDir(r.ino()), d.vol.Listing(r.ino()))
+	dir, now := d.vol.OpenDir(r.ino()), listing{content: d.vol.Listing(r.ino())}
+	if now.content != 0 { // a lease covers the directory, and the kernel has just checked its rights
+		if a, err := d.vol.GetAttr(r.call, r.ino()); err == nil {
+			now.rights = rightsOf(&a)
+		}
+	}
+	out.Fh, out.OpenFlags = d.handles.addDir(r.unique, dir, now)
 	return nil
 }
 
@@ -47,12 +53,12 @@ func (d *dirs) opendir(r *request) error {
 // mount may have changed them. It runs before each answer with attributes.
 //
 // After a notification the kernel ignores the answer, and checks permissions against the mode and
-// owner that it had. So a directory gets one notification for each change. Where no lease vouches
-// for its names, its ctime shows the changes.
+// owner that it had. So a directory gets one notification for each change, and none together with
+// new rights. Where no lease vouches for its names, its ctime shows the changes.
 func (d *dirs) dropOld(r *request, a *ops.Attr) {
 	if !a.IsDir() {
 		d.handles.refresh(r, a)
-	} else if d.handles.stale(a.Ino, func(dir lcfs.Ino) uint64 { return cmp.Or(d.vol.Listing(dir), uint64(a.Ctime)) }) {
+	} else if d.handles.stale(a, func(dir lcfs.Ino) uint64 { return cmp.Or(d.vol.Listing(dir), uint64(a.Ctime)) }) {
 		r.conn.invalidateNames(a.Ino)
 	}
 }

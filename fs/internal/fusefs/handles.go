@@ -20,9 +20,8 @@ type handles struct {
 	files map[uint64]openFile
 	dirs  map[uint64]*dirHandle
 	last  uint64
-	// the state of each directory (ops.Volume.Listing) when the kernel last got its names; see
-	// addDir
-	listed map[lcfs.Ino]uint64
+	// the directories whose names the kernel caches for a handle; see addDir
+	listed map[lcfs.Ino]listing
 	// for each file, the number of handles that allow writable mappings
 	maps    map[lcfs.Ino]int
 	sight   sight               // the programs that this process can inspect
@@ -52,7 +51,7 @@ type openFile struct {
 }
 
 func newHandles(dev string, shared *handover.Memory) *handles {
-	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]uint64{},
+	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]listing{},
 		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizes{last: map[lcfs.Ino]resize{}},
 		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{}, watched: map[uint64]lcfs.Ino{},
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
@@ -113,20 +112,30 @@ func (h *handles) open(fh uint64) openFile {
 	return h.files[fh]
 }
 
-// addDir creates a directory handle. If content, from ops.Volume.Listing, is not 0, the kernel
-// caches the names that it reads, but only for one handle of a directory at a time. With two
-// handles reading, the kernel could cache names that one handle got before a change under the mtime
-// of that change.
-func (h *handles) addDir(request uint64, dir ops.File, content uint64) (fh uint64, flags uint32) {
+// listing is what the kernel has of an open directory.
+type listing struct {
+	content uint64 // ops.Volume.Listing when the kernel last got the names
+	rights  rights // in the last answer; zero if unknown
+}
+
+// rights are the attributes with which the kernel checks permissions.
+type rights struct{ mode, uid, gid uint32 }
+
+func rightsOf(a *ops.Attr) rights { return rights{a.Mode, a.UID, a.GID} }
+
+// addDir creates a directory handle. If the content of the listing is not 0, the kernel caches the
+// names that it reads, but only for one handle of a directory at a time. With two handles reading,
+// the kernel could cache names that one handle got before a change under the mtime of that change.
+func (h *handles) addDir(request uint64, dir ops.File, now listing) (fh uint64, flags uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, busy := h.listed[dir.Ino]
-	keeps := content != 0 && !busy
+	keeps := now.content != 0 && !busy
 	if keeps {
 		flags = fuse.FOPEN_CACHE_DIR
-		h.listed[dir.Ino] = content
+		h.listed[dir.Ino] = now
 	}
-	if busy || keeps && h.same(dir.Ino, content, shown{}) {
+	if busy || keeps && h.same(dir.Ino, now.content, shown{}) {
 		flags |= fuse.FOPEN_KEEP_CACHE
 	}
 	h.last++
@@ -135,26 +144,32 @@ func (h *handles) addDir(request uint64, dir ops.File, content uint64) (fh uint6
 	return h.last, flags
 }
 
-// stale reports whether the kernel may have outdated names of a directory cached for an open
-// handle. Handles that are opened later check content instead. now returns the directory's present
-// state.
-func (h *handles) stale(dir lcfs.Ino, now func(lcfs.Ino) uint64) bool {
+// stale reports whether the kernel has to drop the names of a directory that it has cached for an
+// open handle. Handles that are opened later check content instead. now returns the directory's
+// present state.
+//
+// New rights must reach the kernel first. If the names are outdated too, stale takes the trust out
+// of a, and leaves the names to the next answer.
+func (h *handles) stale(a *ops.Attr, now func(lcfs.Ino) uint64) bool {
 	h.mu.RLock()
-	before, ok := h.listed[dir]
+	before, ok := h.listed[a.Ino]
 	h.mu.RUnlock()
 	if !ok {
 		return false
 	}
-	content := now(dir)
-	if content != 0 && content == before {
+	after := listing{now(a.Ino), rightsOf(a)}
+	if after == before {
 		return false
+	}
+	if after.rights != before.rights && after.content != before.content {
+		after.content, a.Trust = before.content, 0
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if _, ok = h.listed[dir]; ok {
-		h.listed[dir] = content
+	if _, ok = h.listed[a.Ino]; ok {
+		h.listed[a.Ino] = after
 	}
-	return true
+	return after.content != before.content
 }
 
 func (h *handles) dir(fh uint64) *dirHandle {

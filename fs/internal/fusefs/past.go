@@ -201,7 +201,7 @@ func (fs *filesystem) opendirPast(r *request) error {
 		return err
 	}
 	out := result[fuse.OpenOut](r)
-	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(r.unique, ops.File{Ino: r.ino()}, 0)
+	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(r.unique, ops.File{Ino: r.ino()}, listing{})
 	return nil
 }
 

@@ -75,7 +75,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 		default:
 			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, record: r}
 			if h.dirs[fh].keeps {
-				h.listed[ino] = unknown
+				h.listed[ino] = listing{content: unknown}
 			}
 		}
 	}
