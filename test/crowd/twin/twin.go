@@ -121,6 +121,12 @@ func (t *twin) compare(what string, call func(*side) (any, error)) bool {
 		return false
 	}
 	want, got := t.local.run(t.user, call), t.mount.run(t.user, call)
+	if len(t.pairs) > 1 && errors.Is(got.err, unix.ELOOP) && !errors.Is(want.err, unix.ELOOP) {
+		// Another mount has moved a directory below its former subdirectory. docs/CONSISTENCY.md
+		// says to use the new names.
+		t.must(walk(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
+		got = t.mount.run(t.user, call)
+	}
 	t.note(what, want.String())
 	if want.String() != got.String() {
 		t.fail("%s differs:\n%s", what, differingLines(want.String(), got.String()))
