@@ -8,6 +8,9 @@ import (
 
 // TestPassphrase adds a slot for a passphrase, and opens the volume with it.
 func TestPassphrase(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	id, k := newVolume(t)
 	_, err := k.AddPassphrase(id, "safe", "")
 	wantKind(t, "empty passphrase", err, lcfs.Invalid)

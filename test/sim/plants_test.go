@@ -72,8 +72,8 @@ func TestPlants(t *testing.T) {
 		return
 	}
 	program := filepath.Join(t.TempDir(), "sim.test")
-	if out, err := exec.Command("go", "test", "-c", "-overlay", overlay, "-o", program,
-		".").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-overlay", overlay,
+		"-o", program, ".").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	first := int(number(t, "LCFS_TEST_SEED", 1)) - 1

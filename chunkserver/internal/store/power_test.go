@@ -21,6 +21,9 @@ func TestMain(m *testing.M) {
 // TestPowerCutInReplacement cuts the power at each step at which a replica changes its form, and
 // afterwards. A start finds the old replica or the new one, and after Finish only the new one.
 func TestPowerCutInReplacement(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	if _, err := os.Stat("/dev/fuse"); (os.Getuid() != 0 || err != nil) && os.Getenv("CI") == "" {
 		t.Skip("lossfs needs root and /dev/fuse")
 	}

@@ -116,6 +116,9 @@ func TestVastRemoved(t *testing.T) {
 // TestVastRemovedInOrder removes names as rm does: it reads many, and removes them in the order of
 // their inodes. The masters are asked for many at a time, however many have been removed before.
 func TestVastRemovedInOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const count, most = 20_000, 4000
 	w := newWorld(t)
 	dir := w.filled(t, count)

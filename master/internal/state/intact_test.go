@@ -63,6 +63,9 @@ func scribble(t *testing.T, path string, f func(b []byte)) {
 // TestDamageBehind changes bits in a file that counts as closed in order: what is not found before
 // it is served is found when all rows are looked at.
 func TestDamageBehind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	w := newWorkload(t, 7)
 	for range 1000 {
 		w.step()

@@ -293,6 +293,9 @@ func (w *lackWorkload) checkChanges(v *View, from, to uint64) {
 // TestLackingSnapshots compares snapshots with full copies while projects come, go and change their
 // rule. checkState recounts Kept from the old rows, so no lacking snapshot keeps a byte either.
 func TestLackingSnapshots(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := &lackWorkload{workload: newWorkload(t, seed), copies: map[uint64]*fullCopy{},

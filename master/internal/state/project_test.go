@@ -478,6 +478,9 @@ func (w *tenants) step() {
 // each command, the totals must equal a full count. Other masters must reach the same rows, and no
 // project may outlast its inodes.
 func TestProjects(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	setting := func(name string, otherwise uint64) uint64 {
 		if n, err := strconv.ParseUint(os.Getenv(name), 10, 64); err == nil {
 			return n

@@ -144,6 +144,9 @@ func (w *workload) changeReplica(id lcfs.ChunkID, server lcfs.ServerID) (gaveUp 
 // TestRandomShards changes the forms of replicas at random, while servers die, return and leave,
 // and while the indexes are built. Counters, indexes and sums must follow, and a replay must agree.
 func TestRandomShards(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newWorkload(t, seed)

@@ -79,6 +79,9 @@ func (p *pastRows) check(t testing.TB, m *Machine) {
 // TestSnapshots takes, reads and drops snapshots while files change: each stays what the volume
 // was, and in the end nothing is left of them.
 func TestSnapshots(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newWorkload(t, seed)

@@ -321,6 +321,9 @@ func TestRuleChangesInSteps(t *testing.T) {
 // TestRandomRules recounts the rows after random work. No chunk may want less than one of its files
 // asks for, unless the state says that rules are changing.
 func TestRandomRules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

@@ -18,6 +18,9 @@ import (
 // TestDamagedFile changes a bit anywhere in the file, or cuts it off: it is either put aside, or
 // nothing was in that place.
 func TestDamagedFile(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	w := newWorkload(t, 7)
 	for range 2000 {
 		w.step()
