@@ -27,7 +27,7 @@ func TestTogether(t *testing.T) {
 		project := filepath.Join(u.Mounts[seed%2], fmt.Sprint("chores-", seed))
 		u.lcfs("project", "create", project, "--quota", "10G")
 		u.replaceArchive()
-		beside(t, u.startTwins(seed), func(over <-chan struct{}) {
+		beside(t, u.startTwins(seed, true), func(over <-chan struct{}) {
 			done := make(chan struct{})
 			var working sync.WaitGroup
 			defer working.Wait()

@@ -27,7 +27,7 @@ func TestTwin(t *testing.T) {
 		}
 		forSeeds(t, func(seed uint64) {
 			random := rand.New(rand.NewPCG(seed, 0))
-			beside(t, r.startTwins(seed), func(over <-chan struct{}) {
+			beside(t, r.startTwins(seed, seed%2 == 1), func(over <-chan struct{}) {
 				for seed%2 == 1 && rest(random, over) {
 					r.takeOver(random)
 				}
@@ -72,13 +72,14 @@ func (r *twinRig) lcfs(args ...string) string {
 
 // startTwins starts three twins, whose changes share batches. The first stays in one mount, and the
 // last works in a project.
-func (r *twinRig) startTwins(seed uint64) (all []*process) {
+func (r *twinRig) startTwins(seed uint64, takeovers bool) (all []*process) {
 	steps := 600
 	if soaks() {
 		steps = 3000
 	}
 	for i := range 3 {
-		config := twin.Config{Seed: seed*100 + uint64(10*len(r.Mounts)+i), Steps: steps, Mounts: r.Mounts}
+		config := twin.Config{Seed: seed*100 + uint64(10*len(r.Mounts)+i), Steps: steps, Mounts: r.Mounts,
+			Takeovers: takeovers}
 		config.Dir = fmt.Sprint("twin-", config.Seed)
 		config.Local = filepath.Join(r.local, config.Dir)
 		dir := filepath.Join(r.Mounts[0], config.Dir)

@@ -16,6 +16,8 @@ type Config struct {
 	Local  string   // a directory on ext4, which is mounted with noatime, nodev and nosuid
 	Mounts []string // mount points of one volume
 	Dir    string   // the directory in that volume, as a path from its root
+
+	Takeovers bool // the mounts' workers are replaced during the run
 }
 
 // twin is the state of a run.
@@ -121,9 +123,8 @@ func (t *twin) compare(what string, call func(*side) (any, error)) bool {
 		return false
 	}
 	want, got := t.local.run(t.user, call), t.mount.run(t.user, call)
-	if len(t.pairs) > 1 && errors.Is(got.err, unix.ELOOP) && !errors.Is(want.err, unix.ELOOP) {
-		// Another mount has moved a directory below its former subdirectory. docs/CONSISTENCY.md
-		// says to use the new names.
+	if len(t.pairs) > 1 && want.String() != got.String() && seesLoop(what, got.err) {
+		// docs/CONSISTENCY.md says to use the new names of the directories that have moved
 		t.must(walk(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
 		got = t.mount.run(t.user, call)
 	}
@@ -177,6 +178,13 @@ func differingLines(want, got string) string {
 	collect("  ext4: ", want, got)
 	collect("  lcfs: ", got, want)
 	return strings.Join(lines, "\n")
+}
+
+// seesLoop reports whether the kernel may have refused a call because it would make a directory its
+// own ancestor.
+func seesLoop(call string, err error) bool {
+	return errors.Is(err, unix.ELOOP) ||
+		strings.HasPrefix(call, "rename ") && (errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTEMPTY))
 }
 
 // isGone reports whether a call has failed as docs/CONSISTENCY.md allows for an object that another
