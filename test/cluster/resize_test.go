@@ -14,7 +14,7 @@ import (
 )
 
 // TestMapWhileGrowing makes a file longer in each way that a program can, while other threads of
-// the same mount map the last byte that stat shows. They get that byte, and no SIGBUS.
+// the same mount map the last byte that stat shows. They get no SIGBUS.
 func TestMapWhileGrowing(t *testing.T) {
 	const step = 3000
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
@@ -30,10 +30,10 @@ func TestMapWhileGrowing(t *testing.T) {
 	for _, way := range []struct {
 		name  string
 		flags int
-		zeros bool
+		zeros bool // may be there
 		grow  func(f *os.File, size int64) error
 	}{
-		{"write", os.O_WRONLY, false, write},
+		{"write", os.O_WRONLY, true, write}, // docs/CONSISTENCY.md allows the zeros
 		{"append", os.O_WRONLY | os.O_APPEND, false, write},
 		{"ftruncate", os.O_RDWR, true, func(f *os.File, size int64) error { return f.Truncate(size + step) }},
 		{"truncate", os.O_WRONLY, true, func(f *os.File, size int64) error { return os.Truncate(f.Name(), size+step) }},
@@ -90,10 +90,8 @@ func mapEnd(path string, zeros bool, done *atomic.Bool) (err error) {
 		if b, err = unix.Mmap(int(f.Fd()), 0, int(st.Size), unix.PROT_READ, unix.MAP_SHARED); err != nil {
 			break
 		}
-		if last := b[st.Size-1:]; !zeros {
+		if last := b[st.Size-1:]; last[0] != 0 || !zeros {
 			err = check(last, st.Size-1)
-		} else if last[0] != 0 {
-			err = fmt.Errorf("byte %d is %d", st.Size-1, last[0])
 		}
 		err = errors.Join(err, unix.Munmap(b))
 	}
