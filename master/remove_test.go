@@ -3,6 +3,7 @@ package master
 import (
 	"testing"
 
+	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -27,6 +28,10 @@ func TestRemove(t *testing.T) {
 	if err != nil || r.Lost != 0 || r.Role != uint32(lcfs.RoleChunkserver) {
 		t.Fatalf("%v, %v", r, err)
 	}
+	waitFor(t, "the masters to forget its replicas", func() (none bool) {
+		l.admin.Term.View(func(v *state.View) { none = len(v.ChunksOn("cs-0", 0, 1)) == 0 })
+		return none
+	})
 	w.healthy(2)
 	waitFor(t, "its stream to end", func() bool { return l.servers.Streams()["cs-0"] == nil })
 	if _, err := l.admin.Remove(t.Context(), "cs-0", false); lcfs.KindOf(err) != lcfs.NotFound {

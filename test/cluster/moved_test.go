@@ -55,6 +55,14 @@ func promiseMoved(t *testing.T, here, there string) {
 		t.Errorf("the open directory is at %s, %v", path, err)
 	}
 
+	// The kernel knows a file under the directory's new name, and so looks that name up twice.
+	mkdir(here, "second")
+	held, err := os.Open(here + "/new/second/sub")
+	must(t, err)
+	defer held.Close()
+	must(t, errors.Join(os.WriteFile(here+"/doing/second", nil, 0o644), os.Remove(there+"/doing/second")))
+	moveOn("second", "done")
+
 	// A move that the kernel follows by itself keeps what is mounted below the directory.
 	mkdir(here, "covered")
 	must(t, unix.Mount("none", here+"/new/covered/sub", "tmpfs", 0, ""))

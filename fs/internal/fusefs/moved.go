@@ -2,14 +2,18 @@ package fusefs
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
@@ -30,6 +34,7 @@ import (
 type move struct {
 	ino   lcfs.Ino
 	from  place // zero if unknown
+	to    place
 	start sync.Once
 	done  chan struct{} // closed when clearMove has ended
 }
@@ -51,6 +56,8 @@ func (fs *filesystem) awaitMove(r *request) {
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
+	case r.opcode == opLookup && m.to == place{r.ino(), name[fuse.InHeader](r)} && mayRename(r.thread):
+		return // the kernel had another object under the name, and asks again with the rename's locks
 	case m.from.dir == 0 && !fs.places.takeGuess(time.Now()):
 		fs.places.endMove(m)
 	default:
@@ -65,6 +72,19 @@ func (fs *filesystem) awaitMove(r *request) {
 		}
 	}
 	fs.places.releaseThread(r.thread)
+}
+
+// renameCalls has the numbers of rename, renameat and renameat2. Not every architecture has the
+// first two.
+var renameCalls = append(map[string][]int{"amd64": {82, 264}, "arm64": {38}}[runtime.GOARCH], unix.SYS_RENAMEAT2)
+
+// mayRename reports whether a waiting thread is in a rename, or cannot be inspected. Only a rename
+// holds the locks for which clearMove waits.
+func mayRename(thread uint32) bool {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
+	var call int
+	_, err := fmt.Sscanf(string(b), "%d", &call)
+	return err != nil || slices.Contains(renameCalls, call)
 }
 
 // clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then

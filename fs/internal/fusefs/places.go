@@ -72,7 +72,7 @@ func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
 	}
 	old := p.of[ino]
 	if old.dir != r.ino() && r.conn.knows(ino) {
-		p.moves[ino] = &move{ino: ino, from: old, done: make(chan struct{})}
+		p.moves[ino] = &move{ino: ino, from: old, to: place{r.ino(), name}, done: make(chan struct{})}
 	}
 	if m := p.moves[ino]; m != nil {
 		p.threads[r.thread] = m

@@ -99,7 +99,8 @@ func TestListedOnce(t *testing.T) {
 		t.Errorf("the third handle has flags %#x", flags)
 	}
 	h.removeDir(first)
-	if _, flags = h.addDir(0, ops.File{Ino: 7}, listing{content: 1}); flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
+	_, flags = h.addDir(0, ops.File{Ino: 7}, listing{content: 1})
+	if flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("a handle after the first has flags %#x", flags)
 	}
 }
