@@ -87,14 +87,7 @@ func (t *twin) move(from, to target, flags uint) {
 	t.changeName(fmt.Sprintf("rename %v %v, flags %d", from, to, flags), func(s *side) error {
 		fromDir, fromPath := s.at(from)
 		toDir, toPath := s.at(to)
-		err := unix.Renameat2(fromDir, fromPath, toDir, toPath, flags)
-		if err == unix.ESTALE && t.Takeovers && len(t.pairs) > 1 {
-			// docs/CONSISTENCY.md asks for a stat if a new worker meets a moved directory.
-			_ = unix.Fstatat(fromDir, fromPath, new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW)
-			_ = unix.Fstatat(toDir, toPath, new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW)
-			err = unix.Renameat2(fromDir, fromPath, toDir, toPath, flags)
-		}
-		return err
+		return unix.Renameat2(fromDir, fromPath, toDir, toPath, flags)
 	})
 }
 

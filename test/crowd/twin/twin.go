@@ -123,7 +123,7 @@ func (t *twin) compare(what string, call func(*side) (any, error)) bool {
 		return false
 	}
 	want, got := t.local.run(t.user, call), t.mount.run(t.user, call)
-	if len(t.pairs) > 1 && want.String() != got.String() && seesLoop(what, got.err) {
+	if want.String() != got.String() && t.meetsMove(what, want.err, got.err) {
 		// docs/CONSISTENCY.md says to use the new names of the directories that have moved
 		t.must(walk(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
 		got = t.mount.run(t.user, call)
@@ -178,6 +178,13 @@ func differingLines(want, got string) string {
 	collect("  ext4: ", want, got)
 	collect("  lcfs: ", got, want)
 	return strings.Join(lines, "\n")
+}
+
+// meetsMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the kernel has
+// a directory in the place from which another mount has moved it.
+func (t *twin) meetsMove(call string, want, got error) bool {
+	return len(t.pairs) > 1 && got != nil &&
+		(seesLoop(call, want) || seesLoop(call, got) || t.Takeovers && errors.Is(got, unix.ESTALE))
 }
 
 // seesLoop reports whether the kernel may have refused a call because it would make a directory its
