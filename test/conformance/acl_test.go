@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
 )
 
 // acl returns the access control list of a file, in short form.
@@ -63,6 +65,19 @@ func TestACL(t *testing.T) {
 	if got, want := acl(t, filepath.Join(dir, "new")),
 		"user::rw- group::r-x group:7:rwx mask::r-- other::---"; got != want {
 		t.Errorf("a new file has %q, want %q", got, want)
+	}
+}
+
+// An owner outside a directory's group clears its setgid bit with an access list, but not with a
+// default list.
+func TestACLAndSetgid(t *testing.T) {
+	needRoot(t)
+	dir := fresh(t)
+	must(t, os.Chown(dir, nobody, 7))
+	must(t, unix.Chmod(dir, 0o2775))
+	must(t, as(t, nobody, dir, "setfacl -d -m u:8:r . && test -g ."))
+	if !cluster.LinuxBefore(5, 13) {
+		must(t, as(t, nobody, dir, "setfacl -m u:8:r . && ! test -g ."))
 	}
 }
 

@@ -120,8 +120,9 @@ func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byt
 	})
 }
 
-// SetACL sets an access control list, or removes it if value is nil. dropGroup clears the
-// set-group-ID bit. Kinds Invalid, TooLarge.
+// SetACL sets an access control list, or removes it if value is nil. With dropGroup, an access
+// list clears the set-group-ID bit. A default list never does, although the kernel asks for that.
+// Kinds Invalid, TooLarge.
 func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []byte, dropGroup bool) error {
 	if !isACL(name) {
 		return lcfs.Errorf("set attribute", lcfs.Invalid, "the name is not that of an access control list")
@@ -147,7 +148,7 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 		now := tx.Now(n)
 		rec := tx.Edit(n)
 		rec.Ctime = now
-		if dropGroup {
+		if dropGroup && name == aclAccess {
 			rec.Mode &^= modeSetGID
 		}
 		return putList(tx, n, name, a)
