@@ -52,6 +52,9 @@ func (t *twin) makeSymlink() {
 
 func (t *twin) link() {
 	x := t.chooseObject()
+	if t.user != 0 { // a write may have cleared the set-ID bits; see docs/CONSISTENCY.md
+		t.statInMount(x)
+	}
 	t.addName(fmt.Sprint("link ", x, " as"), func(s *side, dir int, path string) error {
 		if x.way == byDescriptor && t.user == 0 { // others may not use AT_EMPTY_PATH
 			return unix.Linkat(s.fds[x.slot], "", dir, path, unix.AT_EMPTY_PATH)

@@ -123,9 +123,13 @@ func (t *twin) refresh(x target) target {
 
 // lookAt calls stat in the mount, if another mount may have changed a target or its directory.
 func (t *twin) lookAt(x target) {
-	if len(t.pairs) == 1 {
-		return
+	if len(t.pairs) > 1 {
+		t.statInMount(x)
 	}
+}
+
+// statInMount calls stat for a target and its directory.
+func (t *twin) statInMount(x target) {
 	above := x
 	if x.name != "" {
 		above.name = path.Dir(x.name)

@@ -180,8 +180,8 @@ func differingLines(want, got string) string {
 	return strings.Join(lines, "\n")
 }
 
-// meetsMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the kernel has
-// a directory in the place from which another mount has moved it.
+// meetsMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the kernel
+// has a directory in the place from which another mount has moved it.
 func (t *twin) meetsMove(call string, want, got error) bool {
 	return len(t.pairs) > 1 && got != nil &&
 		(seesLoop(call, want) || seesLoop(call, got) || t.Takeovers && errors.Is(got, unix.ESTALE))
