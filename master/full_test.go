@@ -31,7 +31,7 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 	}
 	t.Cleanup(func() {
 		stop()
-		if err := unix.Unmount(snapshots, 0); err != nil {
+		if err := unix.Unmount(snapshots, unix.MNT_DETACH); err != nil { // raft leaves failed snapshots open
 			t.Error(err)
 		}
 	})
@@ -56,6 +56,9 @@ func TestSnapshotWithoutRoom(t *testing.T) {
 		}
 		if err := m.self.Node.Snapshot(); (value > 100) != (err != nil) {
 			t.Fatalf("a snapshot with values of %d bytes: %v", value, err)
+		}
+		if df := new(unix.Statfs_t); unix.Statfs(snapshots, df) != nil || df.Bfree < df.Blocks/2 {
+			t.Fatalf("the failed snapshot keeps its room: %d of %d blocks are free", df.Bfree, df.Blocks)
 		}
 		again(func() error { return nil })
 		f.hasNames(names)

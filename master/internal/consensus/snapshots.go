@@ -80,18 +80,40 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 	return durableSink{sink, s}, nil
 }
 
-// durableSink also syncs a snapshot's directory, which raft omits, before the snapshot counts.
+// durableSink also syncs a snapshot's directory, which raft omits, before the snapshot counts. And
+// it frees the room of a snapshot that has filled the disk: raft leaves that file open, and Cancel
+// does not even remove it.
 type durableSink struct {
 	raft.SnapshotSink
 	s *snapshots
 }
 
+func (s durableSink) unfinished() string { return filepath.Join(s.s.dir, s.ID()+".tmp") }
+
 func (s durableSink) Close() error {
-	err := disk.SyncDir(filepath.Join(s.s.dir, s.ID()+".tmp"))
-	if err = errors.Join(err, s.s.apply.fault.At("consensus.snapshot")); err != nil {
+	if err := errors.Join(disk.SyncDir(s.unfinished()), s.s.apply.fault.At("consensus.snapshot")); err != nil {
 		return errors.Join(err, s.Cancel())
 	}
-	return s.SnapshotSink.Close()
+	return s.end(s.SnapshotSink.Close)
+}
+
+func (s durableSink) Cancel() error { return s.end(s.SnapshotSink.Cancel) }
+
+// end calls raft's Close or Cancel. If that fails before the snapshot has its name, end discards
+// the snapshot.
+func (s durableSink) end(call func() error) error {
+	state, err := os.OpenFile(filepath.Join(s.unfinished(), "state.bin"), os.O_WRONLY, 0)
+	if err != nil {
+		return call()
+	}
+	defer state.Close()
+	if err = call(); err == nil {
+		return nil
+	}
+	if _, e := os.Stat(filepath.Join(s.s.dir, s.ID())); !errors.Is(e, os.ErrNotExist) {
+		return err
+	}
+	return errors.Join(err, state.Truncate(0), os.RemoveAll(s.unfinished()))
 }
 
 // newest returns index, term and size of the n-th newest snapshot, counted from 0; zeros if there
