@@ -26,6 +26,10 @@ import (
 
 const patience = 2 * time.Minute
 
+// slowHeartbeat keeps a leader in place on a busy machine, where the race detector can stall a
+// master for seconds. A leader that stops hands the lead over without this wait.
+const slowHeartbeat = 8 * time.Second
+
 // testConfig returns a master on loopback that keeps nothing for longer than it must.
 func testConfig(t testing.TB) Config {
 	c := Default()

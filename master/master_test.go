@@ -180,14 +180,12 @@ func TestAdmin(t *testing.T) {
 	}
 }
 
-// startThree runs three masters. The first one leads, until it is stopped: the others are patient,
-// so that a busy machine makes none of them lead earlier.
+// startThree runs three masters. The first one leads until it is stopped.
 func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Master, stop func(),
 	masters map[lcfs.ServerID]*Master) {
 	t.Helper()
-	const patient = 2 * time.Second
 	first := testConfig(t)
-	first.Fault, first.heartbeat = faults, patient
+	first.Fault, first.heartbeat = faults, slowHeartbeat
 	for _, f := range change {
 		f(&first)
 	}
@@ -195,7 +193,7 @@ func startThree(t *testing.T, faults *fault.Set, change ...func(*Config)) (m *Ma
 	masters = map[lcfs.ServerID]*Master{m.self.ID: m}
 	for _, id := range []lcfs.ServerID{"master-2", "master-3"} {
 		c := testConfig(t)
-		c.ID, c.heartbeat = id, patient
+		c.ID, c.heartbeat = id, slowHeartbeat
 		for _, f := range change {
 			f(&c)
 		}

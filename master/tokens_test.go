@@ -239,7 +239,7 @@ func joinPaired(t *testing.T, first *Master, token pki.Token) (m *Master, stop f
 func startPair(t *testing.T) (first, second *Master, token pki.Token) {
 	t.Helper()
 	c := testConfig(t)
-	c.heartbeat = 2 * time.Second
+	c.heartbeat = slowHeartbeat
 	first, _ = startNew(t, c)
 	token = sharedToken(t, first, lcfs.RoleMachine, 10)
 	second, _ = joinPaired(t, first, token)
@@ -267,10 +267,14 @@ func TestSecondMasterAwaitsThird(t *testing.T) {
 func TestDrainBeforeThird(t *testing.T) {
 	t.Parallel()
 	first, second, token := startPair(t)
-	err := first.leading.Load().admin.Drain(t.Context(), first.self.ID, func(*wire.DrainProgress) error { return nil })
-	if !errors.Is(err, lcfs.Unavailable) {
-		t.Fatalf("the leader does not step down: %v", err)
-	}
+	begun, drain := false, first.leading.Load().admin.Drain
+	waitFor(t, "the successor to keep up", func() bool { // on a busy machine, one try can be too short
+		err := drain(t.Context(), first.self.ID, func(*wire.DrainProgress) error { begun = true; return nil })
+		if !errors.Is(err, lcfs.Unavailable) {
+			t.Fatalf("the leader does not step down: %v", err)
+		}
+		return begun
+	})
 	waitFor(t, "the second master to lead", func() bool { return second.leading.Load() != nil })
 	if _, err := enrolSeat(t, token, 1, lcfs.RoleChunkserver); err != nil {
 		t.Error(err)
@@ -281,7 +285,7 @@ func TestDrainBeforeThird(t *testing.T) {
 func TestThirdIsThere(t *testing.T) {
 	t.Parallel()
 	c := testConfig(t)
-	c.heartbeat, c.CatchUp = 2*time.Second, time.Hour
+	c.heartbeat, c.CatchUp = slowHeartbeat, time.Hour
 	first, _ := startNew(t, c)
 	token := sharedToken(t, first, lcfs.RoleMachine, 2)
 	joinPaired(t, first, token)
