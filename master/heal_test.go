@@ -272,6 +272,9 @@ func TestFailedDisk(t *testing.T) {
 
 // TestManyExtents reads a window with more extents than one answer has.
 func TestManyExtents(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	t.Parallel()
 	w := newWard(t, 1, 1)
 	made := w.made[w.write(1000, true)]

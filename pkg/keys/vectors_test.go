@@ -121,6 +121,9 @@ func parseAgeVector(t *testing.T, b []byte) (v ageVector) {
 
 // TestAgeVectors runs CCTV's vectors through decrypt.
 func TestAgeVectors(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	files, err := fs.ReadDir(agetest.Vectors, ".")
 	if err != nil {
 		t.Fatal(err)

@@ -280,10 +280,12 @@ func (c *Cluster) Status() (Status, error) {
 func Wait(t testing.TB, what string, done func() error) {
 	t.Helper()
 	err := errors.New("never asked")
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for began := time.Now(); time.Since(began) < patience; {
 		if err = done(); err == nil {
 			return
 		}
+		// Most questions start a process, so a long wait asks less often.
+		time.Sleep(min(20*time.Millisecond+time.Since(began)/6, time.Second))
 	}
 	t.Fatalf("waited %v for %s: %v", patience, what, err)
 }

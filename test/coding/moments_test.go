@@ -74,7 +74,8 @@ func (r *rig) awaitSteps(before []replica, want form, steps int) (server string)
 	r.Helper()
 	server = heal.Server(r.Rand.IntN(4))
 	follow := r.Rand.IntN(2) == 0
-	for end := time.Now().Add(3 * time.Minute); steps > 0 && r.lacksForm(want) != nil; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(3 * time.Minute); steps > 0 && r.lacksForm(want) != nil; {
+		time.Sleep(10 * time.Millisecond)
 		now := r.replicas()
 		for _, p := range slices.Concat(before, now) {
 			if slices.Contains(before, p) != slices.Contains(now, p) {

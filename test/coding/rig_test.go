@@ -209,7 +209,8 @@ func (r *rig) keepReading() (stop func()) {
 	names, done := slices.Sorted(maps.Keys(r.Sums)), make(chan struct{})
 	var reader sync.WaitGroup
 	reader.Go(func() {
-		for pace := time.Tick(100 * time.Millisecond); ; { // leaves processors for the cluster
+		for {
+			began := time.Now()
 			for _, name := range names {
 				if err := r.readUncached(0, name); err != nil {
 					r.Errorf("a program that keeps reading: %v", err)
@@ -219,7 +220,7 @@ func (r *rig) keepReading() (stop func()) {
 			select {
 			case <-done:
 				return
-			case <-pace:
+			case <-time.After(min(100*time.Millisecond+2*time.Since(began), 2*time.Second)): // spares the processors
 			}
 		}
 	})

@@ -50,7 +50,7 @@ podman run --name second --network lcfs \
 cat log
 podman exec mount $(grep -o "lcfs key add [^']*" log)
 podman start second
-until mountpoint -q /mnt/lcfs/second; do sleep 0.1; done`)
+until mountpoint -q /mnt/lcfs/second; do sleep 0.5; done`)
 	s.want("1 2", `echo 1 >/mnt/lcfs/team/both; echo 2 >>/mnt/lcfs/second/both; echo $(</mnt/lcfs/team/both)`)
 
 	// The holder reaps an orphan, and still notices the end of its worker.
@@ -60,7 +60,7 @@ worker=$(children)
 nsenter --target $holder --pid sh -c 'sleep 1000 >/dev/null 2>&1 &'
 orphan=$(children | tr ' ' '\n' | grep -vx $worker)
 kill $orphan
-while [ -e /proc/$orphan ]; do sleep 0.1; done
+while [ -e /proc/$orphan ]; do sleep 0.5; done
 exec 3</mnt/lcfs/second/hello.txt
 kill -KILL $worker
 cat /mnt/lcfs/second/both - <&3`)
@@ -80,11 +80,11 @@ func laterTokens(s shell) {
 	s.want("hello", `again() {
   podman run -d --name second --network lcfs --user 0 --privileged -v second-keys:/etc/lcfs \
     -v /mnt/lcfs:/mnt:rshared localhost/lcfs mount -f --if-new --join $1 /mnt/second >&2
-  until mountpoint -q /mnt/lcfs/second; do sleep 0.1; done
+  until mountpoint -q /mnt/lcfs/second; do sleep 0.5; done
 }
 podman rm second; again @/gone; cat /mnt/lcfs/second/hello.txt`)
 	s.run(`podman rm -f second; server other master --advertise other:9400 --init
-until other=$(podman exec other lcfs token create --role client); do sleep 0.1; done
+until other=$(podman exec other lcfs token create --role client); do sleep 0.5; done
 again $other; test ! -e /mnt/lcfs/second/hello.txt; podman rm -f second other`)
 }
 
@@ -99,9 +99,9 @@ func killContainer(s shell) {
 	s.want("hello", `podman run -d --name slave --network none -v /mnt/lcfs:/data:rslave busybox sleep 1000
 podman run -d --name part --network none -v /mnt/lcfs/team:/data busybox sleep 1000
 podman kill mount; podman wait mount
-until { ls /mnt/lcfs/team || true; } 2>&1 | grep 'not connected'; do sleep 0.1; done
+until { ls /mnt/lcfs/team || true; } 2>&1 | grep 'not connected'; do sleep 0.5; done
 podman start mount
-until cat /mnt/lcfs/team/hello.txt; do sleep 0.1; done
+until cat /mnt/lcfs/team/hello.txt; do sleep 0.5; done
 test $(grep -c ' /mnt/lcfs/team ' /proc/mounts) = 1
 { podman exec part ls /data || true; } 2>&1 | grep 'not connected'
 podman exec slave cat /data/team/hello.txt`)

@@ -277,7 +277,7 @@ mkdir -p /mnt/lcfs-s3/s3/{buckets/service,users,versions}; chown -R lcfs-s3 /mnt
 mkdir /run/systemd/system/lcfs-s3-mount.service.d; cd /run/systemd/system/lcfs-s3-mount.service.d
 printf '[Service]\nType=exec\nExecStart=\nExecStart=/bin/sleep infinity\n' >absent.conf
 systemctl daemon-reload; systemctl start lcfs-s3
-timeout 120 sh -c 'until journalctl -u lcfs-s3 | grep "is not in a mount of lcfs"; do sleep 0.1; done'
+timeout 120 sh -c 'until journalctl -u lcfs-s3 | grep "is not in a mount of lcfs"; do sleep 0.5; done'
 systemctl stop lcfs-s3-mount; rm absent.conf; systemctl daemon-reload; systemctl start lcfs-s3-mount`)
 	g.await(t)
 
@@ -315,7 +315,7 @@ func s3OpenWithTLS(t *testing.T, g s3Gateway, from *machine.Machine) s3Gateway {
 	g.Client = newS3Client(t, from, "10.0.0.2:7070", "admin", s3Secret(t, g.m), roots)
 	g.await(t)
 	g.m.Run(t, `systemctl reload lcfs-s3
-timeout 120 sh -c 'until journalctl -u lcfs-s3 | grep "cert reloaded"; do sleep 0.1; done'`)
+timeout 120 sh -c 'until journalctl -u lcfs-s3 | grep "cert reloaded"; do sleep 0.5; done'`)
 	return g
 }
 

@@ -179,7 +179,8 @@ func startLoad(t *testing.T, m *machine.Machine, name, point, groups string) loa
 	l := load{m, name, point}
 	m.Run(t, fmt.Sprintf(`mkfifo %s.ask; : >%[1]s.said
 systemd-run --quiet --unit=load-%[1]s -p WorkingDirectory=/root -p KillMode=mixed -p BindPaths=%s:/srv \
-  sh -c 'exec ./load run -ask -only %s /root/%[1]s.state /srv/%[1]s <>%[1]s.ask >>%[1]s.said'`, name, point, groups))
+  sh -c 'exec ./load run -ask -idle 1s -only %s /root/%[1]s.state /srv/%[1]s <>%[1]s.ask >>%[1]s.said'`,
+		name, point, groups))
 	l.awaitLine(t, "")
 	return l
 }
@@ -193,7 +194,7 @@ func (l load) awaitLine(t *testing.T, command string) {
 		before = lines
 	}
 	l.m.Run(t, fmt.Sprintf(`before=%s; %s
-while [ %s = $before ]; do systemctl is-active -q load-%s; [ $SECONDS -lt 300 ]; sleep 0.1; done
+while [ %s = $before ]; do systemctl is-active -q load-%s; [ $SECONDS -lt 300 ]; sleep 0.5; done
 tail -n 1 %[4]s.said`, before, command, lines, l.name))
 }
 

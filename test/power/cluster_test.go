@@ -47,15 +47,13 @@ func (r *rig) sound(c *cluster.Cluster) {
 		}
 		return err
 	})
-	for _, path := range r.files() {
-		cluster.Wait(r, path+" to be right on all disks", func() error {
-			out, err := c.Command("verify", path).CombinedOutput()
-			if err != nil {
-				err = errors.New(string(out))
-			}
-			return err
-		})
-	}
+	cluster.Wait(r, "the files to be right on all disks", func() error {
+		out, err := c.Command("verify", r.mount).CombinedOutput()
+		if err != nil {
+			err = errors.New(string(out))
+		}
+		return err
+	})
 }
 
 // TestCluster cuts the power of three masters and three chunkservers, and of a mount, all at once.

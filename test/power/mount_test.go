@@ -170,11 +170,7 @@ func (r *rig) end() {
 	if err := r.check(); err != nil {
 		r.Fatal(err)
 	}
-	for _, path := range append(r.files(), "") {
-		args := []string{"verify", path}
-		if path == "" {
-			args = []string{"status"}
-		}
+	for _, args := range [][]string{{"verify", r.mount}, {"status"}} {
 		cluster.Wait(r, strings.Join(args, " "), func() error {
 			out, err := command(r.disk, args...).CombinedOutput()
 			if err != nil {

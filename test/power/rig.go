@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"strconv"
 	"testing"
 	"time"
@@ -118,13 +117,4 @@ func (r *rig) syncs() (n int) {
 		n += p.Syncs()
 	}
 	return n
-}
-
-func (r *rig) files() (names []string) {
-	for _, p := range r.programs {
-		for _, name := range p.Files() {
-			names = append(names, filepath.Join(r.mount, name))
-		}
-	}
-	return names
 }

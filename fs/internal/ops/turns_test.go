@@ -199,6 +199,9 @@ func TestLoss(t *testing.T) {
 // TestLargeDirectory lists more names than one answer has, while another mount changes the
 // directory all the time: what stays is in every listing, once.
 func TestLargeDirectory(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	const many = 5000
 	w := newWorld(t)
 	m, other := w.mount(t, false), w.mount(t, true)

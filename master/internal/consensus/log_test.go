@@ -231,6 +231,9 @@ func (c crashed) check(t *testing.T) error {
 // One flipped bit anywhere is either without effect, or found, or hits the last write, which
 // cannot be told from a torn one.
 func TestLogFindsFlippedBits(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	d := new(disk.Mem)
 	l, err := testLog(t, d)
 	if err != nil {

@@ -225,6 +225,9 @@ func TestPlanWaits(t *testing.T) {
 // TestRandomHistories has servers die, return and damage replicas between the steps, never beyond
 // the margin, while the settings change. The chunk then has to reach its wanted form.
 func TestRandomHistories(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	first, _ := strconv.ParseUint(os.Getenv("LCFS_TEST_SEED"), 10, 64)
 	for seed := first; seed < first+3000; seed++ {
 		rnd := rand.New(rand.NewPCG(seed, 0))

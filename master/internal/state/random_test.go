@@ -359,6 +359,9 @@ func (w *workload) content() map[string]string {
 // file as it was at some moments on the way, and of a snapshot.
 func TestRandom(t *testing.T) {
 	for seed := range uint64(3) {
+		if seed > 0 && testing.Short() {
+			break
+		}
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			w := newWorkload(t, seed)
 			defer w.m.Close()

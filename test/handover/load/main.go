@@ -57,6 +57,7 @@ var (
 	neighbour = flags.Bool("neighbour", false, "work through -other in the workers' directories, against leases")
 	frozen    = flags.String("frozen", "", "a directory that never changes, such as one in .snapshots: keep reading it")
 	ask       = flags.Bool("ask", false, "answer each line of standard input, and end with it")
+	idle      = flags.Duration("idle", 0, "the shortest rest of a worker between its rounds")
 	jobName   = flags.String("job", "", "be this worker; run sets the flag")
 )
 

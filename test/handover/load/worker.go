@@ -76,7 +76,7 @@ func (w *worker) repeat(rest time.Duration, round func(n int)) (rounds int) {
 		select {
 		case <-ended:
 			return rounds
-		case <-time.After(rest):
+		case <-time.After(max(rest, *idle)):
 		}
 	}
 }

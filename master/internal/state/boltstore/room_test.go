@@ -11,6 +11,9 @@ import (
 // TestRefusedWithoutReading writes to a store on a full disk. A refusal must cost no more than a
 // write; bbolt alone would read all rows.
 func TestRefusedWithoutReading(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow")
+	}
 	for _, kind := range []string{"ext4", "btrfs"} {
 		t.Run(kind, func(t *testing.T) {
 			dir := disktest.Image(t, kind, 512<<20)
