@@ -119,6 +119,7 @@ func (t *twin) removeXattr() {
 
 func (t *twin) readXattrs() {
 	x := t.chooseObject()
+	t.lookAt(x) // the kernel keeps access control lists; see docs/CONSISTENCY.md
 	t.compare(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
 }
 
