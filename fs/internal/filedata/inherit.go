@@ -15,11 +15,12 @@ import (
 
 // The words of a handover.File. Its body is the FID.
 const (
-	fileIno     = iota
-	fileMtime   // file.mtime
-	fileRequest // the request that is appending; 0: none
-	fileEnd     // the end of the file before that request
-	fileMapped  // 0: not file.mapped; otherwise 1, or when the bytes that still wait began to
+	fileIno      = iota
+	fileMtime    // file.mtime
+	fileRequest  // the request that is appending; 0: none
+	fileEnd      // the end of the file before that request
+	fileMapped   // 0: not file.mapped; otherwise 1, or when the bytes that still wait began to
+	fileReplicas // file.replicas
 )
 
 // The words of a handover.Buffer, and of a handover.Cut.
@@ -75,12 +76,15 @@ func (d *Data) free(b *buffer) {
 	b.b, b.cuts = nil, nil
 }
 
-// wrote records the time of a write before its bytes. The caller holds mu.
-func (f *file) wrote(fid lcfs.FID, mtime int64) {
+// wrote records the time of a write and its number of replicas before its bytes. The caller holds
+// mu.
+func (f *file) wrote(fid lcfs.FID, mtime int64, replicas uint8) {
 	if f.fid = fid; !f.record.Exists() {
 		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
 	}
 	f.setMtime(max(f.mtime, mtime))
+	f.replicas = replicas
+	f.record.Set(fileReplicas, uint64(replicas))
 }
 
 // setMtime sets file.mtime. The caller holds mu.
@@ -112,7 +116,7 @@ func (d *Data) Inherit() error {
 		f := d.get(lcfs.Ino(r.Word(fileIno)), true)
 		defer d.put(f)
 		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
-		f.mapped = r.Word(fileMapped) != 0
+		f.mapped, f.replicas = r.Word(fileMapped) != 0, uint8(r.Word(fileReplicas))
 		copy(f.fid[:], r.Body())
 		files[r.Order()] = f
 	}

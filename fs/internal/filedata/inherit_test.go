@@ -148,3 +148,22 @@ func TestInheritAppend(t *testing.T) {
 		}
 	}
 }
+
+// Inherited bytes get the number of replicas with which they were written.
+func TestInheritReplicas(t *testing.T) {
+	const ino = 2
+	c := chunktest.New(t.Errorf)
+	p := live(t, c, handovertest.New(t))
+	p.gate.Lock()
+	if err := p.d.Write(WithReplicas(t.Context(), 3), ino, fid, 0, []byte("x"), 1); err != nil {
+		t.Fatal(err)
+	}
+	newModel(t, p.die(t, ino).d, c, ino, 1).flush()
+	extents, _, err := c.Extents(t.Context(), ino, lcfs.Range{Len: 1})
+	if err != nil || len(extents) != 1 {
+		t.Fatal(extents, err)
+	}
+	if row, err := c.Chunk(t.Context(), extents[0].Chunk, true); err != nil || len(row.Replicas) != 3 {
+		t.Errorf("the bytes are on %v, %v", row.GetReplicas(), err)
+	}
+}

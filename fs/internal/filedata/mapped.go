@@ -28,7 +28,7 @@ func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off 
 	f := d.get(ino, true)
 	defer d.put(f)
 	f.mu.Lock()
-	f.wrote(fid, 0)
+	f.wrote(fid, 0, replicasOf(ctx))
 	f.mapped = true
 	f.recordWaiting()
 	f.mu.Unlock()

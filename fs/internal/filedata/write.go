@@ -59,8 +59,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	defer d.put(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.wrote(fid, mtime)
-	f.replicas = replicasOf(ctx)
+	f.wrote(fid, mtime, replicasOf(ctx))
 	waiting := d.mem.add(f.writeOnce(note, off, p))
 	f.stream(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.limit/2 {
