@@ -78,6 +78,31 @@ func TestAvoidedServers(t *testing.T) {
 	}
 }
 
+// A server whose failures are far apart, with stored bytes between them, keeps getting chunks.
+func TestFailuresBetweenWrites(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	f := newMount(t, m)
+	f.connect(&wire.Hello{})
+	f.format()
+	var up atomic.Bool
+	up.Store(true)
+	servers := []*fakeServer{prepareServer(t, m, "cs-0"), prepareServer(t, m, "cs-1")}
+	for _, s := range servers {
+		s.dataPort(m.CID(), &up)
+		s.attach(m, 1)
+	}
+	for i := range placement.MaxFailures + 1 {
+		row := f.openChunk("cs-0").GetResult().GetRows().GetChunks()[0]
+		if len(row.Replicas) != 2 {
+			t.Fatalf("after %d failures, a chunk has %d replicas", i, len(row.Replicas))
+		}
+		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id,
+			Suspects: []string{"cs-0"}}}})
+		write(t, f, f.newRange(), fmt.Sprint(i), servers...)
+	}
+}
+
 // TestNewLeaderAwaitsChunkservers has the first of two attach to a new leader: it does
 // not get a chunk for itself.
 func TestNewLeaderAwaitsChunkservers(t *testing.T) {

@@ -43,6 +43,13 @@ func (d *Doubts) Failed(now time.Time, id lcfs.ServerID, changed time.Time) {
 	d.of[id] = failures{f.count + 1, now}
 }
 
+// Worked records that a server has stored bytes of the mount, which ends its row of failures.
+func (d *Doubts) Worked(id lcfs.ServerID) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	delete(d.of, id)
+}
+
 // Shun reports whether a server has failed so often that it is left out for a while.
 func (d *Doubts) Shun(now time.Time, id lcfs.ServerID) bool {
 	d.mu.Lock()

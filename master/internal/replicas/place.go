@@ -21,11 +21,19 @@ const attachAfter = 8 * time.Second
 // to free space.
 func keptFree(capacity uint64) int64 { return int64(min(2*lcfs.MaxChunkSize, capacity/16)) }
 
-// ReportFailures records in d the servers on which a mount's chunk has failed, and has them probed.
+// ReportFailures is called when a mount closes a chunk. It records in d the servers on which the
+// chunk has failed, and has them probed. If the chunk has synced bytes, the earlier failures of its
+// servers no longer count: a mount also blames the server that says that the leader has closed the
+// chunk, and a restart is no fault.
 func (m *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placement.Doubts) {
 	m.servers.Suspect(servers)
 	var row state.Chunk
 	m.term.View(func(v *state.View) { row, _ = v.Chunk(chunk) })
+	if row.Synced > lcfs.ChunkHeaderSize {
+		for _, r := range row.Replicas {
+			d.Worked(r.Server)
+		}
+	}
 	known := m.servers.ListServers()
 	for _, id := range servers {
 		if _, ok := known[lcfs.ServerID(id)]; ok {
