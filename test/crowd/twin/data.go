@@ -142,6 +142,7 @@ func (t *twin) transferDirect() {
 	if writes {
 		what, transfer = "write", unix.Pwrite
 	}
+	t.refresh(descriptor(slot)) // the file is opened again
 	t.compare(fmt.Sprintf("%s fd%d with O_DIRECT, %d bytes at %d", what, slot, len(b), off), func(s *side) (any, error) {
 		fd, err := unix.Open(procPath(s.fds[slot]), unix.O_RDWR|unix.O_DIRECT, 0)
 		if err != nil {
