@@ -16,5 +16,6 @@
 // (resume.go, and package handover).
 //
 // Volume embeds two types that know nothing of the kernel or of leases: currentKeyring holds the
-// keyring that the mount trusts, and inspector locates and verifies the bytes of files.
+// keyring that the mount trusts, and inspector locates and verifies the bytes of files. A mount
+// gives its keyring to masters that have gone back to an older one (keyring_offer.go).
 package fs

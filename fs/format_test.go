@@ -87,9 +87,55 @@ func TestOldKeyring(t *testing.T) {
 	must(t, err)
 	must(t, later.Keep(cfg.LastKeyring))
 	must(t, v.Keyring().Keep(cfg.LastKeyring)) // as by a mount that is slower
-	if _, err := Open(bg, cfg); !errors.Is(err, ErrOldKeyring) {
+	reader := cfg
+	reader.ReadOnly = true
+	if _, err := Open(bg, reader); !errors.Is(err, ErrOldKeyring) {
 		t.Errorf("open: %v", err)
 	}
+	v = open(t, cfg) // gives the masters the later keyring
+	must(t, v.Close(bg))
+	if v = open(t, reader); len(v.Keyring().Slots()) != 4 {
+		t.Errorf("%d slots", len(v.Keyring().Slots()))
+	}
+	must(t, v.Close(bg))
+}
+
+// TestForgottenKeyChange has masters whose keyring and rows are from before a change of the key,
+// which this machine has seen to its end.
+func TestForgottenKeyChange(t *testing.T) {
+	cfg := newConfig(t)
+	v := open(t, cfg)
+	guest := member(t, v, cfg, "guest")
+	store(t, v, "old", "written before")
+	must(t, v.Close(bg))
+	remember := func(gone ...uint64) string {
+		k, err := v.Keyring().Rotate(cfg.Keys, gone...)
+		must(t, err)
+		k, err = k.RetireEpochs(cfg.Keys, 2)
+		must(t, err)
+		path := filepath.Join(t.TempDir(), "keyring")
+		must(t, k.Keep(path))
+		return path
+	}
+	cfg.LastKeyring = remember(v.Keyring().Slots()[1].ID)
+	if _, err := Open(bg, cfg); !errors.Is(err, ErrOldKeyring) {
+		t.Errorf("with rows that a removed member can forge: %v", err)
+	}
+
+	cfg.LastKeyring = remember()
+	guest.LastKeyring = cfg.LastKeyring
+	if _, err := Open(bg, guest); !errors.Is(err, ErrOldKeyring) {
+		t.Errorf("without the root key: %v", err)
+	}
+	owner, friend := open(t, cfg), open(t, guest)
+	if got, err := load(friend, "old"); err != nil || got != "written before" {
+		t.Errorf("%q, %v", got, err)
+	}
+	if e := epochOf(t, friend, store(t, friend, "new", "written after")); e != 2 {
+		t.Errorf("new rows have epoch %d", e)
+	}
+	member(t, owner, cfg, "next") // the masters take further changes
+	must(t, errors.Join(friend.Close(bg), owner.Close(bg)))
 }
 
 // TestAddSlots lets several machines in, one after another through the same mount, and at once

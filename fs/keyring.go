@@ -14,17 +14,21 @@ import (
 
 // A currentKeyring holds the newest keyring that this mount trusts, and the keys that this machine
 // has unlocked from it. The masters send keyrings. A keyring replaces the current one only if the
-// volume's root key has signed it and it is not older.
+// volume's root key has signed it and it does not take this machine back (keys.Seen).
 type currentKeyring struct {
 	id       *keys.Identity // unlocks the keyring
 	lastSeen string         // file for the last keyring that this machine has seen; "" = none
+	readOnly bool           // the mount offers the masters no keyring
 	log      *slog.Logger
 	memory   *handover.Memory
 	keyring  atomic.Pointer[keys.Keyring] // nil until unlock has succeeded
 	ring     *keys.Ring                   // always holds the keys of keyring
 	rekeyed  chan struct{}                // signals that keyring was replaced
+	old      atomic.Pointer[oldKeyring]   // nil unless the masters' keyring is too old
+	wentBack chan struct{}                // signals that old has an offer
 
 	renewing sync.Mutex      // held while the keyring is replaced; guards the fields below
+	seen     keys.Seen       // its last keyring is the current one, once there is one
 	shown    []byte          // the last keyring that the masters sent
 	newKey   func()          // called when data has to be sealed with another key
 	record   handover.Record // of keyring, for the next process
@@ -44,37 +48,85 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 		return
 	}
 	c.shown = b
-	now := c.Keyring()
-	if now == nil {
+	if c.Keyring() == nil {
 		return // unlock reads c.shown later
 	}
-	var ring *keys.Ring
-	k, err := keys.ParseKeyring(b)
+	k, err := c.choose(b)
 	if err == nil {
-		err = k.Verify(now.VID(), now.Generation(), now.Serial())
-	}
-	if err == nil {
-		// in the background: the disk may be slow, and the session waits for Rekeyed
-		c.keeping.Go(func() { c.keep(k) })
-		ring, err = k.Unlock(c.id)
+		err = c.take(k)
 	}
 	if err != nil {
 		// Logging is enough: a removed member also gets an error from the masters, and hostile
 		// masters must have no effect here.
 		c.log.Error("the new keyring is not taken", "err", err)
-		return
 	}
-	c.record.Replace(c.memory.Put(handover.Keyring, b))
+}
+
+// takeOwn takes a keyring that the masters have accepted from this mount, unless a later one has
+// arrived meanwhile. Masters of the first release do not announce keyrings.
+func (c *currentKeyring) takeOwn(k *keys.Keyring) error {
+	c.renewing.Lock()
+	defer c.renewing.Unlock()
+	if c.seen.Admits(k) != nil || bytes.Equal(k.Bytes(), c.Keyring().Bytes()) {
+		return nil
+	}
+	return c.take(k)
+}
+
+// take replaces the current keyring. renewing is held.
+func (c *currentKeyring) take(k *keys.Keyring) error {
+	// in the background: the disk may be slow, and the session waits for Rekeyed
+	c.keeping.Go(func() { c.keep(k) })
+	ring, err := k.Unlock(c.id)
+	if err != nil {
+		return err
+	}
+	c.record.Replace(c.memory.Put(handover.Keyring, k.Bytes()))
 	before := c.ring.Write(0)
 	c.ring.Renew(ring)
 	c.keyring.Store(k)
+	c.seen = c.seen.With(k)
 	if c.ring.Write(0) != before {
 		c.newKey()
 	}
+	signal(c.rekeyed)
+	return nil
+}
+
+func signal(c chan<- struct{}) {
 	select {
-	case c.rekeyed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
+}
+
+// choose verifies the masters' keyring, and returns the keyring to trust. If the masters' keyring
+// is too old, that is the one which this mount will offer them, or the error has ErrOldKeyring.
+// renewing is held.
+func (c *currentKeyring) choose(b []byte) (*keys.Keyring, error) {
+	k, err := keys.ParseKeyring(b)
+	if err == nil {
+		err = k.Verify(c.id.Volume, 0, 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	refused := c.seen.Admits(k)
+	if refused == nil {
+		c.old.Store(nil)
+		return k, nil
+	}
+	offer, err := c.seen.Last.InPlaceOf(k, c.id)
+	if c.readOnly {
+		offer, err = nil, errReadOnlyKeyring
+	}
+	c.old.Store(&oldKeyring{serial: k.Serial(), offer: offer})
+	if err != nil {
+		return nil, errors.Join(ErrOldKeyring, refused, err)
+	}
+	c.log.Warn("the masters have an older keyring than this machine, and get the newer one", "err", refused)
+	signal(c.wentBack)
+	return offer, nil
 }
 
 // unlock opens the volume with the last keyring that the masters sent. join puts the keys to use
@@ -86,7 +138,7 @@ func (c *currentKeyring) unlock(join func(*keys.Keyring, *keys.Ring) (newKey fun
 	if err != nil {
 		return err
 	}
-	c.record = c.memory.Put(handover.Keyring, c.shown)
+	c.record = c.memory.Put(handover.Keyring, k.Bytes())
 	c.use(k, ring, join)
 	return nil
 }
@@ -105,13 +157,14 @@ func (c *currentKeyring) inheritKeyring(join func(*keys.Keyring, *keys.Ring) (ne
 	}
 	ring, err := k.Unlock(c.id)
 	if err == nil {
+		c.readSeen() // for its generation
 		c.use(k, ring, join)
 	}
 	return err
 }
 
 func (c *currentKeyring) use(k *keys.Keyring, ring *keys.Ring, join func(*keys.Keyring, *keys.Ring) (newKey func())) {
-	c.ring = ring
+	c.ring, c.seen = ring, c.seen.With(k)
 	c.keyring.Store(k)
 	c.newKey = join(k, ring)
 }
@@ -121,13 +174,12 @@ func (c *currentKeyring) open(b []byte) (*keys.Keyring, *keys.Ring, error) {
 	if len(b) == 0 {
 		return nil, nil, lcfs.Errorf("open volume", lcfs.NotFound, "the cluster has no volume yet")
 	}
-	k, err := keys.ParseKeyring(b)
+	c.readSeen()
+	k, err := c.choose(b)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := c.believe(k); err != nil {
-		return nil, nil, err
-	}
+	c.keep(k)
 	ring, err := k.Unlock(c.id)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		err = errors.Join(ErrNoSlot, err)
@@ -147,29 +199,25 @@ func (c *currentKeyring) why() error {
 		return ErrNoSlot
 	}
 	_, _, err := c.open(c.shown)
+	if err == nil && c.old.Load() != nil { // the masters have forgotten this member
+		return ErrOldKeyring
+	}
 	return err
 }
 
-// believe verifies a keyring, checks that it is not older than the last keyring that this machine
-// has seen, and stores it as the last one.
-func (c *currentKeyring) believe(k *keys.Keyring) error {
-	volume, path := c.id.Volume, c.lastSeen
-	if err := k.Verify(volume, 0, 0); err != nil || path == "" {
-		return err
+// readSeen loads what earlier mounts of this machine have seen.
+func (c *currentKeyring) readSeen() {
+	if c.lastSeen == "" {
+		return
 	}
-	last, err := keys.LastSeen(path, volume)
-	if last != nil {
-		if err := k.Verify(volume, last.Generation(), last.Serial()); err != nil {
-			return errors.Join(ErrOldKeyring, err)
-		}
+	var err error
+	if c.seen, err = keys.ReadSeen(c.lastSeen, c.id.Volume); err != nil {
+		// go on: access to the files matters more than this defence against hostile masters
+		c.log.Warn("the last keyring is not known", "file", c.lastSeen, "err", err)
 	}
-	if err != nil { // go on: access to the files matters more than this defence against hostile masters
-		c.log.Warn("the last keyring is not known", "file", path, "err", err)
-	}
-	c.keep(k)
-	return nil
 }
 
+// keep stores k as the last keyring of this machine.
 func (c *currentKeyring) keep(k *keys.Keyring) {
 	if path := c.lastSeen; path != "" {
 		if err := k.Keep(path); err != nil {

@@ -31,7 +31,8 @@ func (v *Volume) renewOn(ctx context.Context) {
 	w := keyrenewal.New(keyrenewal.Config{Older: v.session.Older, Renew: v.names.ResealInode, Small: v.names.RenewSmall,
 		Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
 	for {
-		if write, oldest := v.Keyring().Epochs(); write != oldest {
+		// masters with an old keyring may lack the key with which the rows would be sealed
+		if write, oldest := v.Keyring().Epochs(); write != oldest && v.old.Load() == nil {
 			if err := v.renew(ctx, w); err != nil && ctx.Err() == nil {
 				v.cfg.Log.Warn("names and attributes are still sealed with an old key of the volume", "err", err)
 			}

@@ -158,11 +158,13 @@ func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 	})
 }
 
+var errReadOnlyKeyring = lcfs.Errorf("change the keyring", lcfs.NotPermitted, "this mount is read-only")
+
 // change replaces the keyring with the result of next. Kind Conflict: the masters have another
 // keyring, which this mount does not accept.
 func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Keyring, error)) error {
 	if v.cfg.ReadOnly {
-		return lcfs.Errorf("change the keyring", lcfs.NotPermitted, "this mount is read-only")
+		return errReadOnlyKeyring
 	}
 	var refused error
 	for tried := uint64(0); ; {
@@ -178,8 +180,7 @@ func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Key
 			err = v.putKeyring(ctx, k.Bytes())
 		}
 		if err == nil {
-			v.Rekeyed(k.Bytes()) // masters of the first release do not announce it
-			return nil
+			return v.takeOwn(k)
 		}
 		if refused = err; lcfs.KindOf(err) != lcfs.Conflict { // Conflict: another mount was faster
 			return err

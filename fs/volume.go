@@ -111,7 +111,7 @@ func Lives(dir string, sid lcfs.SessionID) bool { return session.Lives(dir, sid)
 var ErrNoSlot = lcfs.Errorf("open volume", lcfs.Unauthenticated, "these keys have no slot in the volume's keyring")
 
 // ErrOldKeyring is in the error of Open if the masters have an older keyring than
-// Config.LastKeyring.
+// Config.LastKeyring, and this mount cannot give them the newer one.
 var ErrOldKeyring = lcfs.Errorf("open volume", lcfs.Unauthenticated,
 	"the masters' keyring is older than the last one that this machine has seen")
 
@@ -136,6 +136,9 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 		return nil, err
 	}
 	if err = v.unlock(v.join); err == nil {
+		err = v.offerKeyring(ctx)
+	}
+	if err == nil {
 		err = v.start(ctx)
 	}
 	if err != nil {
@@ -156,7 +159,8 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	v := &Volume{cfg: cfg, shared: shared, stop: func() {}, currentKeyring: currentKeyring{
-		id: cfg.Keys, lastSeen: cfg.LastKeyring, log: cfg.Log, memory: shared, rekeyed: make(chan struct{}, 1)}}
+		id: cfg.Keys, lastSeen: cfg.LastKeyring, readOnly: cfg.ReadOnly, log: cfg.Log, memory: shared,
+		rekeyed: make(chan struct{}, 1), wentBack: make(chan struct{}, 1)}}
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
 		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.names.DoubtChunk(id) }})
@@ -186,7 +190,8 @@ func (v *Volume) sessionConfig() session.Config {
 		Claim: func(sid lcfs.SessionID) (member, proof []byte) {
 			return cfg.Keys.Sign(keys.Claim{CID: cfg.Identity.CID, Session: sid, Machine: cfg.Identity.ID})
 		},
-		Flush: v.flush, Prober: v.prober, Tally: &v.tally, Holder: cfg.Holder, Shared: v.shared, Fault: cfg.Fault,
+		OldKeyring: func() bool { return v.old.Load() != nil },
+		Flush:      v.flush, Prober: v.prober, Tally: &v.tally, Holder: cfg.Holder, Shared: v.shared, Fault: cfg.Fault,
 		RecallLocks: func(file locks.File) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
@@ -261,6 +266,7 @@ func (v *Volume) run() {
 	}
 	v.mu.Unlock()
 	v.running.Go(func() { v.renewOn(run) })
+	v.running.Go(func() { v.offerKeyrings(run) })
 	if v.shared != nil {
 		v.running.Go(func() { v.chunks.closeInherited(run) })
 		v.running.Go(func() { v.watchShared(run) })

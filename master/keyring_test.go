@@ -2,9 +2,13 @@ package master
 
 import (
 	"bytes"
+	"slices"
+	"strings"
 	"testing"
 
+	"lcfs/internal/status"
 	"lcfs/master/internal/admin"
+	"lcfs/master/internal/state"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
@@ -80,4 +84,39 @@ func TestStrangersKeyring(t *testing.T) {
 	if _, err := keys.DecryptBackup(stranger, bytes.NewReader(file.Bytes())); err == nil {
 		t.Error("the stranger can open the next backup")
 	}
+}
+
+// TestKeyringCatchesUp has masters that lack three keyrings. The status names the mount that knows
+// them, and the masters take the last.
+func TestKeyringCatchesUp(t *testing.T) {
+	t.Parallel()
+	m, k, owner := volume(t)
+	f := newMount(t, m)
+	f.as(owner)
+	named := func() bool {
+		s := m.leading.Load().reporter.Status()
+		return slices.ContainsFunc(s.Reasons, func(r status.Reason) bool {
+			return r.Health == status.Degraded && strings.Contains(r.What, "older than that of here:/mnt/test")
+		})
+	}
+	waitFor(t, "the status to name the mount", func() bool {
+		f.say(&wire.Up{Body: &wire.Up_KeepAlive{KeepAlive: &wire.KeepAlive{OldKeyring: true}}})
+		return named()
+	})
+	second := addSlot(t, k, owner)
+	last := addSlot(t, addSlot(t, second, owner), owner)
+	for range 3 {
+		f.must(putKeyring(last))
+	}
+	for _, k := range []*keys.Keyring{last, second} {
+		if d := f.do(putKeyring(k)); d.Kind != uint32(lcfs.Conflict) {
+			t.Errorf("keyring %d after the last: %v", k.Serial(), d)
+		}
+	}
+	m.self.State.View(func(v *state.View) {
+		if row, _ := v.Keyring(); row.Serial != last.Serial() || !bytes.Equal(row.Data, last.Bytes()) {
+			t.Errorf("the row has serial %d, or another keyring", row.Serial)
+		}
+	})
+	waitFor(t, "the reason to go", func() bool { return !named() })
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,7 +119,23 @@ func (l *rollback) Reasons() (out []status.Reason) {
 		out = append(out, status.Reason{Health: status.Healthy, What: lost.String(),
 			Remedy: "see 'The masters have gone back' in docs/TROUBLE.md"})
 	}
-	return out
+	return append(out, refusedKeyring(l.mounts.RefusingKeyring())...)
+}
+
+// refusedKeyring makes the reason for the mounts that refuse the masters' keyring. It names them,
+// because the masters cannot check their claim.
+func refusedKeyring(places []string) []status.Reason {
+	const named = 3
+	if len(places) == 0 {
+		return nil
+	}
+	who := strings.Join(places[:min(len(places), named)], ", ")
+	if len(places) > named {
+		who += fmt.Sprintf(" and %d more", len(places)-named)
+	}
+	return []status.Reason{{Health: status.Degraded,
+		What:   "the masters' keyring is older than that of " + who + ": files may be unreadable, and removed members may be back",
+		Remedy: "see 'The masters have an old keyring' in docs/TROUBLE.md"}}
 }
 
 // beginIncarnation handles a chunkserver that has obeyed a leader whom these masters do not know.

@@ -65,8 +65,8 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 			"check that the masters have all their data, or restore it with 'lcfs restore'; to begin a new volume, move "+
 				m.dir+" away first")
 	case errors.Is(f.Err, fs.ErrOldKeyring):
-		return fail(what, f.Err, "check that the masters have all their data; if they were restored to an older state on purpose, remove "+
-			filepath.Join(m.dir, keyringFile))
+		return fail(what, f.Err, "check that the masters have all their data, and see 'The masters have an old keyring' in "+
+			"docs/TROUBLE.md; this machine's keyring is "+filepath.Join(m.dir, keyringFile))
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
 		if !o.embedded() && o.memberDir == "" {

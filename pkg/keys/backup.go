@@ -2,7 +2,9 @@ package keys
 
 import (
 	"crypto/sha256"
+	"errors"
 	"io"
+	"io/fs"
 	"slices"
 	"time"
 
@@ -30,14 +32,20 @@ func (k *Keyring) EncryptBackup(w io.Writer) (io.WriteCloser, error) {
 }
 
 // DecryptBackup decrypts a backup from EncryptBackup. Kinds: NotPermitted if id has no root key,
-// Unauthenticated if the backup is not for id. Reading fails where bytes were changed.
+// Unauthenticated if the backup is not for id, Corrupt if r has no backup. Reading fails where
+// bytes were changed.
 func DecryptBackup(id *Identity, r io.Reader) (io.Reader, error) {
 	const op = "decrypt backup"
-	if id.root == nil {
-		return nil, lcfs.Errorf(op, lcfs.NotPermitted, "this identity does not hold the volume's root key")
-	}
 	in, err := age.Decrypt(r, id.slot)
-	if err != nil {
+	var unread *fs.PathError
+	switch foreign := errors.As(err, new(*age.NoIdentityMatchError)); {
+	case errors.As(err, &unread):
+		return nil, lcfs.E(op, ioKind(unread), unread.Err)
+	case err != nil && !foreign:
+		return nil, lcfs.Errorf(op, lcfs.Corrupt, "this is no backup of masters, or its beginning is damaged")
+	case id.root == nil:
+		return nil, lcfs.Errorf(op, lcfs.NotPermitted, "this identity does not hold the volume's root key")
+	case foreign:
 		return nil, lcfs.E(op, lcfs.Unauthenticated, err)
 	}
 	return in, nil

@@ -16,9 +16,12 @@
 // read data sealed from then on. Mounts seal the rows of older epochs again, one by one. When no
 // old row is left, RetireEpochs makes mounts refuse such rows.
 //
-// Order of use: ParseKeyring, Verify against LastSeen, Keep, Unlock. Trust nothing in a keyring
-// that has not passed Verify. A Keyring never changes, an Identity changes only in Format, and a
-// Ring only in Renew. All three are safe for concurrent use.
+// A machine remembers the last keyring that it has trusted, and admits none that would take it back
+// (Seen). It offers its own to masters that have gone back (InPlaceOf, Overtakes).
+//
+// Order of use: ParseKeyring, Verify, Seen.Admits, Keep, Unlock. Trust nothing in a keyring that
+// has not passed Verify. A Keyring never changes, an Identity changes only in Format, and a Ring
+// only in Renew. All three are safe for concurrent use.
 //
 // This is the only package that imports age. docs/FORMATS.md has the layouts byte by byte.
 package keys

@@ -75,7 +75,9 @@ type epoch struct {
 	// the parent domain's epoch for underParent; domain 0 has no parent, and stores the snapshot of
 	// RetireEpochsBefore here
 	parentEpoch uint32
-	underParent []byte // this key, wrapped under the parent domain's of parentEpoch; may be empty
+	// this key, wrapped under the parent domain's of parentEpoch; may be empty. Domain 0 stores
+	// allStay here.
+	underParent []byte
 }
 
 // The rights of a slot, as bits. The masters enforce them: the keys are the same for all.

@@ -28,7 +28,13 @@ func (k *Keyring) Rotate(root *Identity, gone ...uint64) (*Keyring, error) {
 			}
 			next.slots = slices.Delete(next.slots, i, i+1)
 		}
-		return next.beginEpoch(set)
+		if err := next.beginEpoch(set); err != nil {
+			return err
+		}
+		if epochs := next.domains[0].epochs; len(gone) == 0 {
+			epochs[len(epochs)-1].underParent = allStay // earlier releases keep this field, and ignore it
+		}
+		return nil
 	})
 }
 

@@ -1,16 +1,63 @@
 package keys
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
+
+// Seen is a machine's knowledge of a volume's keyrings. The zero value admits every keyring.
+type Seen struct {
+	Last       *Keyring // the keyring that the machine has trusted last
+	Generation uint64   // the highest that the machine has trusted, if that is above Last's
+}
+
+// Admits returns an error of Kind Unauthenticated if k, which has passed Verify, would take the
+// machine back.
+//
+// A new generation is a person's decision to restore the masters, and always counts. Any other
+// keyring must cover the last one. So the cluster stays usable after a trial of its backup, which
+// has a later generation, and yet no master can undo a removal.
+func (s Seen) Admits(k *Keyring) error {
+	const op = "verify keyring"
+	switch last := s.Last; {
+	case last == nil || k.generation > max(s.Generation, last.generation):
+	case k.generation == last.generation && k.serial < last.serial:
+		return k.Verify(last.vid, last.generation, last.serial)
+	case !k.covers(last):
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "keyring %d.%d lacks changes of %d.%d, which was seen before",
+			k.generation, k.serial, last.generation, last.serial)
+	}
+	return nil
+}
+
+// With returns the knowledge of a machine that now trusts k.
+func (s Seen) With(k *Keyring) Seen {
+	if s.Last != nil {
+		s.Generation = max(s.Generation, s.Last.generation)
+	}
+	return Seen{Last: k, Generation: s.Generation}
+}
+
+// generationSuffix turns the path of the last keyring into that of Seen.Generation.
+const generationSuffix = ".generation"
+
+// ReadSeen reads the files that Keep has stored. Its errors are those of LastSeen.
+func ReadSeen(path string, volume lcfs.VolumeID) (s Seen, err error) {
+	if s.Last, err = LastSeen(path, volume); s.Last != nil {
+		text, _ := os.ReadFile(path + generationSuffix) // most machines have no such file
+		s.Generation, _ = strconv.ParseUint(string(text), 10, 64)
+	}
+	return s, err
+}
 
 // LastSeen reads the copy of a volume's last keyring that Keep has stored. It returns nil if there
 // is no copy, or a copy of another volume. An error means that the copy is damaged or unreadable.
@@ -37,7 +84,7 @@ func LastSeen(path string, volume lcfs.VolumeID) (*Keyring, error) {
 }
 
 // Keep stores a copy of a verified keyring at path. Processes share the file, so Keep leaves a
-// later keyring in place.
+// keyring in place that does not admit k.
 func (k *Keyring) Keep(path string) error {
 	const op = "keep last keyring"
 	dir, err := os.Open(filepath.Dir(path))
@@ -48,8 +95,14 @@ func (k *Keyring) Keep(path string) error {
 	if err := unix.Flock(int(dir.Fd()), unix.LOCK_EX); err != nil {
 		return lcfs.E(op, lcfs.IO, err)
 	}
-	if last, err := LastSeen(path, k.vid); err == nil && last != nil && !last.before(k) {
+	seen, _ := ReadSeen(path, k.vid) // a damaged copy is replaced
+	if seen.Admits(k) != nil || seen.Last != nil && bytes.Equal(seen.Last.raw, k.raw) {
 		return nil
+	}
+	if highest := seen.With(k).Generation; highest > max(k.generation, seen.Generation) {
+		if err := disk.Replace(path+generationSuffix, strconv.AppendUint(nil, highest, 10)); err != nil {
+			return lcfs.E(op, ioKind(err), err)
+		}
 	}
 	if err := disk.Replace(path, k.raw); err != nil {
 		return lcfs.E(op, ioKind(err), err)

@@ -1837,15 +1837,16 @@ func (x *Welcome) GetLane() []byte {
 type KeepAlive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Now           int64                  `protobuf:"varint,1,opt,name=now,proto3" json:"now,omitempty"`
-	Pending       uint32                 `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`                       // commands without a result, for `lcfs status`
-	Oldest        uint64                 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`                         // age of the first of them in ms
-	Returning     bool                   `protobuf:"varint,4,opt,name=returning,proto3" json:"returning,omitempty"`                   // the mount is returning leases, and the flush before that takes time
-	Tally         *Tally                 `protobuf:"bytes,5,opt,name=tally,proto3" json:"tally,omitempty"`                            // operations of programs since the last KeepAlive
-	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`                         // when the mount last saved undone changes in lost+found, 0: never
-	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`                       // the number of those changes
-	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`                    // chunkservers to which the mount cannot connect, at most 64
-	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`                      // missing: the mount still has its first process
-	LostPages     int64                  `protobuf:"varint,10,opt,name=lost_pages,json=lostPages,proto3" json:"lost_pages,omitempty"` // when the mount last lost stores through a mapping for lack of room, 0: never
+	Pending       uint32                 `protobuf:"varint,2,opt,name=pending,proto3" json:"pending,omitempty"`                          // commands without a result, for `lcfs status`
+	Oldest        uint64                 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`                            // age of the first of them in ms
+	Returning     bool                   `protobuf:"varint,4,opt,name=returning,proto3" json:"returning,omitempty"`                      // the mount is returning leases, and the flush before that takes time
+	Tally         *Tally                 `protobuf:"bytes,5,opt,name=tally,proto3" json:"tally,omitempty"`                               // operations of programs since the last KeepAlive
+	Undone        int64                  `protobuf:"varint,6,opt,name=undone,proto3" json:"undone,omitempty"`                            // when the mount last saved undone changes in lost+found, 0: never
+	Changes       uint32                 `protobuf:"varint,7,opt,name=changes,proto3" json:"changes,omitempty"`                          // the number of those changes
+	Unreached     []string               `protobuf:"bytes,8,rep,name=unreached,proto3" json:"unreached,omitempty"`                       // chunkservers to which the mount cannot connect, at most 64
+	Takeover      *Takeover              `protobuf:"bytes,9,opt,name=takeover,proto3" json:"takeover,omitempty"`                         // missing: the mount still has its first process
+	LostPages     int64                  `protobuf:"varint,10,opt,name=lost_pages,json=lostPages,proto3" json:"lost_pages,omitempty"`    // when the mount last lost stores through a mapping for lack of room, 0: never
+	OldKeyring    bool                   `protobuf:"varint,11,opt,name=old_keyring,json=oldKeyring,proto3" json:"old_keyring,omitempty"` // the mount refuses the masters' keyring, because it has seen a later one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -1957,6 +1958,13 @@ func (x *KeepAlive) GetLostPages() int64 {
 		return x.LostPages
 	}
 	return 0
+}
+
+func (x *KeepAlive) GetOldKeyring() bool {
+	if x != nil {
+		return x.OldKeyring
+	}
+	return false
 }
 
 // Takeover says when and why the mount's present process took over from the previous one.
@@ -2572,7 +2580,8 @@ type ChunkRow struct {
 	Mac           []byte                 `protobuf:"bytes,6,opt,name=mac,proto3" json:"mac,omitempty"`        // over header, L and root
 	State         uint32                 `protobuf:"varint,7,opt,name=state,proto3" json:"state,omitempty"`   // meta.ChunkState
 	Replicas      []*Replica             `protobuf:"bytes,8,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	Code          *Code                  `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"` // missing: every replica is whole
+	Code          *Code                  `protobuf:"bytes,9,opt,name=code,proto3" json:"code,omitempty"`       // missing: every replica is whole
+	Wanted        uint32                 `protobuf:"varint,10,opt,name=wanted,proto3" json:"wanted,omitempty"` // whole replicas, or shards with the same margin; 0: not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 
@@ -2672,6 +2681,13 @@ func (x *ChunkRow) GetCode() *Code {
 		return x.Code
 	}
 	return nil
+}
+
+func (x *ChunkRow) GetWanted() uint32 {
+	if x != nil {
+		return x.Wanted
+	}
+	return 0
 }
 
 // Code describes the shards of a chunk: see package erasure.
@@ -9793,7 +9809,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x05slept\x18\b \x01(\bR\x05slept\x12\x18\n" +
 	"\amembers\x18\t \x01(\bR\amembers\x12\x12\n" +
 	"\x04lane\x18\n" +
-	" \x01(\fR\x04lane\"\xb1\x02\n" +
+	" \x01(\fR\x04lane\"\xd2\x02\n" +
 	"\tKeepAlive\x12\x10\n" +
 	"\x03now\x18\x01 \x01(\x03R\x03now\x12\x18\n" +
 	"\apending\x18\x02 \x01(\rR\apending\x12\x16\n" +
@@ -9806,7 +9822,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\btakeover\x18\t \x01(\v2\x11.lcfs.v1.TakeoverR\btakeover\x12\x1d\n" +
 	"\n" +
 	"lost_pages\x18\n" +
-	" \x01(\x03R\tlostPages\"t\n" +
+	" \x01(\x03R\tlostPages\x12\x1f\n" +
+	"\vold_keyring\x18\v \x01(\bR\n" +
+	"oldKeyring\"t\n" +
 	"\bTakeover\x12\x0e\n" +
 	"\x02at\x18\x01 \x01(\x03R\x02at\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x14\n" +
@@ -9854,7 +9872,7 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04more\x18\a \x01(\bR\x04more\"-\n" +
 	"\aFileRow\x12\x10\n" +
 	"\x03ino\x18\x01 \x01(\x04R\x03ino\x12\x10\n" +
-	"\x03row\x18\x02 \x01(\fR\x03row\"\xef\x01\n" +
+	"\x03row\x18\x02 \x01(\fR\x03row\"\x87\x02\n" +
 	"\bChunkRow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x16\n" +
@@ -9864,7 +9882,9 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x03mac\x18\x06 \x01(\fR\x03mac\x12\x14\n" +
 	"\x05state\x18\a \x01(\rR\x05state\x12,\n" +
 	"\breplicas\x18\b \x03(\v2\x10.lcfs.v1.ReplicaR\breplicas\x12!\n" +
-	"\x04code\x18\t \x01(\v2\r.lcfs.v1.CodeR\x04code\"H\n" +
+	"\x04code\x18\t \x01(\v2\r.lcfs.v1.CodeR\x04code\x12\x16\n" +
+	"\x06wanted\x18\n" +
+	" \x01(\rR\x06wanted\"H\n" +
 	"\x04Code\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\rR\x04data\x12\x16\n" +
 	"\x06parity\x18\x02 \x01(\rR\x06parity\x12\x14\n" +

@@ -13,7 +13,7 @@ import (
 
 // TestMasterGoesBack replaces the directory of the only master by a copy that is some changes old,
 // while both mounts stay. Changes since then are gone, and status, events and logs say so. Both
-// mounts go on with what there is.
+// mounts go on with what there is, although the volume's key has changed meanwhile.
 func TestMasterGoesBack(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
 	write := func(mount int, name, text string) {
@@ -49,6 +49,7 @@ func TestMasterGoesBack(t *testing.T) {
 	for i := range 20 {
 		write(i%2, fmt.Sprint("between", i), strings.Repeat("x", 1000*i))
 	}
+	rotateKey(t, c)
 	write(1, "both", "new")
 	reads("both", "new")
 	c.ExpectUndo(t, "mount-1", "mount-2")
@@ -80,4 +81,19 @@ func TestMasterGoesBack(t *testing.T) {
 	if log, err := os.ReadFile(filepath.Join(c.Dir, "log", "mount-1.log")); !strings.Contains(string(log), said) {
 		t.Errorf("the mount does not say it, %v:\n%s", err, log)
 	}
+}
+
+// rotateKey changes the volume's key, and waits until the old one is retired.
+func rotateKey(t *testing.T, c *Cluster) {
+	t.Helper()
+	if out, err := c.Command("key", "rotate", "--mount", c.Mounts[0]).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	Wait(t, "the old key to be retired", func() error {
+		out, err := c.Command("status", "--json").Output()
+		if err == nil && strings.Contains(string(out), `"key_renewal": {`) {
+			err = errors.New("the renewal goes on")
+		}
+		return err
+	})
 }

@@ -93,6 +93,9 @@ type Config struct {
 	// Claim returns the member key and a signature for a session. They prove to the masters which
 	// member the session belongs to.
 	Claim func(lcfs.SessionID) (member, proof []byte)
+	// OldKeyring reports whether the mount refuses the masters' keyring, and keep-alives carry the
+	// answer. It must take no lock. nil = never.
+	OldKeyring func() bool
 	// Flush sends all changes of programs to the masters, before a snapshot that a person has asked
 	// for. If it is nil, the snapshot is taken without this mount's pending changes.
 	Flush func(context.Context) error

@@ -1,6 +1,8 @@
 package mounts
 
 import (
+	"bytes"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,6 +98,18 @@ func checkMember(k *keys.Keyring, client string, key *[32]byte) error {
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "this machine's key does not open the volume")
 	}
 	return nil
+}
+
+// RefusingKeyring returns the sorted places of the mounts that have seen a later keyring than the
+// masters'.
+func (all *Mounts) RefusingKeyring() (places []string) {
+	for _, t := range all.connected() {
+		if t.told.Load().GetOldKeyring() {
+			places = append(places, t.place)
+		}
+	}
+	slices.Sort(places)
+	return places
 }
 
 // rights caches a member's permissions under one keyring.
@@ -194,9 +208,13 @@ func (t *mountStream) behind() bool {
 }
 
 // keyring checks that a new keyring may replace the current one, and returns the command for it.
-// The state cannot do this check: old and new masters alike compare only the serial. That suffices,
-// because no two applied keyrings have the same serial: if another keyring was faster, the state
-// refuses this one. A command that is repeated because its answer was lost gets the first answer.
+// The state cannot do this check: old and new masters alike compare only the row's serial. That
+// suffices, because each command raises it by one: if another keyring was faster, the state refuses
+// this one. A command that is repeated because its answer was lost gets the first answer.
+//
+// After the masters have gone back, a mount brings a keyring that skips serials. It sends that
+// keyring once for each of them, because leaders of earlier releases expect the row to have the
+// keyring's serial.
 func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	next, err := keys.ParseKeyring(b)
 	if err != nil {
@@ -214,7 +232,8 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 			return nil, err
 		}
 	}
-	if err := next.Succeeds(present); err != nil && !repeated {
+	catchesUp := formatted && (next.Overtakes(present) || bytes.Equal(b, row.Data) && row.Serial < next.Serial())
+	if err := next.Succeeds(present); err != nil && !repeated && !catchesUp {
 		t.all.log.Warn("keyring refused", "member", t.client, "err", err)
 		return nil, err
 	}
@@ -224,5 +243,5 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 		return nil, lcfs.Errorf("replace keyring", lcfs.Unsupported,
 			"a master is of an older release, or has not answered since this leader was elected: that master could lead, and would serve removed members")
 	}
-	return &state.PutKeyring{Keyring: state.Keyring{Serial: next.Serial(), Data: b}}, nil
+	return &state.PutKeyring{Keyring: state.Keyring{Serial: row.Serial + 1, Data: b}}, nil
 }
