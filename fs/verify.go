@@ -3,6 +3,7 @@ package fs
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,13 +20,16 @@ import (
 // a request queued at a server's only disk does not time out.
 const verifyPerServer = 4
 
+// verifyRounds is how often a chunk is verified at most while its replicas keep changing.
+const verifyRounds = 8
+
 // Verification is the result of Verify. A shard counts as a replica.
 type Verification struct {
 	Files   int      `json:"files"`
 	Chunks  int      `json:"chunks"`
 	Good    int      `json:"good"`    // replicas whose bytes match the committed root
 	Damaged int      `json:"damaged"` // replicas whose bytes do not
-	Missing int      `json:"missing"` // replicas that did not answer, or are not written yet
+	Missing int      `json:"missing"` // wanted replicas that did not answer, or do not exist
 	Faults  []string `json:"faults"`  // one line for each replica that is not good
 
 	Lost []lcfs.ChunkID `json:"lost"` // chunks with neither a good whole replica nor enough good shards
@@ -50,42 +54,82 @@ func (r *Verification) Add(other Verification) {
 func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verification, error) {
 	result := &Verification{}
 	for _, id := range chunks {
-		row, err := in.names.Chunk(ctx, id, true)
-		if err == nil {
-			row, err = in.closed(ctx, row)
-		}
-		if lcfs.KindOf(err) == lcfs.NotFound {
-			continue
-		}
-		if err == nil {
-			err = in.checkRow(row)
-		}
-		if err != nil {
+		found, err := in.verifyChunk(ctx, id)
+		if err != nil && lcfs.KindOf(err) != lcfs.NotFound {
 			return nil, err
 		}
-		result.addChunk(row, in.verifyReplicas(ctx, row))
+		result.Add(found)
 	}
 	return result, nil
+}
+
+// verifyChunk verifies the replicas of one chunk. The leader may move or convert them meanwhile, so
+// a missing replica counts only if the chunk's row has stayed the same. Kind NotFound if no file
+// uses the chunk any more.
+func (in *inspector) verifyChunk(ctx context.Context, id lcfs.ChunkID) (found Verification, err error) {
+	var before *wire.ChunkRow
+	for range verifyRounds {
+		row, err := in.checkedRow(ctx, id)
+		if err != nil {
+			return Verification{}, err
+		}
+		if before != nil && slices.EqualFunc(before.Replicas, row.Replicas, sameReplica) {
+			break
+		}
+		before, found = row, Verification{}
+		if found.addChunk(row, in.verifyReplicas(ctx, row)); found.Missing == 0 || found.Damaged > 0 {
+			break
+		}
+	}
+	return found, nil
+}
+
+func sameReplica(a, b *wire.Replica) bool {
+	return a.Server == b.Server && a.Epoch == b.Epoch && a.State == b.State && a.Shard == b.Shard
+}
+
+// checkedRow returns the present row of a chunk that files use, closed if possible.
+func (in *inspector) checkedRow(ctx context.Context, id lcfs.ChunkID) (*wire.ChunkRow, error) {
+	row, err := in.names.Chunk(ctx, id, true)
+	if err == nil {
+		row, err = in.closed(ctx, row)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if row.State == uint32(meta.ChunkDoomed) {
+		return nil, &lcfs.Error{Op: "verify", Kind: lcfs.NotFound, Chunk: id}
+	}
+	return row, in.checkRow(row)
 }
 
 // addChunk adds the findings for one chunk to r. errs has the result for each of its replicas.
 func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
 	id, code := lcfs.ChunkID(row.Id), row.Code.Erasure(row.Length)
-	var good, present []erasure.Shard // present: also replicas that are damaged, or may be
-	away := false
+	var listed, good, present []erasure.Shard // present: also replicas that are damaged, or may be
+	for i, err := range errs {
+		shard := shardOf(row.Replicas[i])
+		listed = append(listed, shard)
+		if lcfs.KindOf(err) != lcfs.NotFound {
+			present = append(present, shard)
+		}
+		if err == nil {
+			good = append(good, shard)
+		}
+	}
 	r.Chunks++
+	r.Good += len(good)
+	wanted := int(min(row.Wanted, lcfs.MaxReplicas)) // 0 from a leader of an earlier release
+	enough, away := wanted > 0 && code.Margin(good)+1 >= wanted, false
 	for i, err := range errs {
 		replica, kind := row.Replicas[i], lcfs.KindOf(err)
-		if kind != lcfs.NotFound {
-			present = append(present, shardOf(replica))
-		}
 		switch {
 		case err == nil:
-			good = append(good, shardOf(replica))
-			r.Good++
 			continue
 		case kind == lcfs.Corrupt:
 			r.Damaged++
+		case enough: // a surplus replica, such as one that is being copied or erased
+			continue
 		default:
 			away = away || kind != lcfs.NotFound
 			r.Missing++
@@ -95,6 +139,12 @@ func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
 			what += " (shard: " + name + ")"
 		}
 		r.Faults = append(r.Faults, fmt.Sprintf("%s on %s: %v", what, replica.Server, err))
+	}
+	if margin := code.Margin(listed); margin >= 0 && margin+1 < wanted {
+		lacking := wanted - 1 - margin
+		r.Missing += lacking
+		r.Faults = append(r.Faults, fmt.Sprintf("chunk %s: %d of %d wanted replicas exist", id, len(listed),
+			len(listed)+lacking))
 	}
 	tooFew := code.Margin(present) < 0
 	if len(errs) == 0 {

@@ -58,6 +58,41 @@ func TestVerifyJudgesByMargin(t *testing.T) {
 	}
 }
 
+// TestVerifyKnowsWanted counts as missing the replicas that a chunk should have, and no others.
+func TestVerifyKnowsWanted(t *testing.T) {
+	results := map[rune]error{'+': nil, 'x': lcfs.Corrupt, '?': lcfs.Unavailable, '-': lcfs.NotFound}
+	for _, c := range []struct {
+		shards           []uint32
+		found            string
+		wanted           uint32
+		missing, damaged int
+		says             string
+	}{
+		{[]uint32{1, 2, 3}, "+++", 2, 0, 0, ""},
+		{[]uint32{1, 3}, "++", 2, 1, 0, "2 of 3 wanted replicas"},
+		{[]uint32{0}, "+", 3, 2, 0, "1 of 3 wanted replicas"},
+		{[]uint32{0, 0}, "+-", 2, 1, 0, "7 on b"},
+		{[]uint32{0, 0, 1}, "++-", 2, 0, 0, ""}, // a conversion
+		{[]uint32{1, 2, 3, 0}, "+++?", 2, 0, 0, ""},
+		{[]uint32{0, 0, 0}, "++x", 2, 0, 1, "7 on c"},
+		{[]uint32{0, 0, 0}, "++?", 0, 1, 0, "7 on c"}, // the leader is of an earlier release
+	} {
+		var errs []error
+		for _, r := range c.found {
+			errs = append(errs, results[r])
+		}
+		var v Verification
+		row := rowWith(c.shards...)
+		row.Wanted = c.wanted
+		v.addChunk(row, errs)
+		said := strings.Join(v.Faults, "\n")
+		if v.Missing != c.missing || v.Damaged != c.damaged || !strings.Contains(said, c.says) ||
+			c.says == "" && said != "" {
+			t.Errorf("shards %v, found %s, %d wanted: %+v", c.shards, c.found, c.wanted, v)
+		}
+	}
+}
+
 func TestInfoNamesShards(t *testing.T) {
 	const head = `{"id":"0000000000000007","state":"closed","length":8388608,"root":"","replicas":`
 	for want, row := range map[string]*wire.ChunkRow{

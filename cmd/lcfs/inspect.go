@@ -198,7 +198,7 @@ is damaged, or some bytes have no replica left.`,
 				return &failure{what: "verify " + args[0], why: "some files cannot be read",
 					remedy: "see the lines above", status: exitDamaged}
 			case v.Missing > 0:
-				return &failure{what: "verify " + args[0], why: "some replicas cannot be reached",
+				return &failure{what: "verify " + args[0], why: "some replicas cannot be reached, or do not exist",
 					remedy: "see 'lcfs status'", status: exitDegraded}
 			}
 			return nil

@@ -25,7 +25,11 @@ func TestFourServers(t *testing.T) {
 	r.Must(r.lacksForm(form{whole: 2}))
 
 	r.lcfs(0, "set", "coding-after=0s")
-	r.awaitForm(form{shards: 3})
+	cluster.Wait(r, "shards, while lcfs verify finds no fault", func() error {
+		r.lcfs(0, "verify", r.Mounts[1])
+		return r.lacksForm(form{shards: 3})
+	})
+	r.Whole()
 	r.awaitStored(1.5, 1.55)
 	r.checkReports()
 

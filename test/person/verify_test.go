@@ -32,6 +32,12 @@ func TestVerify(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 
+	h.run(t, "set", "replicas=2")
+	if said := h.refused(t, 3, "verify", point+"/3"); !strings.Contains(said, "1 of 2 wanted replicas exist") {
+		t.Errorf("a lacking replica is reported as %s", said)
+	}
+	h.run(t, "set", "replicas=1")
+
 	chunk := only(t, h.path("@/data/chunkserver-1/chunks/*/*.chunk"))
 	b, err := os.ReadFile(chunk)
 	must(t, err)

@@ -329,10 +329,11 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 	rows := make([]*wire.ChunkRow, len(chunks))
 	for i := range chunks {
 		c := &chunks[i]
+		wanted := c.Wanted(settings)
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
-			Mac:  c.MAC[:], State: uint32(c.State)}
-		replaced := t.all.listReplaced(c, c.Wanted(settings))
+			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(wanted)}
+		replaced := t.all.listReplaced(c, wanted)
 		for _, r := range c.Replicas {
 			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || slices.Contains(replaced, r.Server) {
 				continue
