@@ -2,6 +2,7 @@ package master
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -50,15 +51,12 @@ func TestCodingIsReported(t *testing.T) {
 	waitFor(t, "the status to name the old mount", reports("an older lcfs runs here:/mnt/test"))
 }
 
-// TestNoRoomForReplicas refuses the settings that would turn shards into replicas on full disks,
-// and changes none of those that come with them.
-func TestNoRoomForReplicas(t *testing.T) {
-	t.Parallel()
+// newWardOnDisks returns a ward of four chunkservers, each with a disk that a test can resize.
+func newWardOnDisks(t *testing.T) (w codingWard, disks []string) {
 	if os.Geteuid() != 0 && os.Getenv("CI") != "true" {
 		t.Skip("making a disk full needs root, to mount one")
 	}
-	w := newCodingWard(t, 0)
-	var disks []string
+	w = newCodingWard(t, 0)
 	for range 4 {
 		disk := t.TempDir()
 		if err := unix.Mount("tmpfs", disk, "tmpfs", 0, "size=100g"); err != nil {
@@ -68,6 +66,49 @@ func TestNoRoomForReplicas(t *testing.T) {
 		w.add(disk)
 		disks = append(disks, disk)
 	}
+	return w, disks
+}
+
+// TestNoRoomForShards leaves each disk room for a shard, but not for the bytes that a chunkserver
+// keeps free. The status says so until there is room.
+func TestNoRoomForShards(t *testing.T) {
+	t.Parallel()
+	w, disks := newWardOnDisks(t)
+	id := w.write(codedSize, true)
+	w.reach(id, "0 0")
+	leave := func(free uint64) {
+		for _, disk := range disks {
+			var st unix.Statfs_t
+			err := unix.Statfs(disk, &st)
+			if err == nil {
+				err = unix.Mount("", disk, "", unix.MS_REMOUNT, fmt.Sprint("size=", (st.Blocks-st.Bfree)*uint64(st.Bsize)+free))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	leave(lcfs.DiskSpare / 2)
+	waitFor(t, "the leader to know of the disks", func() bool {
+		return !slices.ContainsFunc(w.leader().replicas.Candidates(),
+			func(s placement.Server) bool { return s.Free > lcfs.DiskSpare })
+	})
+	w.setCoding("on", "0s")
+	hindrance := func() string { return w.leader().replicas.Coding().Hindrance }
+	waitFor(t, "the status to speak of room", func() bool { return hindrance() == "too few chunkservers have room" })
+	if got := w.form(id); got != "0 0" {
+		t.Errorf("a conversion has begun that cannot end: %s", got)
+	}
+	leave(1 << 30)
+	w.leader().replicas.CodingChanged()
+	waitFor(t, "the shards", func() bool { return strings.HasSuffix(w.form(id), "1 2 3") && hindrance() == "" })
+}
+
+// TestNoRoomForReplicas refuses the settings that would turn shards into replicas on full disks,
+// and changes none of those that come with them.
+func TestNoRoomForReplicas(t *testing.T) {
+	t.Parallel()
+	w, disks := newWardOnDisks(t)
 	w.convert(w.write(codedSize, true), "1 2 3")
 	resize := func(size string, full bool) {
 		for _, disk := range disks {
@@ -92,6 +133,7 @@ func TestNoRoomForReplicas(t *testing.T) {
 		}
 	}
 	w.setCoding("on", "365d")
+	waitFor(t, "the status to advise no such setting", func() bool { return w.leader().replicas.CommandToLower(1) == "" })
 	resize("100g", false)
 	w.setCoding("off", "0")
 }

@@ -11,6 +11,7 @@ import (
 	"lcfs/master/internal/events"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
 
@@ -81,18 +82,21 @@ func TestUnreachedServer(t *testing.T) {
 	servers[2].usage.Store(&wire.Usage{Capacity: 10 << 30, Unreached: []string{"cs-0"}}) // full
 	waitFor(t, "chunks to use cs-0 for lack of others", func() bool { return f.places("cs-0") })
 
-	// A mount that keeps failing on cs-0 gets rid of it, as of any other server.
+	// A mount that keeps failing on cs-0 gets rid of it, as of any other server. Only the full
+	// server is then left for the second replica.
 	for trials := 0; ; trials++ {
-		row := f.openChunk("cs-0").GetResult().Rows.Chunks[0]
-		if len(row.Replicas) == 1 {
+		d := f.openChunk("cs-0")
+		if d.Kind != 0 {
 			break
 		}
+		row := d.GetResult().Rows.Chunks[0]
 		if trials > placement.MaxFailures {
 			t.Fatal("the mount gets cs-0 for ever")
 		}
 		f.must(&wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{Chunk: row.Id,
 			Suspects: []string{"cs-0"}}}})
 	}
+	waitFor(t, "the hope for room to end", func() bool { return f.openChunk("cs-0").Kind == uint32(lcfs.NoSpace) })
 }
 
 // TestClosedPortOutlastsLeader: a new leader does not call the cluster healthy before it has judged

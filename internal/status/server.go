@@ -76,9 +76,10 @@ type Chunkserver struct {
 	Chunks      uint64        `json:"chunks"`
 	Used        uint64        `json:"used"`
 	Capacity    uint64        `json:"capacity"`
-	FailedDisks uint32        `json:"failed_disks"` // disks that take no new data
-	Trouble     string        `json:"trouble"`      // names the failed disks that may recover by themselves
-	Sick        []SickDisk    `json:"sick_disks"`   // the failed disks; an older chunkserver lists none
+	Full        bool          `json:"full,omitempty"` // the server has no room for another chunk
+	FailedDisks uint32        `json:"failed_disks"`   // disks that take no new data
+	Trouble     string        `json:"trouble"`        // names the failed disks that may recover by themselves
+	Sick        []SickDisk    `json:"sick_disks"`     // the failed disks; an older chunkserver lists none
 	Unreached   *Unreached    `json:"unreached,omitempty"`
 	Duplicate   *Duplicate    `json:"duplicate,omitempty"`
 	Certificate
@@ -86,6 +87,7 @@ type Chunkserver struct {
 	NeverServed bool   `json:"-"` // the server has joined and never attached; its State is Dead
 	Astray      bool   `json:"-"` // its port answered the last probe, but it has never attached to this leader
 	Reported    bool   `json:"-"` // the server has reported its disks to this leader
+	Unfit       bool   `json:"-"` // the server gets no new chunk, as it or its disks do not work
 	Leaving     bool   `json:"-"` // a drain is under way, whatever the State
 	Silence     string `json:"-"` // the result of the leader's last probe, if that failed
 

@@ -47,4 +47,7 @@ const (
 	MaxDataFrame       = 4<<20 + 64<<10 // bytes of one data frame's payload
 	DefaultReplicas    = 3
 	DefaultMinReplicas = 1
+	// DiskSpare is the bytes that a chunkserver leaves free on each disk, for finalizing and
+	// erasing.
+	DiskSpare = 8 << 20
 )

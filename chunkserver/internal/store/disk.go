@@ -321,7 +321,7 @@ func (d *disk) space() (capacity, free int64) {
 // isFull reports whether the disk has no room for another chunk.
 func (d *disk) isFull() bool {
 	_, free := d.space()
-	return free < lcfs.MaxChunkSize+spareSpace
+	return free < lcfs.MaxChunkSize+lcfs.DiskSpare
 }
 
 // nearlyFull reports whether there is so little room that erased chunks have to be deleted at once.

@@ -18,8 +18,7 @@ import (
 const (
 	firstReserve = 1 << 20 // bytes; doubles up to maxReserve
 	maxReserve   = 16 << 20
-	spareSpace   = 8 << 20 // bytes that appends leave free on a disk, for finalizing and erasing
-	spareFiles   = 64      // the same for inodes
+	spareFiles   = 64      // inodes that stay free on a disk, as lcfs.DiskSpare bytes do
 	scanBuffer   = 1 << 20 // a multiple of lcfs.LeafSize
 )
 
@@ -223,7 +222,7 @@ func (r *Replica) reserveMore(end int64) error {
 // reserve reserves space up to an offset, and empties the trash if necessary. mu is held.
 func (r *Replica) reserve(f *os.File, to int64) error {
 	try := func() error {
-		if _, free := r.disk.space(); free < to-r.reserved+spareSpace {
+		if _, free := r.disk.space(); free < to-r.reserved+lcfs.DiskSpare {
 			return unix.ENOSPC
 		}
 		return reserve(f, r.reserved, to)

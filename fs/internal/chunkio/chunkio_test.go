@@ -87,6 +87,67 @@ func TestLeft(t *testing.T) {
 	}
 }
 
+// TestLeftKeepsReplicas: in a full cluster, a job does not go into a chunk with fewer replicas.
+func TestLeftKeepsReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := chunktest.New(t.Errorf)
+		c.Trust = true
+		w := chunkio.NewWriter(chunkio.Config{Master: c, Servers: chunktest.Data{Cluster: c}, Commits: c, Keys: c.Keys})
+		defer w.Close()
+		done := make(chan error, 1)
+		w.Write(job(1, 0, 1000, done))
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
+			if op == chunktest.OpOpen {
+				return lcfs.NoSpace
+			}
+			return nil
+		}
+		j := job(2, 0, 1000, done)
+		j.Replicas = 3
+		w.Write(j)
+		if err := <-done; lcfs.KindOf(err) != lcfs.NoSpace {
+			t.Errorf("a job that wants 3 replicas, beside a chunk with 2: %v", err)
+		}
+	})
+}
+
+// blamed counts the servers that a Writer blames when it closes chunks.
+type blamed struct {
+	*chunktest.Cluster
+	servers atomic.Int64
+}
+
+func (b *blamed) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error {
+	b.servers.Add(int64(len(suspects)))
+	return b.Cluster.CloseChunk(ctx, id, suspects)
+}
+
+// TestFullServerGetsNoBlame: the leader leaves out a server that mounts blame again and again.
+func TestFullServerGetsNoBlame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := chunktest.New(t.Errorf)
+		c.Fail = func(op chunktest.Op, _ lcfs.ChunkID) error {
+			if op == chunktest.OpDial {
+				return &lcfs.Error{Op: "create", Kind: lcfs.NoSpace, Server: "server-1"}
+			}
+			return nil
+		}
+		master := &blamed{Cluster: c}
+		w := chunkio.NewWriter(chunkio.Config{Master: master, Servers: chunktest.Data{Cluster: c}, Commits: c,
+			Keys: c.Keys})
+		defer w.Close()
+		done := make(chan error, 1)
+		w.Write(job(1, 0, 1000, done))
+		if err := <-done; lcfs.KindOf(err) != lcfs.NoSpace || master.servers.Load() > 0 {
+			t.Errorf("%v, and the server was blamed %d times", err, master.servers.Load())
+		}
+	})
+}
+
 // TestChunks looks at which chunk takes what.
 func TestChunks(t *testing.T) {
 	c := chunktest.New(t.Errorf)

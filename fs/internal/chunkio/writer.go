@@ -47,7 +47,7 @@ type Job struct {
 
 	Overtaken func(changed int64) bool // as in FileUpdate
 	// Replicas is the number that the file's project asks for; 0: the cluster's setting. Jobs with
-	// different numbers share no chunk, unless the cluster is full.
+	// different numbers share no chunk.
 	Replicas uint8
 	// Wait says that a caller waits for the job. If the job is small, the commit carries its bytes
 	// as redo, and the replicas sync afterwards.
@@ -229,8 +229,8 @@ func (w *Writer) find(owner lcfs.Ino, replicas uint8) *chunk {
 }
 
 // left returns the open chunk with the most room, regardless of its owner, if the cluster has no
-// room for a new chunk. It closes nearly full chunks, because only closed chunks can be compacted.
-// The caller holds mu.
+// room for a new chunk. The chunk has the job's number of replicas. left closes nearly full chunks,
+// because only closed chunks can be compacted. The caller holds mu.
 func (w *Writer) left(j *Job) (most *chunk) {
 	if w.full.IsZero() {
 		return nil
@@ -240,7 +240,7 @@ func (w *Writer) left(j *Job) (most *chunk) {
 		case !c.there || c.compacts:
 		case c.room < chunkRoom/16 && c.jobs == 0:
 			w.retire(c)
-		case c.room >= j.size && (most == nil || c.room > most.room):
+		case c.replicas == j.Replicas && c.room >= j.size && (most == nil || c.room > most.room):
 			most = c
 		}
 	}
@@ -328,7 +328,8 @@ func (w *Writer) progress(c *chunk, jobs int) {
 }
 
 // suspect records that c has failed with err, and returns the servers to blame. New chunks avoid
-// these servers.
+// these servers. They avoid a full server, too, but it gets no blame: the leader would soon leave
+// it out like a broken one, and give the chunks too few replicas.
 func (w *Writer) suspect(c *chunk, err error) (servers []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -341,6 +342,9 @@ func (w *Writer) suspect(c *chunk, err error) (servers []string) {
 	}
 	for _, s := range servers {
 		w.avoid[s] = time.Now()
+	}
+	if lcfs.KindOf(err) == lcfs.NoSpace {
+		return nil
 	}
 	return servers
 }

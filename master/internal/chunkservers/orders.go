@@ -32,6 +32,7 @@ type order struct {
 	answered bool      // the server has reported the outcome
 	until    time.Time // after this time the order may be given again
 	failed   lcfs.Kind // see Failure
+	noRoom   bool      // see LackedRoom
 }
 
 // order sends the server an order for a chunk, unless an order for that chunk is under way, or an
@@ -81,6 +82,15 @@ func (c *Stream) Failure(chunk lcfs.ChunkID) lcfs.Kind {
 	return 0
 }
 
+// LackedRoom reports whether the last order for a chunk has failed because a disk was full. The sum
+// of a server's free space does not tell that.
+func (c *Stream) LackedRoom(chunk lcfs.ChunkID) bool {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	o := c.orders[chunk]
+	return o != nil && o.noRoom
+}
+
 // FailedDisks counts the server's disks that have failed permanently.
 func (c *Stream) FailedDisks() int {
 	c.all.mu.Lock()
@@ -111,6 +121,18 @@ func (c *Stream) Copying() (n int) {
 		}
 	}
 	return n
+}
+
+// Arriving returns the bytes of the replicas that these orders make.
+func (c *Stream) Arriving() (bytes int64) {
+	c.all.mu.Lock()
+	defer c.all.mu.Unlock()
+	for _, o := range c.orders {
+		if o.copies {
+			bytes += int64(o.size)
+		}
+	}
+	return bytes
 }
 
 // Finalize orders the server to bring its replica of a closed chunk to the final length and verify

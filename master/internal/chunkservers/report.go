@@ -114,7 +114,7 @@ func (c *Stream) failed(r *wire.Report, chunk lcfs.ChunkID, epoch lcfs.Epoch) st
 	c.all.mu.Lock()
 	if o := c.orders[chunk]; o != nil && o.id == r.Id {
 		copies = o.copies && k != lcfs.Busy
-		o.copies, o.until = false, time.Now().Add(orderPause)
+		o.copies, o.noRoom, o.until = false, k == lcfs.NoSpace, time.Now().Add(orderPause)
 		switch {
 		case copies, k == lcfs.NotFound:
 			o.failed = lcfs.NotFound

@@ -29,10 +29,15 @@ type Server struct {
 	Kept  int64  // further free bytes, reserved for the growth of open chunks and for compaction
 	Open  int    // number of open chunks on the server
 	Doubt Doubt
+	// Broken says that all its disks have failed. Such a server has no room, but is not full.
+	Broken bool
 
 	Used   float64 // the used fraction of its disks, from 0 to 1
 	Shards bool    // the server can store and decode shards
 }
+
+// IsFull reports whether the server works, but lacks the room for so many bytes.
+func (s *Server) IsFull(size int64) bool { return s.Doubt < Suspect && !s.Broken && s.Free < size }
 
 // Wish holds the requirements for placing a chunk.
 type Wish struct {
@@ -40,22 +45,29 @@ type Wish struct {
 	Least    int      // fewest acceptable replicas, at least 1
 	Size     int64    // bytes that a replica may grow to
 	Zones    []string // the zone of each replica that the chunk has already
+	Thin     bool     // the chunk may get fewer replicas because servers are full
 }
 
 // Choose picks the servers for a chunk: as many as wanted, or all that are eligible. It spreads
 // them over the zones, and favours servers with much free space and few open chunks. Equal
 // arguments give an equal choice.
 //
-// Kinds: NoSpace if enough servers exist but too many are full; Unavailable if too few exist.
+// A chunk gets fewer replicas than wanted if servers are missing, since they come back or are
+// replaced. It does not if servers are full: programs would then fill the other disks with bytes
+// that no repair can copy.
+//
+// Kinds: NoSpace if full servers would cost the chunk a replica; Unavailable if too few exist.
 func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	var eligible [Suspect][]Server
-	full := 0
+	full, broken := 0, 0
 	for _, s := range servers {
 		switch {
 		case s.Doubt >= Suspect:
-		case s.Free < w.Size:
+		case s.IsFull(w.Size):
 			full++
+		case s.Broken:
+			broken++
 		default:
 			eligible[s.Doubt] = append(eligible[s.Doubt], s)
 		}
@@ -63,12 +75,16 @@ func Choose(servers []Server, w Wish, seed uint64) ([]lcfs.ServerID, error) {
 	chosen := pick(rnd, w.Zones, nil, eligible[Trusted], w.Replicas)
 	chosen = pick(rnd, w.Zones, chosen, eligible[Avoided], w.Replicas)
 	chosen = pick(rnd, w.Zones, chosen, eligible[Shunned], w.Least)
-	if n := len(chosen); n < w.Least && n+full >= w.Least {
-		return nil, lcfs.Errorf("place chunk", lcfs.NoSpace, "%d chunkservers are full, %d have room, %d are needed",
-			full, n, w.Least)
-	} else if n < w.Least {
+	n, needed := len(chosen), w.Least
+	if !w.Thin {
+		needed = max(needed, min(w.Replicas, n+full))
+	}
+	if n < needed && n+full+broken >= needed {
+		return nil, lcfs.Errorf("place chunk", lcfs.NoSpace, "%d chunkservers have no room, %d have, %d are needed",
+			full+broken, n, needed)
+	} else if n < needed {
 		return nil, lcfs.Errorf("place chunk", lcfs.Unavailable, "%d of %d chunkservers can be used, %d are needed", n,
-			len(servers), w.Least)
+			len(servers), needed)
 	}
 	ids := make([]lcfs.ServerID, len(chosen))
 	for i, s := range chosen {

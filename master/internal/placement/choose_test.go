@@ -11,8 +11,8 @@ import (
 
 const chunk = lcfs.MaxChunkSize
 
-// parse reads "a@z1 b! c- d? e?? …": a server a in zone z1, b suspect, c full, d avoided, e
-// shunned.
+// parse reads "a@z1 b! c- d? e?? f# …": a server a in zone z1, b suspect, c full, d avoided, e
+// shunned, f with failed disks.
 func parse(text string) (servers []Server) {
 	for f := range strings.FieldsSeq(text) {
 		s := Server{Free: 100 * chunk}
@@ -20,10 +20,12 @@ func parse(text string) (servers []Server) {
 			s.Doubt = Suspect
 		} else if strings.HasSuffix(f, "-") {
 			s.Free = chunk - 1
+		} else if strings.HasSuffix(f, "#") {
+			s.Free, s.Doubt, s.Broken = 0, Shunned, true
 		} else {
 			s.Doubt = Doubt(strings.Count(f, "?"))
 		}
-		id, zone, _ := strings.Cut(strings.TrimRight(f, "!-?"), "@")
+		id, zone, _ := strings.Cut(strings.TrimRight(f, "!-?#"), "@")
 		s.ID, s.Zone = lcfs.ServerID(id), zone
 		servers = append(servers, s)
 	}
@@ -54,6 +56,12 @@ func TestChoose(t *testing.T) {
 		{"shunned rather than nothing", "a??", Wish{Replicas: 3, Least: 1}, "a", nil},
 		{"too few", "a b!", Wish{Replicas: 3, Least: 2}, "", lcfs.Unavailable},
 		{"too little room", "a b-", Wish{Replicas: 3, Least: 2}, "", lcfs.NoSpace},
+		{"no fewer copies for a full server", "a b c-", Wish{Replicas: 3, Least: 1}, "", lcfs.NoSpace},
+		{"one is dead and one is full", "a b! c-", Wish{Replicas: 3, Least: 1}, "", lcfs.NoSpace},
+		{"a shunned one does not make up for it", "a b?? c-", Wish{Replicas: 2, Least: 1}, "", lcfs.NoSpace},
+		{"compaction does without it", "a b c-", Wish{Replicas: 3, Least: 1, Thin: true}, "a b", nil},
+		{"failed disks are not full", "a b c#", Wish{Replicas: 3, Least: 1}, "a b", nil},
+		{"only failed disks", "a#", Wish{Replicas: 3, Least: 1}, "", lcfs.NoSpace},
 		{"no servers", "", Wish{Replicas: 3, Least: 1}, "", lcfs.Unavailable},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -208,7 +208,16 @@ func (p *planner) convert() (step Step) {
 	if step.Action != None {
 		step.Need = Conversion
 	}
+	step.Full = step.Full && !p.awaitsErasure()
 	return step
+}
+
+// awaitsErasure reports whether a live server has yet to erase its replica. That server may take a
+// shard afterwards.
+func (p *planner) awaitsErasure() bool {
+	return slices.ContainsFunc(p.c.Replicas, func(r state.Replica) bool {
+		return r.State == state.ReplicaErasing && p.cl.server(r.Server) != nil
+	})
 }
 
 // spread copies a shard out of a zone into which a repair has put too many. trim then erases the
@@ -242,7 +251,7 @@ func (p *planner) addShard() Step {
 		return Step{Action: Replace, Server: r.Server, Shard: last}
 	}
 	if !p.c.Coded() && !p.canFinish() {
-		return Step{Full: true}
+		return Step{Full: slices.ContainsFunc(p.cl.Servers, func(s Server) bool { return s.IsFull(p.size(1)) })}
 	}
 	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
 		return p.isFree(s, r) && p.zoneTakes(s)

@@ -222,6 +222,25 @@ func TestPlanWaits(t *testing.T) {
 	}
 }
 
+// TestLackOfRoom: a conversion lacks room only if waiting does not help, and more room does.
+func TestLackOfRoom(t *testing.T) {
+	m := newModel("xxxx", 2, erasure.Code{}, "w w w")
+	m.c.Replicas[2].State = state.ReplicaErasing
+	cl := m.cluster()
+	check := func(what string, full bool) {
+		t.Helper()
+		if s := Plan(&m.c, cl, Facts{Code: cl.Code()}); s.Action != None || s.Full != full {
+			t.Errorf("%s: %+v", what, s)
+		}
+	}
+	check("a server has yet to erase its surplus replica", false)
+	m.c.Replicas = m.c.Replicas[:2]
+	cl.Servers[3].Doubt = Suspect
+	check("a server is silent", false)
+	cl.Servers[3].Doubt, cl.Servers[3].Free = Trusted, 0
+	check("a server is full", true)
+}
+
 // TestRandomHistories has servers die, return and damage replicas between the steps, never beyond
 // the margin, while the settings change. The chunk then has to reach its wanted form.
 func TestRandomHistories(t *testing.T) {

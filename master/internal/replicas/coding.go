@@ -116,7 +116,7 @@ func (m *Manager) CodingChanged() {
 func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
 	code := placement.CodeFor(now.Zones, replicas)
 	if !code.Valid() {
-		return whyNoCode(now)
+		return m.whyNoCode(now)
 	}
 	var old, zones []string
 	for _, s := range now.Servers {
@@ -137,12 +137,12 @@ func (m *Manager) hindrance(now *survey, replicas int) (what, remedy string) {
 			"upgrade or unmount these mounts"
 	case placement.CodeFor(zones, replicas) != code:
 		return fmt.Sprintf("too few chunkservers work for the code %s", code),
-			"start or repair the chunkservers that 'lcfs status' names, or drain them"
+			"start or repair the chunkservers that 'lcfs status' names, or take them out"
 	}
 	return "", ""
 }
 
-func whyNoCode(now *survey) (what, remedy string) {
+func (m *Manager) whyNoCode(now *survey) (what, remedy string) {
 	parity, servers := now.Replicas-1, len(now.Zones)
 	least := 2 + parity + 1 // two data shards, and a free server
 	switch {
@@ -150,8 +150,8 @@ func whyNoCode(now *survey) (what, remedy string) {
 		return fmt.Sprintf("no code stands for replicas=%d", now.Replicas), "coding needs replicas=2 or replicas=3"
 	case servers < least:
 		remedy = fmt.Sprintf("add chunkservers until there are %d", least)
-		if placement.CodeFor(now.Zones, 2).Valid() {
-			remedy += ", or run 'lcfs set replicas=2', which survives the loss of one server only"
+		if command := m.commandToLower(now, 2); command != "" && placement.CodeFor(now.Zones, 2).Valid() {
+			remedy += ", or run '" + command + "', which survives the loss of one server only"
 		}
 		return fmt.Sprintf("coding with replicas=%d needs %d chunkservers, and there are %d", now.Replicas, least,
 			servers), remedy
@@ -174,19 +174,36 @@ func some(names []string) string {
 func (m *Manager) RoomForReplicas(replicas int) error {
 	now := m.survey()
 	now.Replicas = replicas
-	needed := m.takeCensus(&now, policy{}).unfreed
-	var free []uint64
-	for _, s := range now.Servers {
-		free = append(free, uint64(max(s.Free, 0)))
-	}
-	var room uint64
-	if n := min(len(free), now.Replicas); n > 0 {
-		room = placement.Room(free, n) * uint64(n)
-	}
-	if needed > room {
+	if needed, room := m.takeCensus(&now, policy{}).unfreed, now.roomOnDisks(replicas); needed > room {
 		return lcfs.Errorf("turn shards into replicas", lcfs.NoSpace,
 			"whole replicas need %s more on the chunkservers, which have room for %s; delete files or add disks first",
 			status.Size(needed), status.Size(room))
 	}
 	return nil
+}
+
+// roomOnDisks returns the bytes on the disks that chunks with so many replicas can take.
+func (s *survey) roomOnDisks(replicas int) uint64 {
+	var free []uint64
+	for _, server := range s.Servers {
+		free = append(free, uint64(max(server.Free, 0)))
+	}
+	if n := min(len(free), replicas); n > 0 {
+		return placement.Room(free, n) * uint64(n)
+	}
+	return 0
+}
+
+// CommandToLower returns the command that lowers the setting replicas to n, or "" if
+// RoomForReplicas might refuse it.
+func (m *Manager) CommandToLower(n int) string { return m.commandToLower(new(m.recentSurvey()), n) }
+
+func (m *Manager) commandToLower(now *survey, n int) string {
+	switch {
+	case now.Coding && m.converter.census.Load().unfreed > now.roomOnDisks(n): // n replicas need no more
+		return ""
+	case now.MinReplicas > n:
+		return fmt.Sprintf("lcfs set replicas=%d min-replicas=%[1]d", n)
+	}
+	return fmt.Sprintf("lcfs set replicas=%d", n)
 }

@@ -36,7 +36,7 @@ const (
 type compactor struct {
 	m       *Manager
 	refused chan struct{} // signals that a new chunk found no room
-	moving  atomic.Int64  // most bytes that a mount has to move now; 0 if not known yet
+	moving  atomic.Int64  // most bytes that a mount has to move now; 0 if the leader asks for none
 	demand  demand
 	gain    gain
 }
@@ -61,10 +61,12 @@ func (c *compactor) run() {
 		}
 		maps.DeleteFunc(asked, func(_ lcfs.ChunkID, at time.Time) bool { return time.Since(at) > compactAgain })
 		chunks := scan.mostlyDead(tight, asked)
-		c.moving.Store(scan.live)
 		var asks *wire.Compact
 		if len(chunks) > 0 {
+			c.moving.Store(scan.live)
 			asks = c.windows(chunks)
+		} else {
+			c.moving.Store(0)
 		}
 		if asks == nil || !m.mounts.Compact(asks) {
 			c.pause(lookShare * time.Since(began))

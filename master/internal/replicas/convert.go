@@ -38,7 +38,7 @@ type converter struct {
 	chunks sync.Map // the ids of the chunks that are being converted
 	faults faults
 	idle   atomic.Bool // the last pass has found nothing that it could do
-	full   atomic.Bool // it has found chunks for whose shards the servers lack room
+	full   atomic.Bool // it has converted no chunk, and the servers lacked room for some
 }
 
 func newConverter(m *Manager) *converter {
@@ -98,7 +98,7 @@ func (v *converter) look() *outlook {
 		}
 	}
 	for i := range o.Servers { // like compaction, coding frees more than it takes
-		o.Servers[i].Free += o.reserves[i]
+		o.Servers[i].Free += o.reserves[i] - lcfs.DiskSpare
 	}
 	return o
 }
@@ -116,9 +116,9 @@ func (o *outlook) next(c *state.Chunk) placement.Step {
 func (v *converter) pass() bool {
 	var running sync.WaitGroup
 	var busy atomic.Int64
-	var failed atomic.Bool
+	var failed, full, converted atomic.Bool
 	o, turn := v.look(), time.Now()
-	on, began, full := o.policy, false, false
+	on, began := o.policy, false
 	v.m.eachConvertible(&on, func(c *state.Chunk) bool {
 		if time.Since(o.at) > outlookLife {
 			o = v.look()
@@ -126,7 +126,10 @@ func (v *converter) pass() bool {
 		// A surplus shard may leave the margin as it is, and then repair does not meet the chunk.
 		step := o.next(c)
 		due := step.Need == placement.Conversion || step.Need == placement.Trimming && c.Coded()
-		if full = full || step.Full; o.paused || !due || v.faults.has(c.ID) {
+		if step.Full {
+			full.Store(true)
+		}
+		if o.paused || !due || v.faults.has(c.ID) {
 			return !o.paused
 		}
 		if began = true; v.idle.Swap(false) {
@@ -149,16 +152,20 @@ func (v *converter) pass() bool {
 		busy.Add(1)
 		running.Go(func() {
 			defer busy.Add(-1)
-			if err := v.convert(c.ID); err != nil && !v.m.term.Over() {
+			if err := v.convert(c.ID); err == nil {
+				converted.Store(true) // the room that this has freed may do for the other chunks
+				v.full.Store(false)
+			} else if !v.m.term.Over() {
 				v.m.log.Warn("chunk not converted", "chunk", c.ID, "err", err)
 				failed.Store(true)
+				full.CompareAndSwap(false, lcfs.KindOf(err) == lcfs.NoSpace)
 			}
 		})
 		return true
 	})
 	running.Wait()
 	v.idle.Store(!began)
-	v.full.Store(full && !began)
+	v.full.Store(full.Load() && !converted.Load())
 	return failed.Load()
 }
 
@@ -207,6 +214,9 @@ func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err e
 		if p == nil || p.State != state.ReplicaCopying && !grows {
 			break
 		}
+	}
+	if stream.LackedRoom(c.ID) {
+		return lcfs.Errorf("copy", lcfs.NoSpace, "%s has no room for its replica", step.Server)
 	}
 	return lcfs.Errorf("copy", lcfs.Unavailable, "%s has not made its replica", step.Server)
 }

@@ -1,9 +1,11 @@
 package replicas
 
 import (
+	"slices"
 	"sync"
 	"time"
 
+	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/master/internal/term"
 	"lcfs/pkg/lcfs"
@@ -16,9 +18,36 @@ const roomLate = 10 * time.Second
 type demand struct {
 	mu   sync.Mutex
 	last time.Time // when a new chunk last found no room
-	free uint64    // free bytes on all chunkservers at that time
+	free uint64    // free bytes on the full chunkservers at that time
 	hope bool      // more space was expected at that time
 	grew time.Time // when the free space last grew, or the expectation began
+
+	refused [lcfs.MaxReplicas + 1]time.Time // for each number of replicas: when such a chunk was last refused
+}
+
+// noteRefusal records that a new chunk with so many replicas has found no servers.
+func (d *demand) noteRefusal(replicas int, now time.Time) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.refused[replicas] = now
+}
+
+// mostRefused returns the most replicas that a recently refused chunk has wanted, or 0.
+func (d *demand) mostRefused(now time.Time) (replicas int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for n, at := range d.refused {
+		if now.Sub(at) < roomLate {
+			replicas = n
+		}
+	}
+	return replicas
+}
+
+// serversNeeded returns how many chunkservers must have room, so that programs can write: the
+// setting, or more while programs wait in a project that asks for more.
+func (m *Manager) serversNeeded() int {
+	return max(int(m.term.Cluster().Settings.Replicas), m.compactor.demand.mostRefused(time.Now()))
 }
 
 // hopes records the free space and whether more is expected, and reports whether programs should
@@ -48,7 +77,8 @@ func (d *demand) lately(now time.Time) bool {
 }
 
 // makesRoom is called when a new chunk finds no room. It starts erasing and compacting at once, and
-// reports whether programs should wait for the result.
+// reports whether programs should wait for the result. Only the full servers count: programs may
+// go on deleting and writing on the others.
 func (c *compactor) makesRoom() bool {
 	select {
 	case c.refused <- struct{}{}:
@@ -56,12 +86,14 @@ func (c *compactor) makesRoom() bool {
 	}
 	c.m.term.Wake()
 	var free uint64
-	for _, s := range c.m.servers.ListServers() {
-		if s.Here && s.Usage != nil {
-			free += s.Usage.Free
+	known, erasing := c.m.servers.ListServers(), false
+	for _, s := range c.m.Candidates() {
+		if s.IsFull(lcfs.MaxChunkSize) {
+			free += known[s.ID].Usage.GetFree()
+			c.m.term.View(func(v *state.View) { erasing = erasing || len(v.Erases(s.ID, 0, 1)) > 0 })
 		}
 	}
-	return c.demand.hopes(free, c.m.Erasing() || c.gain.enough(c), time.Now())
+	return c.demand.hopes(free, erasing || c.gain.enough(c), time.Now())
 }
 
 // gain caches whether compaction can make room for a new chunk.
@@ -77,7 +109,8 @@ func (g *gain) enough(c *compactor) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if began := time.Now(); began.After(g.until) {
-		free := freeOnEach(c.m.Candidates(), c.m.term.Cluster().Settings.MinReplicas)
+		working := slices.DeleteFunc(c.m.Candidates(), func(s placement.Server) bool { return s.Broken })
+		free := freeOnEach(working, uint8(c.m.serversNeeded()))
 		g.yes = c.canGain(lcfs.MaxChunkSize - free)
 		g.until = time.Now().Add(lookShare * time.Since(began))
 	}

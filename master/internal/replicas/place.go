@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
@@ -46,8 +45,8 @@ func (m *Manager) ReportFailures(chunk lcfs.ChunkID, servers []string, d *placem
 // those that the mount wants to avoid, provided they answer a ping: a mount's complaint alone never
 // lowers the number of replicas. A server that answers but keeps failing is left out for a while,
 // so that the retries end. OpenChunk blocks for at most a second, and only if o avoids servers.
-// Kinds: Busy if there are too few servers, or space is being freed; NoSpace if the servers are
-// full.
+// Kinds: Busy if there are too few servers, or space is being freed; NoSpace if full servers
+// would cost the chunk a replica.
 func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.OpenChunk, error) {
 	const op = "open chunk"
 	if len(o.Salt) != 16 || len(o.Vid) != 16 || o.Suite > 255 {
@@ -64,10 +63,18 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	})
 	wish := placement.Wish{Replicas: state.Rule(asked).Replicas(s), Least: int(s.MinReplicas), Size: lcfs.MaxChunkSize}
 	if n := m.compactor.moving.Load(); o.Compact && n > 0 {
-		wish.Size = min(wish.Size, n+moveMargin)
+		// Compaction empties the full servers, and repair then finds room there. Merging and
+		// defragmenting can wait.
+		wish.Size, wish.Thin = min(wish.Size, n+moveMargin), true
 	}
 	candidates := m.candidatesFor(o)
-	if len(candidates) < wish.Replicas && m.awaitsServers() {
+	withRoom := 0
+	for i := range candidates {
+		if candidates[i].Free >= wish.Size {
+			withRoom++
+		}
+	}
+	if withRoom < wish.Replicas && m.awaitsServers() {
 		return nil, lcfs.Errorf(op, lcfs.Busy, "%d chunkservers have found the new leader, more are still connecting",
 			len(candidates))
 	}
@@ -75,6 +82,7 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
 		Replicas: asked}
 	if err := m.choose(open, o, candidates, wish); err != nil {
+		m.compactor.demand.noteRefusal(wish.Replicas, time.Now())
 		return nil, m.refusal(op, err)
 	}
 	return open, nil
@@ -106,7 +114,9 @@ func (m *Manager) candidatesFor(o *wire.OpenChunk) []placement.Server {
 	candidates := m.Candidates()
 	if o.Compact { // compaction frees more than it takes
 		for i := range candidates {
-			candidates[i].Free += candidates[i].Kept
+			if c := &candidates[i]; c.Kept > 0 { // else the server has not reported its disks
+				c.Free += c.Kept - lcfs.DiskSpare
+			}
 		}
 	}
 	return candidates
@@ -190,11 +200,11 @@ func (m *Manager) Candidates() []placement.Server {
 			c.Kept = promised[row.ID] + keptFree(s.Usage.Capacity)
 			c.Free = int64(s.Usage.Free) - written[row.ID] - c.Kept
 			if s := streams[row.ID]; s != nil && c.Free < (maxCopies+1)*lcfs.MaxChunkSize {
-				arriving := int64(s.Copying()) * lcfs.MaxChunkSize
+				arriving := s.Arriving()
 				c.Kept, c.Free = c.Kept+arriving, c.Free-arriving
 			}
-			if u := s.Usage; u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks) || u.Resting > 0 &&
-				c.Free-int64(u.Resting) < lcfs.MaxChunkSize {
+			c.Broken = isBroken(s.Usage)
+			if resting := int64(s.Usage.Resting); c.Broken || resting > 0 && c.Free-resting < lcfs.MaxChunkSize {
 				// its free space is on disks that keep failing or do not answer
 				c.Doubt = placement.Shunned
 			}
@@ -238,6 +248,9 @@ func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
 		r.Capacity = (r.Capacity + m.converter.census.Load().Freed) / copies
 		r.Free /= copies
 		r.Available /= copies
+	}
+	if space := m.spaceFor(replicas); space != nil { // one full server can stop all writes
+		r.Available = min(r.Available, space.Free)
 	}
 	return r
 }

@@ -255,17 +255,17 @@ func (r *repair) repeatCopies(c *state.Chunk) (copying bool) {
 	return copying || len(r.growing(c)) > 0
 }
 
-// outgrown reports whether an open chunk has fewer replicas than a new chunk would get now.
+// outgrown reports whether an open chunk has fewer replicas than a new chunk would need now.
 func (r *repair) outgrown(c *state.Chunk, live int, now time.Time) bool {
 	opened, wanted := time.Unix(0, c.Changed), r.With(c.Rule()).Wanted
 	return c.State == state.ChunkOpen && live < wanted &&
 		(opened.Before(r.grown[wanted]) || now.Sub(opened) > ThinLife) && r.eligible() > live
 }
 
-// eligible counts the chunkservers that could take a new chunk.
+// eligible counts the chunkservers that work. A full one counts, too: see placement.Choose.
 func (r *repair) eligible() (n int) {
 	for _, s := range r.Servers {
-		if s.Doubt < placement.Suspect && s.Free >= lcfs.MaxChunkSize {
+		if s.Doubt < placement.Suspect {
 			n++
 		}
 	}

@@ -68,6 +68,10 @@ func TestOutgrown(t *testing.T) {
 		}
 	}
 	r.Servers[0].Free = 0
+	if !r.outgrown(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
+		t.Error("a chunk grows with two replicas, as the third server is full")
+	}
+	r.Servers[0].Doubt = placement.Suspect
 	if r.outgrown(&state.Chunk{State: state.ChunkOpen}, 2, grown) {
 		t.Error("the next chunk would have no more")
 	}

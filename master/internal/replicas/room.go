@@ -18,8 +18,8 @@ func spare(capacity uint64) int64 {
 	return 2*lcfs.MaxChunkSize + int64(min(capacity/nearlyFull, 16<<30))
 }
 
-// LowOnSpace reports whether so many chunkservers are nearly full that new chunks could soon get
-// fewer replicas than wanted, or none.
+// LowOnSpace reports whether so many chunkservers are nearly full that new chunks could soon
+// find no room.
 func (m *Manager) LowOnSpace() bool {
 	known := m.servers.ListServers()
 	full, others := 0, 0
@@ -30,7 +30,7 @@ func (m *Manager) LowOnSpace() bool {
 			others++
 		}
 	}
-	return full > 0 && others < int(m.term.Cluster().Settings.Replicas)
+	return full > 0 && others < m.serversNeeded()
 }
 
 // Erasing reports whether any attached chunkserver still has replicas to erase.

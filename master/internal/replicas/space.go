@@ -4,24 +4,46 @@ import (
 	"lcfs/internal/status"
 	"lcfs/master/internal/chunkservers"
 	"lcfs/master/internal/placement"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // Space returns the room for new data on the chunkservers that take some. It returns nil if no such
 // server has reported its disks.
-func (m *Manager) Space() *status.Space {
+func (m *Manager) Space() *status.Space { return m.spaceFor(int(m.term.Cluster().Settings.Replicas)) }
+
+// spaceFor is Space for data that wants so many replicas.
+func (m *Manager) spaceFor(replicas int) *status.Space {
 	var free []uint64
 	draining := m.Draining()
 	for id, s := range m.servers.ListServers() {
 		u := s.Usage
-		if !s.Here || u == nil || id == draining || u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks) {
+		if !s.Here || u == nil || id == draining || isBroken(u) {
 			continue
 		}
-		working := u.Free - min(u.Free, u.Resting)
-		free = append(free, working-min(working, uint64(keptFree(u.Capacity))))
+		room := int64(u.Free) - int64(u.Resting) - keptFree(u.Capacity)
+		if u.Resting == 0 || room >= lcfs.MaxChunkSize { // else new chunks do without the server
+			free = append(free, uint64(max(0, room)))
+		}
 	}
-	replicas := min(len(free), int(m.term.Cluster().Settings.Replicas))
-	if replicas == 0 {
+	if replicas = min(len(free), replicas); replicas == 0 {
 		return nil
 	}
 	return &status.Space{Free: placement.Room(free, replicas), Replicas: replicas}
+}
+
+// isBroken reports whether all disks of a server have failed.
+func isBroken(u *wire.Usage) bool { return u.Disks > 0 && chunkservers.FailedDisks(u) == int(u.Disks) }
+
+// MarkFull marks the chunkservers that get no new chunk, for lack of room or of a working disk.
+func (m *Manager) MarkFull(servers []status.Chunkserver) {
+	candidates := map[lcfs.ServerID]placement.Server{}
+	for _, c := range m.Candidates() {
+		candidates[c.ID] = c
+	}
+	for i := range servers {
+		if c, ok := candidates[servers[i].ID]; ok {
+			servers[i].Full, servers[i].Unfit = c.IsFull(lcfs.MaxChunkSize), c.Doubt >= placement.Shunned
+		}
+	}
 }
