@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: "{{ $labels.server }}{{ with $labels.host }} on {{ . }}{{ end }} does not answer"
           description: >-
-            Its copies are made anew elsewhere. Start it again, or take it out for good with 'lcfs drain {{ $labels.server }}'.
+            Its copies are made anew elsewhere. Start it again, or take it out for good as 'lcfs status' advises.
 
       - alert: LcfsPortClosed
         expr: sum by (server, port) (max by (server, port, kind) (lcfs_cluster_server_unreached_by)) > 0

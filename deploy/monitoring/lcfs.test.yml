@@ -39,7 +39,7 @@ tests:
           - exp_labels: { severity: warning, server: master-2, role: master, host: b }
             exp_annotations:
               summary: master-2 on b does not answer
-              description: Its copies are made anew elsewhere. Start it again, or take it out for good with 'lcfs drain master-2'.
+              description: Its copies are made anew elsewhere. Start it again, or take it out for good as 'lcfs status' advises.
       - alertname: LcfsMasterPortClosed
         eval_time: 5m
         exp_alerts:

@@ -28,6 +28,9 @@ func (c *Cluster) Headline() string {
 func (c *Cluster) withHost(r Reason) string {
 	name, words := c.nameOf(r.Server), strings.Split(r.What, " ")
 	onHost := strings.TrimPrefix(name, string(r.Server)) + " "
+	if strings.HasPrefix(r.What, "machine ") {
+		return r.What
+	}
 	if i := slices.Index(words, string(r.Server)); i >= 0 && !strings.Contains(r.What, name) &&
 		!strings.Contains(r.What, onHost) {
 		words[i] = name

@@ -19,6 +19,7 @@ func TestHeadline(t *testing.T) {
 		"c1 runs on b (x)":                 {reason(Degraded, "c1", "c1 runs on b (x)")},
 		"c1 on b has a twin":               {reason(Degraded, "c1", "c1 on b has a twin")},
 		"disk /srv/c1 of c1 on b has died": {reason(Degraded, "c1", "disk /srv/c1 of c1 has died")},
+		"machine b is down, so c1 is dead": {reason(Degraded, "c1", "machine b is down, so c1 is dead")},
 		"1 chunk with only one copy":       {few, hint},
 
 		"1 chunk with only one copy; c1 on b is dead; c2 is dead": {few, dead("c1"), dead("c2"), dead("c3")},

@@ -47,6 +47,50 @@ func TestFullDisk(t *testing.T) {
 	w.Sound()
 }
 
+// TestOneFullServer fills the small disk of one of three chunkservers from a project that wants
+// three replicas. Programs get ENOSPC there instead of fewer replicas, and go on elsewhere. After a
+// deletion, they wait for compaction.
+func TestOneFullServer(t *testing.T) {
+	data := t.TempDir()
+	SmallDisk(t, filepath.Join(data, "data", Server(2)), "260m")
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
+	w.ExpectUndo(t, "mount-1") // of the file that does not fit
+	project := filepath.Join(w.Mounts[0], "safe")
+	if out, err := w.Command("project", "create", project, "--replicas", "3").CombinedOutput(); err != nil {
+		t.Fatalf("project create: %v\n%s", err, out)
+	}
+	const size = 8 << 20
+	remove := func(i int) {
+		w.Must(os.Remove(filepath.Join(project, fmt.Sprint(i))))
+		delete(w.Sums, fmt.Sprint("safe/", i))
+	}
+	n := 0
+	for ; ; n++ {
+		if err := w.Write(fmt.Sprint("safe/", n), size, 0, nil); errors.Is(err, syscall.ENOSPC) {
+			break
+		} else if err != nil || n*size > 260<<20 {
+			t.Fatalf("file %d, of which the small disk can have no replica: %v", n, err)
+		}
+	}
+	remove(n)
+	w.says("DEGRADED", 3, "chunkserver-3 is full, so programs find no space for new data that wants 3 copies")
+	var space syscall.Statfs_t
+	if w.Must(syscall.Statfs(project, &space)); int64(space.Bavail)*space.Bsize > 130<<20 {
+		t.Errorf("df promises %d MiB", int64(space.Bavail)*space.Bsize>>20)
+	}
+	w.Must(w.Write("outside", size, 0, nil))
+	w.Whole()
+
+	for i := range n {
+		if i%8 != 0 { // no chunk becomes empty
+			remove(i)
+		}
+	}
+	w.Must(w.Write("safe/after", size, 0, nil))
+	w.Whole()
+	w.ReadAll()
+}
+
 // fill makes a file that takes all the room there is.
 func fill(path string) error {
 	f, err := os.Create(path)

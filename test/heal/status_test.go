@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -74,4 +75,36 @@ func TestStatus(t *testing.T) {
 	w.says("HEALTHY", 0)
 	w.Sound()
 	w.ReadAll()
+}
+
+// TestAdviceForDeadMachine runs the commands that the status advises, after one of three machines
+// has died. Two masters are healthy only once the administrator has accepted them.
+func TestAdviceForDeadMachine(t *testing.T) {
+	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})
+	w := &Ward{T: t, Cluster: c, Sums: map[string]string{}}
+	follow := func() {
+		t.Helper()
+		s, err := w.Status()
+		w.Must(err)
+		for _, r := range s.Reasons {
+			for _, advice := range regexp.MustCompile(`'lcfs ([^']*)'`).FindAllStringSubmatch(r.Remedy, -1) {
+				if out, err := w.Command(strings.Fields(advice[1])...).CombinedOutput(); err != nil {
+					t.Fatalf("%s: %s fails: %v\n%s", r.What, advice[0], err, out)
+				}
+			}
+		}
+	}
+	w.Must(w.Write("file", 1000, 0, nil))
+	w.says("HEALTHY", 0)
+	if out, err := w.Command("set", "min-replicas=3").CombinedOutput(); err != nil {
+		t.Fatalf("set: %v\n%s", err, out)
+	}
+	w.Kill(t, "master-3")
+	w.Kill(t, "chunkserver-3")
+	w.says("AT RISK", 3, "master-3 is dead", "chunkserver-3 is dead", "'lcfs server remove chunkserver-3'")
+	follow()
+	w.says("AT RISK", 3, "there are two masters", "3 copies of each chunk are wanted")
+	follow()
+	w.says("HEALTHY", 0, "there are two masters")
+	w.Must(w.Read(0, "file"))
 }

@@ -10,13 +10,14 @@ import (
 func TestSet(t *testing.T) {
 	h := newHome(t)
 	h.mount(t, "mnt")
-	if got := h.run(t, "set"); !strings.HasPrefix(got, "replicas=3 ") || strings.Count(got, "\n") != 5 {
+	if got := h.run(t, "set"); !strings.HasPrefix(got, "replicas=3 ") || strings.Count(got, "\n") != 6 {
 		t.Errorf("the settings are\n%s", got)
 	}
 	if got := h.run(t, "set", "replicas=2", "erase-after=1m", "balance=fast"); got != "" {
 		t.Errorf("changing them says %q", got)
 	}
-	const want = `{"balance":"fast","coding":"off","coding-after":"24h0m0s","erase-after":"1m0s","min-replicas":"1","replicas":"2"}`
+	const want = `{"balance":"fast","coding":"off","coding-after":"24h0m0s","erase-after":"1m0s","min-replicas":"1",` +
+		`"replicas":"2","two-masters":"warn"}`
 	if got := h.run(t, "set", "--json"); got != want {
 		t.Errorf("then they are %s, not %s", got, want)
 	}

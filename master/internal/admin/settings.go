@@ -10,13 +10,18 @@ import (
 	"time"
 
 	"lcfs/master/internal/replicas"
+	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/lcfs"
 )
 
 // options lists the settings whose value is one of a few words. The first word is the default. The
 // state stores them by name (state.Option), so a new one needs only a line here.
-var options = map[string][]string{replicas.OptionBalance: replicas.Paces, replicas.OptionCoding: replicas.Codings}
+var options = map[string][]string{
+	replicas.OptionBalance:  replicas.Paces,
+	replicas.OptionCoding:   replicas.Codings,
+	report.OptionTwoMasters: report.TwoMasters,
+}
 
 // Settings returns all settings of the cluster by name.
 func (l *Leader) Settings() map[string]string {

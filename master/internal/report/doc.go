@@ -1,8 +1,9 @@
 // Package report gathers the condition of the cluster and shows it to operators and their tools.
 //
 // Only the leader knows the condition. Its Reporter fills one status.Cluster (reporter.go,
-// repair.go, projects.go) and derives the health with its reasons (health.go, coding.go,
-// forecast.go). A full project is no fault of the cluster. All reports read that value:
+// repair.go, projects.go) and derives the health with its reasons (health.go, dead.go, full.go,
+// coding.go, forecast.go). A remedy names a command only if the command can succeed now. A full
+// project is no fault of the cluster. All reports read that value:
 //
 //   - `lcfs status` gets it as JSON from package admin;
 //   - clustermetrics.go turns it into the metrics lcfs_cluster_…;

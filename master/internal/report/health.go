@@ -18,6 +18,14 @@ const (
 	manyCrashes = 2         // of a mount's process within an hour: the operator gets a hint
 )
 
+// OptionTwoMasters is the cluster setting that says whether two voting masters are healthy.
+const OptionTwoMasters = "two-masters"
+
+const acceptTwo = "accept"
+
+// TwoMasters lists the values of OptionTwoMasters. The first is the default.
+var TwoMasters = []string{"warn", acceptTwo}
+
 // diagnosis has all facts from which the health of a cluster follows.
 type diagnosis struct {
 	*status.Cluster
@@ -27,13 +35,18 @@ type diagnosis struct {
 	private   bool            // the cluster belongs to one mount, on one machine
 	rollback  []status.Reason // about changes that the masters have lost
 	oldMounts []string        // the places of the mounts that cannot decode shards
+
+	minReplicas    int                // the setting
+	acceptsTwo     bool               // see OptionTwoMasters
+	noOptions      bool               // a master is too old for that setting
+	commandToLower func(n int) string // see replicas.Manager.CommandToLower
 }
 
 // judge returns the health and its reasons, the worst first.
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkRules(), d.checkSpace(), d.checkMasters(),
 		d.checkParted(), d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(),
-		d.checkCertificates(), d.checkCrashes(), d.checkCoding())
+		d.checkFull(), d.checkCertificates(), d.checkCrashes(), d.checkCoding())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -72,7 +85,7 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	case waits[replicas.Room] > 0:
 		add(status.Degraded, "delete files, or add a disk or a chunkserver", "copies wait, as no disk has room for them")
 	case waits[replicas.Half] > 0:
-		add(status.Degraded, "bring them back, or run 'lcfs drain SERVER' for one that will not come: then copies begin",
+		add(status.Degraded, "bring them back, or take out one that will not come, as its line says: then copies begin",
 			"half of the chunkservers have gone at once: as copies of all they had would fill the others, "+
 				"only chunks %s", words.half)
 	case few > 0:
@@ -113,7 +126,7 @@ func (d *diagnosis) checkRules() []status.Reason {
 	return []status.Reason{about("", status.Degraded,
 		fmt.Sprintf("a project wants %d copies of its chunks, with %s to have them", groups[len(groups)-1].Wanted,
 			plural(uint64(alive), "chunkserver")),
-		"bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas N'")}
+		fmt.Sprintf("bring back or add chunkservers, or lower the number with 'lcfs project set PATH --replicas %d'", alive))}
 }
 
 // alive counts the chunkservers that serve, or did when the last leader heard from them.
@@ -182,13 +195,7 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 		case m.Unreachable:
 			out = append(out, unreachable(&m, status.Degraded, "the leader"))
 		case !m.Alive:
-			r := about(m.ID, health, fmt.Sprintf("%s is dead", m.ID), orDrain(m.ID))
-			if !m.Votes {
-				r.Health, r.What = status.Degraded, fmt.Sprintf("%s does not vote, and does not run", m.ID)
-			} else if health == status.AtRisk {
-				r.What += ", and without one more nothing works"
-			}
-			out = append(out, r)
+			out = append(out, d.describeDeadMaster(&m, health))
 		case m.AwaitsThird:
 			out = append(out, about(m.ID, status.Healthy,
 				fmt.Sprintf("%s votes once a third master is there; until then nothing works without the first", m.ID),
@@ -199,6 +206,8 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 		}
 	}
 	switch {
+	case voters == 2 && down == 0:
+		out = append(out, d.describeTwoMasters())
 	case len(out) > 0:
 	case d.private:
 		out = append(out, status.Reason{Health: status.Healthy, What: "the only copy of all files is on this machine",
@@ -206,12 +215,20 @@ func (d *diagnosis) checkMasters() (out []status.Reason) {
 	case voters == 1:
 		out = append(out, about(d.Masters[0].ID, status.Healthy,
 			fmt.Sprintf("%s is the only master: while it is away nothing works, and without its data all files are lost",
-				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup'"))
-	case voters == 2:
-		out = append(out, status.Reason{Health: status.Healthy, What: "there are two masters: while either is away nothing works",
-			Remedy: "add a third"})
+				d.Masters[0].ID), "add two others, or keep copies with 'lcfs backup FILE'"))
 	}
 	return out
+}
+
+// describeTwoMasters makes the reason for two voting masters, which stop when either fails.
+func (d *diagnosis) describeTwoMasters() status.Reason {
+	r := about("", status.AtRisk, "there are two masters, and the cluster stops if either fails", "add a third")
+	if d.acceptsTwo {
+		r.Health = status.Healthy
+	} else if !d.noOptions {
+		r.Remedy += fmt.Sprintf(", or accept that with 'lcfs set %s=%s'", OptionTwoMasters, acceptTwo)
+	}
+	return r
 }
 
 // unreachable makes the reason for a master that runs, but to which callers cannot connect.
@@ -227,10 +244,6 @@ func unreachable(m *status.Master, health, callers string) status.Reason {
 func openPort(m *status.Master) string {
 	return fmt.Sprintf("open TCP port %s in the firewall of %s, and check that %s is its address", m.Port(),
 		cmp.Or(m.Host, "its machine"), m.Addr)
-}
-
-func orDrain(id lcfs.ServerID) string {
-	return fmt.Sprintf("start it, or take it out for good with 'lcfs drain %s'", id)
 }
 
 // checkParted reports masters that have, or had, changes that the others lack.
@@ -257,14 +270,7 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 		case status.Left:
 			continue
 		case status.Dead:
-			r := about(c.ID, status.Degraded, fmt.Sprintf("%s is dead", c.ID), orDrain(c.ID))
-			if c.NeverServed {
-				r.What = fmt.Sprintf("%s has joined, but never served", c.ID)
-			} else if c.Astray {
-				r.What = fmt.Sprintf("%s has never reported to this leader, and counts as dead", c.ID)
-				r.Remedy = "see whether it runs; " + d.ifMoved()
-			}
-			out = append(out, r)
+			out = append(out, d.describeDeadChunkserver(&c))
 			continue
 		case status.Suspect:
 			out = append(out, about(c.ID, status.Degraded, fmt.Sprintf("%s does not answer", c.ID),
@@ -292,12 +298,14 @@ func (d *diagnosis) checkChunkservers() (out []status.Reason) {
 		r := status.Reason{Health: status.AtRisk,
 			What: fmt.Sprintf("%d copies of each chunk are wanted, with %s to have them", d.Chunks.Wanted,
 				plural(uint64(alive), "chunkserver")),
-			Remedy: fmt.Sprintf("add some, or run 'lcfs set replicas=%d'", alive)}
+			Remedy: "add some"}
 		suspect := func(c status.Chunkserver) bool { return c.State == status.Suspect }
 		if slices.ContainsFunc(d.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead }) {
 			r.Remedy = "bring back the dead chunkservers, or add new ones"
 		} else if slices.ContainsFunc(d.Chunkservers, suspect) {
 			r.Remedy = "bring back the chunkservers that do not answer" // fewer replicas would erase copies
+		} else if command := d.commandToLower(alive); command != "" {
+			r.Remedy += ", or run '" + command + "'"
 		}
 		out = append(out, r)
 	}

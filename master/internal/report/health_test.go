@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -43,8 +44,12 @@ func healthCases() []healthCase {
 		{"all well", three, []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.Healthy, ""},
 		{"an only master", masters(true), []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.Healthy,
 			"m1 is the only master|lcfs backup"},
-		{"two masters", masters(true, true), []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.Healthy,
-			"there are two masters|add a third"},
+		{"two masters", masters(true, true), []status.Chunkserver{a, b}, map[int]uint64{2: 5}, status.AtRisk,
+			"there are two masters|add a third|'lcfs set two-masters=accept'"},
+		{"a third master catches up", append(masters(true, true), master("m3", true, false)), []status.Chunkserver{a, b},
+			nil, status.AtRisk, "there are two masters|m3 does not vote yet"},
+		{"a second master awaits a third", append(masters(true), status.Master{ID: "m2", Alive: true, AwaitsThird: true}),
+			[]status.Chunkserver{a, b}, nil, status.Healthy, "m2 votes once a third master is there"},
 		{"a server is dead, its chunks are made good", three, []status.Chunkserver{a, b, server("c", "dead")},
 			map[int]uint64{2: 5}, status.Degraded,
 			"c is dead|'lcfs drain c'"},
@@ -75,7 +80,7 @@ func healthCases() []healthCase {
 		{"no server", three, []status.Chunkserver{server("a", "dead")}, nil, status.Unavailable,
 			"no chunkserver serves|a is dead"},
 		{"one of three masters", masters(true, true, false), []status.Chunkserver{a, b}, nil, status.AtRisk,
-			"m3 is dead, and without one more nothing works|'lcfs drain m3'"},
+			"m3 is dead; files work, but the cluster stops if another master fails|'lcfs drain m3'"},
 		{"one of five masters", masters(true, true, true, true, false), []status.Chunkserver{a, b}, nil, status.Degraded,
 			"m5 is dead|'lcfs drain m5'"},
 		{"a master that follows", append(masters(true), master("m2", true, false)), []status.Chunkserver{a, b}, nil,
@@ -133,6 +138,7 @@ func TestHealth(t *testing.T) {
 // newDiagnosis returns the diagnosis of an empty cluster that wants so many replicas.
 func newDiagnosis(wanted int) *diagnosis {
 	d := &diagnosis{Cluster: status.New(), backlog: &replicas.Backlog{}}
+	d.commandToLower = func(n int) string { return fmt.Sprint("lcfs set replicas=", n) }
 	d.Chunks = status.Chunks{Wanted: wanted, ByReplicas: make([]uint64, lcfs.MaxReplicas+1)}
 	return d
 }
@@ -191,6 +197,18 @@ func TestHealthOfRoom(t *testing.T) {
 			f.private, f.Chunkservers, f.Masters = true, f.Chunkservers[:1], f.Masters[:1]
 			f.Chunks.ByReplicas[1] = 5
 		}, status.Healthy, "the only copy of all files is on this machine"},
+		{"two masters are accepted", func(f *diagnosis) { f.Masters, f.acceptsTwo = f.Masters[:2], true }, status.Healthy,
+			"there are two masters, and the cluster stops if either fails"},
+		{"a server is full", func(f *diagnosis) { f.Chunkservers[1].Full = true }, status.Degraded,
+			"c2 is full, so programs find no space for new data that wants 3 copies"},
+		{"the others are enough", func(f *diagnosis) { f.Chunkservers[1].Full, f.Chunks.Wanted = true, 2 }, status.Healthy,
+			"c2 is full; new data goes to the other chunkservers"},
+		{"they are not for a project", func(f *diagnosis) {
+			f.Chunkservers[1].Full, f.Chunks.Wanted, f.Projects = true, 2, []status.Project{{Replicas: 3}}
+		}, status.Degraded, "c2 is full, so programs find no space for new data that wants 3 copies"},
+		{"all are full", func(f *diagnosis) {
+			f.Chunkservers[0].Full, f.Chunkservers[1].Full, f.Chunkservers[2].Full = true, true, true
+		}, status.Degraded, "c1, c2, c3 are full, so programs find no space for new data"},
 		{"chunks do not move", func(f *diagnosis) { f.Balance = status.Balance{Setting: "off", Bytes: 1} }, status.Healthy,
 			"some chunkservers are fuller than others, and chunks do not move"},
 		{"disks fill up", func(f *diagnosis) { f.fullOn = time.Date(2027, 1, 9, 12, 0, 0, 0, time.UTC) }, status.Healthy,

@@ -116,7 +116,11 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		s.Snapshots.Yielded = y.Count
 	}
 	d := diagnosis{Cluster: s, backlog: backlog, fullOn: r.forecast.get(r.Term, &s.Coding), private: r.Self.Private,
-		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons()}
+		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
+		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
+	r.Term.View(func(v *state.View) {
+		d.acceptsTwo, d.noOptions = state.Option(v, OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.Release2
+	})
 	if s.Coding.Chunks > 0 {
 		d.oldMounts = r.Mounts.WithoutShards()
 	}
@@ -143,6 +147,7 @@ func (r *Reporter) addServers(s *status.Cluster, rows []state.Server) {
 		}
 	}
 	s.Chunkservers = chunkservers.Describe(rows, r.Servers.ListServers(), r.Replicas.Draining())
+	r.Replicas.MarkFull(s.Chunkservers)
 	for i := range s.Chunkservers {
 		c := &s.Chunkservers[i]
 		c.Certificate = r.Certificate(lcfs.RoleChunkserver, string(c.ID))
