@@ -14,6 +14,7 @@
 //
 //	access        who belongs to the cluster: connections, tokens, certificates
 //	admin         the operator's commands: settings, drain, remove, backup
+//	backups       this master's automatic backups
 //	report        status, health, metrics, and the data of events and dashboard
 //	mounts        sessions, leases and locks
 //	chunkservers  streams of chunkservers, and which servers are dead

@@ -15,6 +15,7 @@ import (
 	"lcfs/internal/lane"
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/admin"
+	"lcfs/master/internal/backups"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/inside"
@@ -63,6 +64,9 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
 	running.Go(func() { m.parting.watch(ctx, cancel) })
 	running.Go(func() { m.duplication.watch(ctx) })
+	if !m.cfg.Private { // its backups would lie beside the only copy of the files
+		running.Go(func() { (&backups.Writer{Self: m.self, Save: m.newAdminService(true).SaveAutomatic}).Run(ctx) })
+	}
 	running.Go(func() {
 		select {
 		case <-m.serving:

@@ -11,67 +11,11 @@ import (
 	"path/filepath"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"lcfs/master"
-	"lcfs/pkg/disk"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
-	"lcfs/pkg/wire"
 )
-
-func backupCommand() *cobra.Command {
-	a := &admin{}
-	cmd := &cobra.Command{
-		Use: "backup [FILE]", Short: "Back up the masters' metadata",
-		Long: `Writes the masters' metadata to FILE or to stdout: names, the places of chunks, and settings, but not
-the content of files. The backup is encrypted: only the key that made the volume opens it. Run this on a master, about
-once a day. 'lcfs restore' brings back a cluster that has lost all its masters. Exit status 3: the backup is saved but
-may be old, because this master knows no leader.`,
-		Example: "  lcfs backup /mnt/elsewhere/lcfs.backup\n  lcfs backup | ssh host 'cat > lcfs.backup'",
-		Args:    between(0, 1, "at most one FILE"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			c, done, err := a.local()
-			if err != nil {
-				return err
-			}
-			defer done()
-			stream, err := c.Backup(cmd.Context(), &wire.BackupRequest{})
-			if err != nil {
-				return fail("back up", wire.FromStatus(err), "")
-			}
-			write := func(w io.Writer) error {
-				for {
-					part, err := stream.Recv()
-					if errors.Is(err, io.EOF) {
-						return nil
-					}
-					if err != nil {
-						return wire.FromStatus(err)
-					}
-					if _, err := w.Write(part.Data); err != nil {
-						return err
-					}
-				}
-			}
-			if len(args) == 1 {
-				err = fail("back up to "+args[0], withoutPath(disk.Rewrite(args[0], write)), "")
-			} else if term.IsTerminal(int(os.Stdout.Fd())) {
-				return misused(cmd, "a backup is not for the terminal: name a FILE")
-			} else {
-				err = fail("back up", write(cmd.OutOrStdout()), "")
-			}
-			if err == nil && !a.led(cmd.Context()) {
-				return &failure{what: "back up",
-					why: "the backup is saved, but this master knows no leader, so the saved metadata may be old", status: exitDegraded,
-					remedy: "if other masters have a leader, run this on one of them"}
-			}
-			return err
-		},
-	}
-	a.flags(cmd)
-	return cmd
-}
 
 const afterRestore = `The cluster is restored. Start its master:
   lcfs master --data-dir %s      # or, as a service: systemctl enable --now lcfs-master

@@ -21,7 +21,9 @@ var settings = [][2]string{
 	{"balance", "how chunks move from full chunkservers to empty ones: gentle, fast or off"},
 	{"coding", "on or off: old chunks become shards, as safe as copies in less room"},
 	{"coding-after", "how long a chunk has to be closed before it becomes shards: 0 to 365d"},
-	{"two-masters", "warn or accept: whether two masters, which stop if either fails, are AT RISK or HEALTHY"},
+	{"backup-every", "how often each master writes a backup onto its own disk; 0: never"},
+	{"backup-hold", "how long the cluster keeps old chunks for the newest backups"},
+	{"two-masters", "warn or accept: whether a cluster with two masters is AT RISK or HEALTHY"},
 }
 
 func setCommand() *cobra.Command {

@@ -150,14 +150,8 @@ func (s *statusReport) print(w io.Writer) error {
 	s.printCopies(w)
 	s.printCoding(w)
 	s.printSpace(w)
-	if s.Snapshots.Total+s.Snapshots.Temporary > 0 {
-		count := fmt.Sprint(s.Snapshots.Total)
-		if s.Snapshots.Temporary > 0 {
-			count += fmt.Sprintf(" and %d temporary", s.Snapshots.Temporary)
-		}
-		fmt.Fprintf(w, "snapshots: %s, with %s that no file has any more\n", count,
-			size(uint64(s.Snapshots.Bytes)))
-	}
+	s.printSnapshots(w)
+	s.printBackups(w, time.Now())
 	s.printProjects(w)
 	if r := s.KeyRenewal; r != nil {
 		fmt.Fprintf(w, "sealing names and attributes with the new key: %d of %d files and directories", r.Looked,

@@ -32,6 +32,7 @@ type Cluster struct {
 	Balance      Balance       `json:"balance"`
 	Coding       Coding        `json:"coding"`
 	Snapshots    Snapshots     `json:"snapshots"`
+	Backups      Backups       `json:"backups"`
 	Projects     []Project     `json:"projects"`
 	Mounts       []Mount       `json:"sessions"`
 	KeyRenewal   *KeyRenewal   `json:"key_renewal,omitempty"`
@@ -162,6 +163,9 @@ func JoinIDs(servers []lcfs.ServerID) string {
 type Snapshots struct {
 	Total int   `json:"total"`
 	Bytes int64 `json:"bytes"` // in chunks that only snapshots use
+	// Garbage counts the bytes that no file or snapshot uses, in chunks that are worth compacting
+	// and that snapshots keep.
+	Garbage int64 `json:"garbage"`
 	// Yielded counts the snapshots that this leader deleted early because disks were full. It is 0
 	// a day after the last deletion.
 	Yielded int `json:"yielded"`

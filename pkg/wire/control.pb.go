@@ -8702,8 +8702,10 @@ func (x *SetReply) GetValues() map[string]string {
 	return nil
 }
 
+// confirms: the caller calls EndBackup. Otherwise the backup counts as saved once it is sent.
 type BackupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Confirms      bool                   `protobuf:"varint,1,opt,name=confirms,proto3" json:"confirms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8738,9 +8740,20 @@ func (*BackupRequest) Descriptor() ([]byte, []int) {
 	return file_pkg_wire_control_proto_rawDescGZIP(), []int{114}
 }
 
+func (x *BackupRequest) GetConfirms() bool {
+	if x != nil {
+		return x.Confirms
+	}
+	return false
+}
+
+// The first part has the backup's number, or says why the masters do not hold its chunks. An older
+// master sends neither.
 type BackupPart struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
+	Number        uint64                 `protobuf:"varint,2,opt,name=number,proto3" json:"number,omitempty"`
+	Unheld        string                 `protobuf:"bytes,3,opt,name=unheld,proto3" json:"unheld,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8782,6 +8795,204 @@ func (x *BackupPart) GetData() []byte {
 	return nil
 }
 
+func (x *BackupPart) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *BackupPart) GetUnheld() string {
+	if x != nil {
+		return x.Unheld
+	}
+	return ""
+}
+
+type BeginBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Master        string                 `protobuf:"bytes,1,opt,name=master,proto3" json:"master,omitempty"`
+	Automatic     bool                   `protobuf:"varint,2,opt,name=automatic,proto3" json:"automatic,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginBackupRequest) Reset() {
+	*x = BeginBackupRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginBackupRequest) ProtoMessage() {}
+
+func (x *BeginBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginBackupRequest.ProtoReflect.Descriptor instead.
+func (*BeginBackupRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+}
+
+func (x *BeginBackupRequest) GetMaster() string {
+	if x != nil {
+		return x.Master
+	}
+	return ""
+}
+
+func (x *BeginBackupRequest) GetAutomatic() bool {
+	if x != nil {
+		return x.Automatic
+	}
+	return false
+}
+
+type BeginBackupReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BeginBackupReply) Reset() {
+	*x = BeginBackupReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BeginBackupReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BeginBackupReply) ProtoMessage() {}
+
+func (x *BeginBackupReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BeginBackupReply.ProtoReflect.Descriptor instead.
+func (*BeginBackupReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+}
+
+func (x *BeginBackupReply) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+type EndBackupRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Saved         bool                   `protobuf:"varint,2,opt,name=saved,proto3" json:"saved,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndBackupRequest) Reset() {
+	*x = EndBackupRequest{}
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndBackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndBackupRequest) ProtoMessage() {}
+
+func (x *EndBackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndBackupRequest.ProtoReflect.Descriptor instead.
+func (*EndBackupRequest) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+}
+
+func (x *EndBackupRequest) GetNumber() uint64 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *EndBackupRequest) GetSaved() bool {
+	if x != nil {
+		return x.Saved
+	}
+	return false
+}
+
+type EndBackupReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndBackupReply) Reset() {
+	*x = EndBackupReply{}
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndBackupReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndBackupReply) ProtoMessage() {}
+
+func (x *EndBackupReply) ProtoReflect() protoreflect.Message {
+	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndBackupReply.ProtoReflect.Descriptor instead.
+func (*EndBackupReply) Descriptor() ([]byte, []int) {
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+}
+
 type DrainRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
@@ -8791,7 +9002,7 @@ type DrainRequest struct {
 
 func (x *DrainRequest) Reset() {
 	*x = DrainRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8803,7 +9014,7 @@ func (x *DrainRequest) String() string {
 func (*DrainRequest) ProtoMessage() {}
 
 func (x *DrainRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[116]
+	mi := &file_pkg_wire_control_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8816,7 +9027,7 @@ func (x *DrainRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainRequest.ProtoReflect.Descriptor instead.
 func (*DrainRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{116}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *DrainRequest) GetServer() string {
@@ -8836,7 +9047,7 @@ type DrainProgress struct {
 
 func (x *DrainProgress) Reset() {
 	*x = DrainProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8848,7 +9059,7 @@ func (x *DrainProgress) String() string {
 func (*DrainProgress) ProtoMessage() {}
 
 func (x *DrainProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[117]
+	mi := &file_pkg_wire_control_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8861,7 +9072,7 @@ func (x *DrainProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainProgress.ProtoReflect.Descriptor instead.
 func (*DrainProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{117}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *DrainProgress) GetLeft() uint64 {
@@ -8888,7 +9099,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8900,7 +9111,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[118]
+	mi := &file_pkg_wire_control_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8913,7 +9124,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{118}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *RemoveRequest) GetName() string {
@@ -8943,7 +9154,7 @@ type RemoveReply struct {
 
 func (x *RemoveReply) Reset() {
 	*x = RemoveReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8955,7 +9166,7 @@ func (x *RemoveReply) String() string {
 func (*RemoveReply) ProtoMessage() {}
 
 func (x *RemoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[119]
+	mi := &file_pkg_wire_control_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8968,7 +9179,7 @@ func (x *RemoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReply.ProtoReflect.Descriptor instead.
 func (*RemoveReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{119}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RemoveReply) GetRole() uint32 {
@@ -9011,7 +9222,7 @@ type ReplaceAuthorityRequest struct {
 
 func (x *ReplaceAuthorityRequest) Reset() {
 	*x = ReplaceAuthorityRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9023,7 +9234,7 @@ func (x *ReplaceAuthorityRequest) String() string {
 func (*ReplaceAuthorityRequest) ProtoMessage() {}
 
 func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[120]
+	mi := &file_pkg_wire_control_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9036,7 +9247,7 @@ func (x *ReplaceAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{120}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ReplaceAuthorityRequest) GetForce() bool {
@@ -9064,7 +9275,7 @@ type ReplaceAuthorityProgress struct {
 
 func (x *ReplaceAuthorityProgress) Reset() {
 	*x = ReplaceAuthorityProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9076,7 +9287,7 @@ func (x *ReplaceAuthorityProgress) String() string {
 func (*ReplaceAuthorityProgress) ProtoMessage() {}
 
 func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[121]
+	mi := &file_pkg_wire_control_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9089,7 +9300,7 @@ func (x *ReplaceAuthorityProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceAuthorityProgress.ProtoReflect.Descriptor instead.
 func (*ReplaceAuthorityProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{121}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *ReplaceAuthorityProgress) GetWithout() []string {
@@ -9114,7 +9325,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9126,7 +9337,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[122]
+	mi := &file_pkg_wire_control_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9139,7 +9350,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{122}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
 }
 
 // ScrubProgress counts replicas; it comes every half second, and once more at the end.
@@ -9157,7 +9368,7 @@ type ScrubProgress struct {
 
 func (x *ScrubProgress) Reset() {
 	*x = ScrubProgress{}
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9169,7 +9380,7 @@ func (x *ScrubProgress) String() string {
 func (*ScrubProgress) ProtoMessage() {}
 
 func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[123]
+	mi := &file_pkg_wire_control_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9182,7 +9393,7 @@ func (x *ScrubProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubProgress.ProtoReflect.Descriptor instead.
 func (*ScrubProgress) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{123}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ScrubProgress) GetTotal() uint64 {
@@ -9241,7 +9452,7 @@ type Tally struct {
 
 func (x *Tally) Reset() {
 	*x = Tally{}
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9253,7 +9464,7 @@ func (x *Tally) String() string {
 func (*Tally) ProtoMessage() {}
 
 func (x *Tally) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[124]
+	mi := &file_pkg_wire_control_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9266,7 +9477,7 @@ func (x *Tally) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tally.ProtoReflect.Descriptor instead.
 func (*Tally) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{124}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Tally) GetRead() uint64 {
@@ -9308,7 +9519,7 @@ type Operations struct {
 
 func (x *Operations) Reset() {
 	*x = Operations{}
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9320,7 +9531,7 @@ func (x *Operations) String() string {
 func (*Operations) ProtoMessage() {}
 
 func (x *Operations) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[125]
+	mi := &file_pkg_wire_control_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9333,7 +9544,7 @@ func (x *Operations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operations.ProtoReflect.Descriptor instead.
 func (*Operations) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{125}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Operations) GetKind() uint32 {
@@ -9370,7 +9581,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9382,7 +9593,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[126]
+	mi := &file_pkg_wire_control_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9395,7 +9606,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{126}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *EventsRequest) GetAfter() uint64 {
@@ -9429,7 +9640,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9441,7 +9652,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[127]
+	mi := &file_pkg_wire_control_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9454,7 +9665,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{127}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *EventsReply) GetEvents() []*Event {
@@ -9485,7 +9696,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9708,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[128]
+	mi := &file_pkg_wire_control_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9721,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{128}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *Event) GetNumber() uint64 {
@@ -9563,7 +9774,7 @@ type DashboardRequest struct {
 
 func (x *DashboardRequest) Reset() {
 	*x = DashboardRequest{}
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9575,7 +9786,7 @@ func (x *DashboardRequest) String() string {
 func (*DashboardRequest) ProtoMessage() {}
 
 func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[129]
+	mi := &file_pkg_wire_control_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9588,7 +9799,7 @@ func (x *DashboardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardRequest.ProtoReflect.Descriptor instead.
 func (*DashboardRequest) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{129}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{133}
 }
 
 // DashboardReply has the dashboard's addresses; "" = none. `here` is for this machine. `link`
@@ -9606,7 +9817,7 @@ type DashboardReply struct {
 
 func (x *DashboardReply) Reset() {
 	*x = DashboardReply{}
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9618,7 +9829,7 @@ func (x *DashboardReply) String() string {
 func (*DashboardReply) ProtoMessage() {}
 
 func (x *DashboardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_pkg_wire_control_proto_msgTypes[130]
+	mi := &file_pkg_wire_control_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9631,7 +9842,7 @@ func (x *DashboardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DashboardReply.ProtoReflect.Descriptor instead.
 func (*DashboardReply) Descriptor() ([]byte, []int) {
-	return file_pkg_wire_control_proto_rawDescGZIP(), []int{130}
+	return file_pkg_wire_control_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *DashboardReply) GetHere() string {
@@ -10331,11 +10542,23 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x06values\x18\x01 \x03(\v2\x1d.lcfs.v1.SetReply.ValuesEntryR\x06values\x1a9\n" +
 	"\vValuesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x0f\n" +
-	"\rBackupRequest\" \n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"+\n" +
+	"\rBackupRequest\x12\x1a\n" +
+	"\bconfirms\x18\x01 \x01(\bR\bconfirms\"P\n" +
 	"\n" +
 	"BackupPart\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"&\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
+	"\x06number\x18\x02 \x01(\x04R\x06number\x12\x16\n" +
+	"\x06unheld\x18\x03 \x01(\tR\x06unheld\"J\n" +
+	"\x12BeginBackupRequest\x12\x16\n" +
+	"\x06master\x18\x01 \x01(\tR\x06master\x12\x1c\n" +
+	"\tautomatic\x18\x02 \x01(\bR\tautomatic\"*\n" +
+	"\x10BeginBackupReply\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\"@\n" +
+	"\x10EndBackupRequest\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x14\n" +
+	"\x05saved\x18\x02 \x01(\bR\x05saved\"\x10\n" +
+	"\x0eEndBackupReply\"&\n" +
 	"\fDrainRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\"7\n" +
 	"\rDrainProgress\x12\x12\n" +
@@ -10402,13 +10625,16 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\aSession\x12(\n" +
 	"\x06Stream\x12\v.lcfs.v1.Up\x1a\r.lcfs.v1.Down(\x010\x0128\n" +
 	"\aControl\x12-\n" +
-	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x89\t\n" +
+	"\x06Stream\x12\x0f.lcfs.v1.Report\x1a\x0e.lcfs.v1.Order(\x010\x012\x91\n" +
+	"\n" +
 	"\x05Admin\x126\n" +
 	"\x06Status\x12\x16.lcfs.v1.StatusRequest\x1a\x14.lcfs.v1.StatusReply\x12E\n" +
 	"\vCreateToken\x12\x1b.lcfs.v1.CreateTokenRequest\x1a\x19.lcfs.v1.CreateTokenReply\x12H\n" +
 	"\fRevokeTokens\x12\x1c.lcfs.v1.RevokeTokensRequest\x1a\x1a.lcfs.v1.RevokeTokensReply\x12-\n" +
 	"\x03Set\x12\x13.lcfs.v1.SetRequest\x1a\x11.lcfs.v1.SetReply\x127\n" +
-	"\x06Backup\x12\x16.lcfs.v1.BackupRequest\x1a\x13.lcfs.v1.BackupPart0\x01\x128\n" +
+	"\x06Backup\x12\x16.lcfs.v1.BackupRequest\x1a\x13.lcfs.v1.BackupPart0\x01\x12E\n" +
+	"\vBeginBackup\x12\x1b.lcfs.v1.BeginBackupRequest\x1a\x19.lcfs.v1.BeginBackupReply\x12?\n" +
+	"\tEndBackup\x12\x19.lcfs.v1.EndBackupRequest\x1a\x17.lcfs.v1.EndBackupReply\x128\n" +
 	"\x05Drain\x12\x15.lcfs.v1.DrainRequest\x1a\x16.lcfs.v1.DrainProgress0\x01\x126\n" +
 	"\x06Remove\x12\x16.lcfs.v1.RemoveRequest\x1a\x14.lcfs.v1.RemoveReply\x128\n" +
 	"\x05Scrub\x12\x15.lcfs.v1.ScrubRequest\x1a\x16.lcfs.v1.ScrubProgress0\x01\x12Y\n" +
@@ -10435,7 +10661,7 @@ func file_pkg_wire_control_proto_rawDescGZIP() []byte {
 }
 
 var file_pkg_wire_control_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 135)
+var file_pkg_wire_control_proto_msgTypes = make([]protoimpl.MessageInfo, 139)
 var file_pkg_wire_control_proto_goTypes = []any{
 	(SetLock_What)(0),                // 0: lcfs.v1.SetLock.What
 	(*EnrolRequest)(nil),             // 1: lcfs.v1.EnrolRequest
@@ -10554,25 +10780,29 @@ var file_pkg_wire_control_proto_goTypes = []any{
 	(*SetReply)(nil),                 // 114: lcfs.v1.SetReply
 	(*BackupRequest)(nil),            // 115: lcfs.v1.BackupRequest
 	(*BackupPart)(nil),               // 116: lcfs.v1.BackupPart
-	(*DrainRequest)(nil),             // 117: lcfs.v1.DrainRequest
-	(*DrainProgress)(nil),            // 118: lcfs.v1.DrainProgress
-	(*RemoveRequest)(nil),            // 119: lcfs.v1.RemoveRequest
-	(*RemoveReply)(nil),              // 120: lcfs.v1.RemoveReply
-	(*ReplaceAuthorityRequest)(nil),  // 121: lcfs.v1.ReplaceAuthorityRequest
-	(*ReplaceAuthorityProgress)(nil), // 122: lcfs.v1.ReplaceAuthorityProgress
-	(*ScrubRequest)(nil),             // 123: lcfs.v1.ScrubRequest
-	(*ScrubProgress)(nil),            // 124: lcfs.v1.ScrubProgress
-	(*Tally)(nil),                    // 125: lcfs.v1.Tally
-	(*Operations)(nil),               // 126: lcfs.v1.Operations
-	(*EventsRequest)(nil),            // 127: lcfs.v1.EventsRequest
-	(*EventsReply)(nil),              // 128: lcfs.v1.EventsReply
-	(*Event)(nil),                    // 129: lcfs.v1.Event
-	(*DashboardRequest)(nil),         // 130: lcfs.v1.DashboardRequest
-	(*DashboardReply)(nil),           // 131: lcfs.v1.DashboardReply
-	nil,                              // 132: lcfs.v1.ListSnapshotsReply.ScheduleEntry
-	nil,                              // 133: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	nil,                              // 134: lcfs.v1.SetRequest.ValuesEntry
-	nil,                              // 135: lcfs.v1.SetReply.ValuesEntry
+	(*BeginBackupRequest)(nil),       // 117: lcfs.v1.BeginBackupRequest
+	(*BeginBackupReply)(nil),         // 118: lcfs.v1.BeginBackupReply
+	(*EndBackupRequest)(nil),         // 119: lcfs.v1.EndBackupRequest
+	(*EndBackupReply)(nil),           // 120: lcfs.v1.EndBackupReply
+	(*DrainRequest)(nil),             // 121: lcfs.v1.DrainRequest
+	(*DrainProgress)(nil),            // 122: lcfs.v1.DrainProgress
+	(*RemoveRequest)(nil),            // 123: lcfs.v1.RemoveRequest
+	(*RemoveReply)(nil),              // 124: lcfs.v1.RemoveReply
+	(*ReplaceAuthorityRequest)(nil),  // 125: lcfs.v1.ReplaceAuthorityRequest
+	(*ReplaceAuthorityProgress)(nil), // 126: lcfs.v1.ReplaceAuthorityProgress
+	(*ScrubRequest)(nil),             // 127: lcfs.v1.ScrubRequest
+	(*ScrubProgress)(nil),            // 128: lcfs.v1.ScrubProgress
+	(*Tally)(nil),                    // 129: lcfs.v1.Tally
+	(*Operations)(nil),               // 130: lcfs.v1.Operations
+	(*EventsRequest)(nil),            // 131: lcfs.v1.EventsRequest
+	(*EventsReply)(nil),              // 132: lcfs.v1.EventsReply
+	(*Event)(nil),                    // 133: lcfs.v1.Event
+	(*DashboardRequest)(nil),         // 134: lcfs.v1.DashboardRequest
+	(*DashboardReply)(nil),           // 135: lcfs.v1.DashboardReply
+	nil,                              // 136: lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	nil,                              // 137: lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	nil,                              // 138: lcfs.v1.SetRequest.ValuesEntry
+	nil,                              // 139: lcfs.v1.SetReply.ValuesEntry
 }
 var file_pkg_wire_control_proto_depIdxs = []int32{
 	4,   // 0: lcfs.v1.PrecheckReply.servers:type_name -> lcfs.v1.ServerPorts
@@ -10623,7 +10853,7 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	71,  // 45: lcfs.v1.Hello.locks:type_name -> lcfs.v1.Lock
 	65,  // 46: lcfs.v1.Hello.servers:type_name -> lcfs.v1.KnownServers
 	11,  // 47: lcfs.v1.Hello.position:type_name -> lcfs.v1.LogPosition
-	125, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
+	129, // 48: lcfs.v1.KeepAlive.tally:type_name -> lcfs.v1.Tally
 	14,  // 49: lcfs.v1.KeepAlive.takeover:type_name -> lcfs.v1.Takeover
 	17,  // 50: lcfs.v1.Get.names:type_name -> lcfs.v1.Name
 	18,  // 51: lcfs.v1.Get.list:type_name -> lcfs.v1.List
@@ -10685,13 +10915,13 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	24,  // 107: lcfs.v1.Copy.sources:type_name -> lcfs.v1.Replica
 	23,  // 108: lcfs.v1.Copy.code:type_name -> lcfs.v1.Code
 	59,  // 109: lcfs.v1.ListSnapshotsReply.snapshots:type_name -> lcfs.v1.Snapshots
-	132, // 110: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
+	136, // 110: lcfs.v1.ListSnapshotsReply.schedule:type_name -> lcfs.v1.ListSnapshotsReply.ScheduleEntry
 	61,  // 111: lcfs.v1.TakeSnapshotReply.snapshot:type_name -> lcfs.v1.Snapshot
-	133, // 112: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
-	134, // 113: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
-	135, // 114: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
-	126, // 115: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
-	129, // 116: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
+	137, // 112: lcfs.v1.ScheduleSnapshotsRequest.values:type_name -> lcfs.v1.ScheduleSnapshotsRequest.ValuesEntry
+	138, // 113: lcfs.v1.SetRequest.values:type_name -> lcfs.v1.SetRequest.ValuesEntry
+	139, // 114: lcfs.v1.SetReply.values:type_name -> lcfs.v1.SetReply.ValuesEntry
+	130, // 115: lcfs.v1.Tally.operations:type_name -> lcfs.v1.Operations
+	133, // 116: lcfs.v1.EventsReply.events:type_name -> lcfs.v1.Event
 	1,   // 117: lcfs.v1.Enrolment.Enrol:input_type -> lcfs.v1.EnrolRequest
 	2,   // 118: lcfs.v1.Enrolment.Precheck:input_type -> lcfs.v1.PrecheckRequest
 	6,   // 119: lcfs.v1.Enrolment.Renew:input_type -> lcfs.v1.RenewRequest
@@ -10702,42 +10932,46 @@ var file_pkg_wire_control_proto_depIdxs = []int32{
 	111, // 124: lcfs.v1.Admin.RevokeTokens:input_type -> lcfs.v1.RevokeTokensRequest
 	113, // 125: lcfs.v1.Admin.Set:input_type -> lcfs.v1.SetRequest
 	115, // 126: lcfs.v1.Admin.Backup:input_type -> lcfs.v1.BackupRequest
-	117, // 127: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
-	119, // 128: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
-	123, // 129: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
-	121, // 130: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
-	95,  // 131: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
-	97,  // 132: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
-	99,  // 133: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
-	101, // 134: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
-	130, // 135: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
-	103, // 136: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
-	105, // 137: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
-	127, // 138: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
-	5,   // 139: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
-	3,   // 140: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
-	7,   // 141: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
-	9,   // 142: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
-	85,  // 143: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
-	108, // 144: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
-	110, // 145: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
-	112, // 146: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
-	114, // 147: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
-	116, // 148: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
-	118, // 149: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
-	120, // 150: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
-	124, // 151: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
-	122, // 152: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
-	96,  // 153: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
-	98,  // 154: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
-	100, // 155: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
-	102, // 156: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
-	131, // 157: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
-	104, // 158: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
-	106, // 159: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
-	128, // 160: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
-	139, // [139:161] is the sub-list for method output_type
-	117, // [117:139] is the sub-list for method input_type
+	117, // 127: lcfs.v1.Admin.BeginBackup:input_type -> lcfs.v1.BeginBackupRequest
+	119, // 128: lcfs.v1.Admin.EndBackup:input_type -> lcfs.v1.EndBackupRequest
+	121, // 129: lcfs.v1.Admin.Drain:input_type -> lcfs.v1.DrainRequest
+	123, // 130: lcfs.v1.Admin.Remove:input_type -> lcfs.v1.RemoveRequest
+	127, // 131: lcfs.v1.Admin.Scrub:input_type -> lcfs.v1.ScrubRequest
+	125, // 132: lcfs.v1.Admin.ReplaceAuthority:input_type -> lcfs.v1.ReplaceAuthorityRequest
+	95,  // 133: lcfs.v1.Admin.ListSnapshots:input_type -> lcfs.v1.ListSnapshotsRequest
+	97,  // 134: lcfs.v1.Admin.TakeSnapshot:input_type -> lcfs.v1.TakeSnapshotRequest
+	99,  // 135: lcfs.v1.Admin.DeleteSnapshot:input_type -> lcfs.v1.DeleteSnapshotRequest
+	101, // 136: lcfs.v1.Admin.ScheduleSnapshots:input_type -> lcfs.v1.ScheduleSnapshotsRequest
+	134, // 137: lcfs.v1.Admin.Dashboard:input_type -> lcfs.v1.DashboardRequest
+	103, // 138: lcfs.v1.Admin.Understands:input_type -> lcfs.v1.UnderstandsRequest
+	105, // 139: lcfs.v1.Admin.FindOriginal:input_type -> lcfs.v1.FindOriginalRequest
+	131, // 140: lcfs.v1.Admin.Events:input_type -> lcfs.v1.EventsRequest
+	5,   // 141: lcfs.v1.Enrolment.Enrol:output_type -> lcfs.v1.EnrolReply
+	3,   // 142: lcfs.v1.Enrolment.Precheck:output_type -> lcfs.v1.PrecheckReply
+	7,   // 143: lcfs.v1.Enrolment.Renew:output_type -> lcfs.v1.RenewReply
+	9,   // 144: lcfs.v1.Session.Stream:output_type -> lcfs.v1.Down
+	85,  // 145: lcfs.v1.Control.Stream:output_type -> lcfs.v1.Order
+	108, // 146: lcfs.v1.Admin.Status:output_type -> lcfs.v1.StatusReply
+	110, // 147: lcfs.v1.Admin.CreateToken:output_type -> lcfs.v1.CreateTokenReply
+	112, // 148: lcfs.v1.Admin.RevokeTokens:output_type -> lcfs.v1.RevokeTokensReply
+	114, // 149: lcfs.v1.Admin.Set:output_type -> lcfs.v1.SetReply
+	116, // 150: lcfs.v1.Admin.Backup:output_type -> lcfs.v1.BackupPart
+	118, // 151: lcfs.v1.Admin.BeginBackup:output_type -> lcfs.v1.BeginBackupReply
+	120, // 152: lcfs.v1.Admin.EndBackup:output_type -> lcfs.v1.EndBackupReply
+	122, // 153: lcfs.v1.Admin.Drain:output_type -> lcfs.v1.DrainProgress
+	124, // 154: lcfs.v1.Admin.Remove:output_type -> lcfs.v1.RemoveReply
+	128, // 155: lcfs.v1.Admin.Scrub:output_type -> lcfs.v1.ScrubProgress
+	126, // 156: lcfs.v1.Admin.ReplaceAuthority:output_type -> lcfs.v1.ReplaceAuthorityProgress
+	96,  // 157: lcfs.v1.Admin.ListSnapshots:output_type -> lcfs.v1.ListSnapshotsReply
+	98,  // 158: lcfs.v1.Admin.TakeSnapshot:output_type -> lcfs.v1.TakeSnapshotReply
+	100, // 159: lcfs.v1.Admin.DeleteSnapshot:output_type -> lcfs.v1.DeleteSnapshotReply
+	102, // 160: lcfs.v1.Admin.ScheduleSnapshots:output_type -> lcfs.v1.ScheduleSnapshotsReply
+	135, // 161: lcfs.v1.Admin.Dashboard:output_type -> lcfs.v1.DashboardReply
+	104, // 162: lcfs.v1.Admin.Understands:output_type -> lcfs.v1.UnderstandsReply
+	106, // 163: lcfs.v1.Admin.FindOriginal:output_type -> lcfs.v1.FindOriginalReply
+	132, // 164: lcfs.v1.Admin.Events:output_type -> lcfs.v1.EventsReply
+	141, // [141:165] is the sub-list for method output_type
+	117, // [117:141] is the sub-list for method input_type
 	117, // [117:117] is the sub-list for extension type_name
 	117, // [117:117] is the sub-list for extension extendee
 	0,   // [0:117] is the sub-list for field type_name
@@ -10836,7 +11070,7 @@ func file_pkg_wire_control_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_pkg_wire_control_proto_rawDesc), len(file_pkg_wire_control_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   135,
+			NumMessages:   139,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -410,6 +410,8 @@ const (
 	Admin_RevokeTokens_FullMethodName      = "/lcfs.v1.Admin/RevokeTokens"
 	Admin_Set_FullMethodName               = "/lcfs.v1.Admin/Set"
 	Admin_Backup_FullMethodName            = "/lcfs.v1.Admin/Backup"
+	Admin_BeginBackup_FullMethodName       = "/lcfs.v1.Admin/BeginBackup"
+	Admin_EndBackup_FullMethodName         = "/lcfs.v1.Admin/EndBackup"
 	Admin_Drain_FullMethodName             = "/lcfs.v1.Admin/Drain"
 	Admin_Remove_FullMethodName            = "/lcfs.v1.Admin/Remove"
 	Admin_Scrub_FullMethodName             = "/lcfs.v1.Admin/Scrub"
@@ -435,6 +437,8 @@ type AdminClient interface {
 	RevokeTokens(ctx context.Context, in *RevokeTokensRequest, opts ...grpc.CallOption) (*RevokeTokensReply, error)
 	Set(ctx context.Context, in *SetRequest, opts ...grpc.CallOption) (*SetReply, error)
 	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupPart], error)
+	BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupReply, error)
+	EndBackup(ctx context.Context, in *EndBackupRequest, opts ...grpc.CallOption) (*EndBackupReply, error)
 	Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainProgress], error)
 	// removes a server without draining, or shuts a client out
 	Remove(ctx context.Context, in *RemoveRequest, opts ...grpc.CallOption) (*RemoveReply, error)
@@ -517,6 +521,26 @@ func (c *adminClient) Backup(ctx context.Context, in *BackupRequest, opts ...grp
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_BackupClient = grpc.ServerStreamingClient[BackupPart]
+
+func (c *adminClient) BeginBackup(ctx context.Context, in *BeginBackupRequest, opts ...grpc.CallOption) (*BeginBackupReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BeginBackupReply)
+	err := c.cc.Invoke(ctx, Admin_BeginBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminClient) EndBackup(ctx context.Context, in *EndBackupRequest, opts ...grpc.CallOption) (*EndBackupReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndBackupReply)
+	err := c.cc.Invoke(ctx, Admin_EndBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *adminClient) Drain(ctx context.Context, in *DrainRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DrainProgress], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -676,6 +700,8 @@ type AdminServer interface {
 	RevokeTokens(context.Context, *RevokeTokensRequest) (*RevokeTokensReply, error)
 	Set(context.Context, *SetRequest) (*SetReply, error)
 	Backup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error
+	BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupReply, error)
+	EndBackup(context.Context, *EndBackupRequest) (*EndBackupReply, error)
 	Drain(*DrainRequest, grpc.ServerStreamingServer[DrainProgress]) error
 	// removes a server without draining, or shuts a client out
 	Remove(context.Context, *RemoveRequest) (*RemoveReply, error)
@@ -714,6 +740,12 @@ func (UnimplementedAdminServer) Set(context.Context, *SetRequest) (*SetReply, er
 }
 func (UnimplementedAdminServer) Backup(*BackupRequest, grpc.ServerStreamingServer[BackupPart]) error {
 	return status.Error(codes.Unimplemented, "method Backup not implemented")
+}
+func (UnimplementedAdminServer) BeginBackup(context.Context, *BeginBackupRequest) (*BeginBackupReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method BeginBackup not implemented")
+}
+func (UnimplementedAdminServer) EndBackup(context.Context, *EndBackupRequest) (*EndBackupReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndBackup not implemented")
 }
 func (UnimplementedAdminServer) Drain(*DrainRequest, grpc.ServerStreamingServer[DrainProgress]) error {
 	return status.Error(codes.Unimplemented, "method Drain not implemented")
@@ -854,6 +886,42 @@ func _Admin_Backup_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Admin_BackupServer = grpc.ServerStreamingServer[BackupPart]
+
+func _Admin_BeginBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BeginBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).BeginBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_BeginBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).BeginBackup(ctx, req.(*BeginBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Admin_EndBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).EndBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_EndBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).EndBackup(ctx, req.(*EndBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _Admin_Drain_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(DrainRequest)
@@ -1072,6 +1140,14 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Set",
 			Handler:    _Admin_Set_Handler,
+		},
+		{
+			MethodName: "BeginBackup",
+			Handler:    _Admin_BeginBackup_Handler,
+		},
+		{
+			MethodName: "EndBackup",
+			Handler:    _Admin_EndBackup_Handler,
 		},
 		{
 			MethodName: "Remove",

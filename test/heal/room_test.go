@@ -11,12 +11,14 @@ import (
 	"syscall"
 	"testing"
 
+	"lcfs/internal/status"
 	"lcfs/test/cluster"
 )
 
 // TestRoomAfterDeletion fills a small disk from two mounts, each in a directory of its own, deletes
 // half of the files, here and there, and goes on writing. Hardly a chunk is empty then, so what is
-// left in them has to move first. Writes wait for that, and none fails.
+// left in them has to move first. Writes wait for that, and none fails. A backup does not keep the
+// old chunks then.
 func TestRoomAfterDeletion(t *testing.T) {
 	disk := t.TempDir()
 	SmallDisk(t, disk, "1200m")
@@ -51,6 +53,7 @@ func TestRoomAfterDeletion(t *testing.T) {
 		}
 		names = append(names, name)
 	}
+	w.lcfs("backup", filepath.Join(w.Dir, "lcfs.backup"))
 	rand.New(rand.NewPCG(1, 2)).Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	deleted := names[:len(names)/2]
 	for _, name := range deleted {
@@ -62,4 +65,5 @@ func TestRoomAfterDeletion(t *testing.T) {
 		}
 	}
 	w.ReadAll()
+	w.await("the end of the backup's hold", func(s *status.Cluster) bool { return !s.Backups.Manual.Held })
 }

@@ -11,7 +11,8 @@
 //     access makes tokens and replaces the authority, package snapshots manages snapshots, and
 //     package report gathers the status.
 //
-// backup.go writes and opens backups of the masters' state.
+// backup.go writes and opens backups of the masters' state. hold.go tells the leader of them, so
+// that the chunks of the newest backups stay.
 //
 // The package has no goroutines and no locks of its own.
 package admin

@@ -90,7 +90,7 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 			if !with(c.Replica(id)) || c.State == state.ChunkDoomed {
 				continue
 			}
-			if all++; c.Margin(with) >= 0 && c.Margin(without) < 0 {
+			if all++; !c.Held() && c.Margin(with) >= 0 && c.Margin(without) < 0 {
 				lost, coded = lost+1, coded || c.Coded()
 			}
 		}

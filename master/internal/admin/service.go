@@ -186,12 +186,25 @@ func (s *Service) Scrub(r *wire.ScrubRequest, stream grpc.ServerStreamingServer[
 		})
 }
 
-// Backup streams a backup of this master's state.
-func (s *Service) Backup(_ *wire.BackupRequest, stream grpc.ServerStreamingServer[wire.BackupPart]) error {
+// Backup streams a backup of this master's state. It also does so if the masters cannot hold the
+// backup's chunks: a cluster without a leader may need that backup most.
+func (s *Service) Backup(r *wire.BackupRequest, stream grpc.ServerStreamingServer[wire.BackupPart]) error {
+	ctx, first := stream.Context(), &wire.BackupPart{}
+	number, err := s.beginHold(ctx, false)
+	if first.Number = number; err != nil {
+		first.Unheld = err.Error()
+	}
 	out := bufio.NewWriterSize(partSender{stream}, backupPart)
-	err := Backup(s.Self, out)
+	if err = stream.Send(first); err == nil {
+		err = Backup(s.Self, out)
+	}
 	if err == nil {
 		err = out.Flush()
+	}
+	if err != nil || !r.Confirms {
+		if err := s.endHold(ctx, number, err == nil); err != nil {
+			s.Self.Log.Warn("the masters have not learnt of the end of a backup", "err", err)
+		}
 	}
 	return wire.ToStatus(err)
 }

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"lcfs/master/internal/backups"
 	"lcfs/master/internal/replicas"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
@@ -23,6 +23,13 @@ var options = map[string][]string{
 	report.OptionTwoMasters: report.TwoMasters,
 }
 
+// times lists the settings whose value is a time up to maxAge, with their defaults.
+var times = map[string]time.Duration{
+	replicas.OptionCodingAfter: replicas.DefaultCodingAfter,
+	replicas.OptionBackupHold:  replicas.DefaultBackupHold,
+	backups.OptionEvery:        backups.DefaultEvery,
+}
+
 // Settings returns all settings of the cluster by name.
 func (l *Leader) Settings() map[string]string {
 	s := l.Term.Cluster().Settings
@@ -34,8 +41,9 @@ func (l *Leader) Settings() map[string]string {
 				values[name] = allowed[0]
 			}
 		}
-		values[replicas.OptionCodingAfter] = cmp.Or(state.Option(v, replicas.OptionCodingAfter),
-			replicas.DefaultCodingAfter.String())
+		for name, otherwise := range times {
+			values[name] = state.TimeOption(v, name, otherwise).String()
+		}
 	})
 	return values
 }
@@ -96,7 +104,7 @@ func (l *Leader) parseSetting(next *change, key, value string) error {
 		var d time.Duration
 		d, err = time.ParseDuration(value)
 		next.settings.EraseAfter, want = int64(d), "a time such as 20s"
-	case key == replicas.OptionCodingAfter:
+	case times[key] != 0:
 		var d time.Duration
 		d, ok = parseAge(value)
 		next.options[key], want = d.String(), wantAge

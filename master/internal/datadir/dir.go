@@ -24,6 +24,7 @@ const (
 	LogDir      = "log"
 	StateFile   = "state.db"
 	PageFile    = "page.pem"
+	BackupDir   = "backups"
 )
 
 const (

@@ -8,6 +8,7 @@
 //	masters          the addresses of the other masters when this one joined
 //	log/             package consensus
 //	state.db         package state
+//	backups/         package backups
 //	parted-….backup  changes that this master had and the others lacked (master/parted.go)
 //	forget           marks the log and the state for removal, as the others have another state
 //	control.sock     the Admin service, mode 0600

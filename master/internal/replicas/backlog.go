@@ -37,6 +37,8 @@ type Backlog struct {
 	// another get repaired in between, so if Gone holds half of all servers, a switch or the power
 	// has failed.
 	Gone map[lcfs.ServerID]bool
+
+	Fileless Fileless
 }
 
 func newBacklog() *Backlog { return &Backlog{Gone: map[lcfs.ServerID]bool{}} }
@@ -52,6 +54,10 @@ func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	lacks := r.With(c.Rule()).Wanted - 1 - c.Margin(r.Counts)
 	if c.State != state.ChunkClosed || lacks <= 0 {
 		return
+	}
+	if why != Compare && !r.canRead(c) {
+		_, damaged := r.damaged[c.ID]
+		b.Fileless.count(c, damaged)
 	}
 	var dead []state.Replica
 	for _, p := range c.Replicas {

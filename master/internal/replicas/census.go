@@ -117,7 +117,7 @@ func (n *census) add(c *state.Chunk, now *survey) {
 }
 
 func (n *census) addWhole(c *state.Chunk) {
-	if !n.policy.on {
+	if !n.policy.on || c.Held() {
 		return
 	}
 	why := n.policy.whyWhole(c)

@@ -47,11 +47,9 @@ func (m *Manager) policy(now *survey) policy {
 			p.codes[n] = placement.CodeFor(now.Zones, n)
 		}
 	}
-	after := DefaultCodingAfter
+	var after time.Duration
 	m.term.View(func(v *state.View) {
-		if d, err := time.ParseDuration(state.Option(v, OptionCodingAfter)); err == nil {
-			after = d
-		}
+		after = state.TimeOption(v, OptionCodingAfter, DefaultCodingAfter)
 		p.fast = state.Option(v, OptionBalance) == "fast"
 	})
 	p.before = m.term.Now().Add(-after).UnixNano()

@@ -175,39 +175,46 @@ func (c *compactor) lacksSpace() bool {
 const deadPages, noPages = 8, 100
 
 // mostlyDead scans the next pages and returns the closed chunks with the most garbage. A chunk
-// needs half garbage to qualify, or a tenth if space is tight. It does not qualify if snapshots
-// would keep its live bytes in place anyway: see pins.
+// needs half garbage to qualify, or a tenth if space is tight. Snapshots may keep its live bytes
+// in place: see pins.
 func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids []lcfs.ChunkID) {
 	m := d.c.m
 	if tight != d.tight || d.over() {
 		m.term.View(func(v *state.View) { d.chunkScan = withDead(v, tight) })
-		d.tight, d.pinned = tight, 0
+		d.tight, d.pinned, d.waiting = tight, 0, 0
 	}
 	var best []*state.Chunk
 	d.live = lcfs.MaxChunkSize
 	pins, fits := m.pins(), func(c *state.Chunk) bool { return c.Live <= lcfs.MaxChunkSize }
+	var room int64
 	if tight {
-		fits = d.c.roomToMove()
+		fits, room = d.c.roomToMove(), freeOnEach(m.Candidates(), uint8(m.serversNeeded()))-moveMargin
 	}
 	for n := 0; !d.over() && (n < deadPages || len(best) == 0 && n < noPages) && !m.term.Over(); n++ {
 		var page []state.Chunk
 		m.term.View(func(v *state.View) { page, _ = d.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if _, asked := but[c.ID]; asked || !worthwhile(c, tight) || !fits(c) {
-				continue
-			}
-			if wins, later := pins.wins(c, tight); wins {
+			switch _, asked := but[c.ID]; {
+			case !worthwhile(c, tight):
+			case !pins.allows(c, tight, room):
+				d.countWaiting(c, pins, fits(c))
+			case !asked && fits(c):
 				best = append(best, c)
-			} else if later {
-				d.pinned += c.Dead()
 			}
 		}
 	}
 	if d.over() {
 		m.pinned.Store(d.pinned)
+		m.waiting.Store(d.waiting)
 	}
-	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(b.Dead(), a.Dead()) })
+	gain := func(c *state.Chunk) int64 { // chunks that go at once come first
+		if now, _ := pins.wins(c); now {
+			return c.Dead() + lcfs.MaxChunkSize
+		}
+		return c.Dead()
+	}
+	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(gain(b), gain(a)) })
 	most := maxCompact
 	if m.LowOnSpace() && len(best) > 0 { // only an emptied chunk makes room for the next
 		most, d.live = 1, best[0].Live
@@ -221,10 +228,20 @@ func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 // deadScan is a scan of the chunks with garbage.
 type deadScan struct {
 	chunkScan
-	c      *compactor
-	tight  bool
-	pinned int64 // see Pinned
-	live   int64 // upper bound of the live bytes in each chunk chosen last
+	c       *compactor
+	tight   bool
+	pinned  int64 // see Pinned
+	waiting int64 // see Waiting
+	live    int64 // upper bound of the live bytes in each chunk chosen last
+}
+
+// countWaiting counts the garbage of a chunk that snapshots keep. fits says that there is room for
+// its live bytes.
+func (d *deadScan) countWaiting(c *state.Chunk, p pins, fits bool) {
+	d.waiting += c.Dead()
+	if _, later := p.wins(c); later && fits {
+		d.pinned += c.Dead()
+	}
 }
 
 // worthwhile reports whether a chunk has enough garbage to be compacted.

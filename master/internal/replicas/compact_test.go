@@ -6,33 +6,28 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// TestSnapshotsAreNotCompacted: a chunk's live bytes move only if the chunk can be erased
-// afterwards. Garbage in a chunk that a snapshot holds in place counts as space that dropping the
-// snapshot would free.
-func TestSnapshotsAreNotCompacted(t *testing.T) {
-	c := &state.Chunk{State: state.ChunkClosed, Length: 64 << 20, Live: 1 << 20, Changed: 1}
-	if now, _ := (pins{}).wins(c, true); !now || c.Dead() < state.WorthIt {
-		t.Error("a chunk that is mostly dead stays")
-	}
-	c.Kept = 1
-	if now, later := (pins{}).wins(c, true); now || !later || c.Dead() < state.WorthIt {
-		t.Errorf("of a chunk that a snapshot keeps %d bytes are dead; it can go: %v, later %v", c.Dead(), now, later)
-	}
-}
-
 // TestPins: a chunk that was closed before a snapshot was taken has files that stay in that, too.
+// Snapshots stop its compaction only if space is tight.
 func TestPins(t *testing.T) {
 	p := pins{stays: 10, goes: 20}
-	for _, c := range []struct {
-		closed            int64
-		tight, now, later bool
+	for name, c := range map[string]struct {
+		state.Chunk
+		room                     int64
+		now, later, roomy, tight bool
 	}{
-		{5, false, false, false}, {5, true, false, false}, // never, as long as somebody keeps the snapshot
-		{15, false, true, true}, {15, true, false, true}, // there would be less room for a month
-		{25, false, true, true}, {25, true, true, true},
+		"in no snapshot":                   {state.Chunk{Changed: 25, Live: 400}, 0, true, true, true, true},
+		"with bytes of a snapshot":         {state.Chunk{Changed: 25, Live: 100, Kept: 1}, 999, false, true, true, false},
+		"in a scheduled snapshot":          {state.Chunk{Changed: 15, Live: 100}, 999, false, true, true, false},
+		"in a named snapshot":              {state.Chunk{Changed: 5, Live: 400}, 999, false, false, true, false},
+		"nearly empty in a named snapshot": {state.Chunk{Changed: 5, Live: 100}, 999, false, false, true, true},
+		"the same without room":            {state.Chunk{Changed: 5, Live: 100}, 99, false, false, true, false},
+		"only in snapshots":                {state.Chunk{Changed: 5, Kept: 100}, 999, false, false, false, false},
 	} {
-		if now, later := p.wins(&state.Chunk{Changed: c.closed}, c.tight); now != c.now || later != c.later {
-			t.Errorf("closed at %d, tight %v: %v, later %v", c.closed, c.tight, now, later)
+		c.Length = 1000
+		now, later := p.wins(&c.Chunk)
+		if roomy, tight := p.allows(&c.Chunk, false, 0), p.allows(&c.Chunk, true, c.room); now != c.now ||
+			later != c.later || roomy != c.roomy || tight != c.tight {
+			t.Errorf("a chunk %s: wins %v, later %v; compacted %v, and if space is tight %v", name, now, later, roomy, tight)
 		}
 	}
 }

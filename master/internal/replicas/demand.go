@@ -76,6 +76,13 @@ func (d *demand) lately(now time.Time) bool {
 	return now.Sub(d.last) < roomLate
 }
 
+// lastRefusal returns when a new chunk last found no room.
+func (d *demand) lastRefusal() time.Time {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last
+}
+
 // makesRoom is called when a new chunk finds no room. It starts erasing and compacting at once, and
 // reports whether programs should wait for the result. Only the full servers count: programs may
 // go on deleting and writing on the others.
@@ -85,8 +92,9 @@ func (c *compactor) makesRoom() bool {
 	default:
 	}
 	c.m.term.Wake()
+	signal(c.m.holder.due)
 	var free uint64
-	known, erasing := c.m.servers.ListServers(), false
+	known, erasing := c.m.servers.ListServers(), c.m.holdsChunks()
 	for _, s := range c.m.Candidates() {
 		if s.IsFull(lcfs.MaxChunkSize) {
 			free += known[s.ID].Usage.GetFree()
@@ -128,7 +136,7 @@ func (c *compactor) canGain(bytes int64) bool {
 		m.term.View(func(v *state.View) { page, _ = t.next(v, term.PageSize) })
 		for i := range page {
 			chunk := &page[i]
-			if wins, _ := pins.wins(chunk, true); wins && worthwhile(chunk, true) {
+			if wins, _ := pins.wins(chunk); wins && worthwhile(chunk, true) {
 				bytes -= chunk.Dead()
 				begins = begins || fits(chunk)
 			}

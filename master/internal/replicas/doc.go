@@ -16,6 +16,8 @@
 //   - compact.go asks mounts to compact chunks that are mostly garbage.
 //   - merge.go asks a mount to merge chunks that are too small to become shards.
 //   - room.go has snapshots dropped when disks run full.
+//   - hold.go ends the holds of backups when they are old or disks run full, and releases chunks.
+//   - lost.go finds the snapshots that have bytes in lost chunks.
 //   - scrub.go has all replicas read back from the disks.
 //
 // # Invariants
@@ -35,10 +37,10 @@
 //
 // # Goroutines and locks
 //
-// Start launches the goroutines that trim, compact, rebalance, count and convert until the term
-// ends; each conversion under way has one more. The leader calls Reconcile in a loop, from one
-// goroutine. DrainServer and Scrub run in their callers' goroutines, and end the goroutines that
-// they start.
+// Start launches the goroutines that trim, compact, rebalance, count, convert, end holds and search
+// snapshots until the term ends; each conversion under way has one more. The leader calls Reconcile
+// in a loop, from one goroutine. DrainServer and Scrub run in their callers' goroutines, and end
+// the goroutines that they start.
 //
 // Manager.mu guards the urgent chunks and the server that is being drained; another lock guards the
 // copy rate. Both are held for a few map operations, never while reading the state or calling an

@@ -1,7 +1,9 @@
 package replicas
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +15,8 @@ import (
 )
 
 // DrainServer has all chunks of a server copied to other servers, and sends the progress. It
-// returns when no chunk needs the server any more.
+// returns when no chunk needs the server any more. Kind Invalid if too few servers would stay, or
+// if the last chunks cannot be copied because no live server has them.
 func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
 	m.mu.Lock()
@@ -56,13 +59,15 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 				"%d copies of each chunk are wanted, and %d other chunkservers live; add one first, or "+
 					"lower the number with 'lcfs set replicas=%d'", wanted, others, others)
 		}
-		left, most := d.needing()
+		left, most, stuck := d.needing()
 		if others < most {
 			return lcfs.Errorf(op, lcfs.Invalid,
 				"a project wants %d copies of chunks on this server, and %d other chunkservers live; add one first, "+
 					"or lower the number with 'lcfs project set PATH --replicas %d'", most, others, others)
 		}
-		if left > 0 {
+		if left > 0 && left == uint64(len(stuck)) {
+			return lcfs.E(op, lcfs.Invalid, d.explainStuck(stuck))
+		} else if left > 0 {
 			empty = 0
 		} else if empty++; empty == 2 {
 			return nil
@@ -84,6 +89,7 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 const (
 	progressEvery = time.Second            // between two counts of the chunks that still need the server
 	proveEvery    = 500 * time.Millisecond // between two rounds of proving the replicas on other servers
+	sourceFor     = 15 * time.Second       // a drain waits so long for a chunk that no live server has
 	// A repeated scan of many rows is followed by a pause of lookShare times its duration.
 	lookShare = 5
 )
@@ -93,6 +99,8 @@ type drain struct {
 	m   *Manager
 	id  lcfs.ServerID
 	ctx context.Context // ends with the drain
+
+	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; needing uses it
 
 	mu     sync.Mutex
 	proven map[placed]struct{} // replicas on other servers that were verified on disk; guarded by mu
@@ -133,10 +141,12 @@ func (d *drain) each(f func(c *state.Chunk, good []state.Replica)) {
 
 // needing counts the chunks whose proven replicas on other servers lack the wanted margin, and
 // closes the open ones. most is the most replicas that one of them wants. While rules change, all
-// chunks count.
-func (d *drain) needing() (n uint64, most int) {
-	changing := false
-	d.m.term.View(func(v *state.View) { changing = state.RulesChanging(v) })
+// chunks count. stuck has those that no live server can copy, and says whether files have bytes in
+// each.
+func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
+	now, waited := d.m.survey(), d.sourceless
+	changing := now.changing
+	d.sourceless, stuck = map[lcfs.ChunkID]time.Time{}, map[lcfs.ChunkID]bool{}
 	settings := d.m.term.Cluster().Settings
 	d.each(func(c *state.Chunk, good []state.Replica) {
 		wanted := c.Wanted(settings)
@@ -144,6 +154,15 @@ func (d *drain) needing() (n uint64, most int) {
 		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
 		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted && !changing {
 			return
+		}
+		if c.State == state.ChunkClosed && !now.canRead(c) {
+			switch {
+			case !d.hasWaited(c, waited[c.ID], &now):
+			case c.Held() || c.Live == 0 && !c.Replica(d.id).Has():
+				return // no file has the chunk, and no snapshot could get it back from this server
+			default:
+				stuck[c.ID] = c.Live > 0
+			}
 		}
 		if n++; !changing && c.Live+c.Kept > 0 {
 			most = max(most, wanted)
@@ -156,7 +175,36 @@ func (d *drain) needing() (n uint64, most int) {
 			d.m.CheckSoon(c.ID)
 		}
 	})
-	return n, most
+	return n, most, stuck
+}
+
+// hasWaited notes that no live server has a chunk, and reports whether repair has had its time to
+// mend the chunk. since is the note of the previous count.
+func (d *drain) hasWaited(c *state.Chunk, since time.Time, now *survey) bool {
+	if since.IsZero() {
+		since = now.at
+	}
+	d.sourceless[c.ID] = since
+	mends := len(now.growing(c)) > 0 || slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
+		return p.State == state.ReplicaCopying && now.alive[p.Server]
+	})
+	return !mends && now.at.Sub(since) > sourceFor
+}
+
+// explainStuck says which data has no source, and how to go on.
+func (d *drain) explainStuck(stuck map[lcfs.ChunkID]bool) error {
+	remedy, kept := "", map[lcfs.ChunkID]bool{}
+	for id, ofFiles := range stuck {
+		if kept[id] = true; ofFiles {
+			remedy = "delete the files that 'lcfs verify MOUNTPOINT' names"
+		}
+	}
+	if names := d.m.nameSnapshots(d.m.findKeepers(kept)); remedy == "" && len(names) > 0 {
+		remedy = "run '" + CommandToDelete(names) + "': no present file has bytes in them"
+	}
+	return fmt.Errorf("no live chunkserver can give %d of the chunks of %s; bring back the servers that have them, "+
+		"or %s, or give them up with 'lcfs server remove --force %[2]s'", len(stuck), d.id,
+		cmp.Or(remedy, "wait a minute"))
 }
 
 // prove has the other servers show that their disks hold the chunks as committed, until the drain

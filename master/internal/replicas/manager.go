@@ -62,9 +62,12 @@ type Manager struct {
 
 	damaged atomic.Int64 // chunks without an intact replica, as far as repair has scanned
 	pinned  atomic.Int64 // see Pinned; as of the compactor's last complete scan
+	waiting atomic.Int64 // see Waiting; as of the same scan
 
 	compactor *compactor
 	converter *converter
+	holder    *holder
+	keepers   *keepers
 	opened    opened
 
 	backlog  atomic.Pointer[Backlog]
@@ -92,10 +95,11 @@ func New(t *term.Term, servers Servers, copied *atomic.Uint64, cfg Config) *Mana
 	m.backlog.Store(newBacklog())
 	m.balanced.Store(&Balance{Setting: Paces[0]})
 	m.repair, m.compactor, m.converter = newRepair(m), newCompactor(m), newConverter(m)
+	m.holder, m.keepers = newHolder(m), &keepers{m: m, due: make(chan struct{}, 1)}
 	return m
 }
 
-// Start trims, compacts, rebalances and converts until the term ends.
+// Start trims, compacts, rebalances, converts and ends holds until the term ends.
 func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.mounts, m.snapshots = mounts, snapshots
 	m.term.Go(m.trim)
@@ -103,6 +107,8 @@ func (m *Manager) Start(mounts Mounts, snapshots Snapshots) {
 	m.term.Go(m.balance)
 	m.term.Go(m.converter.count)
 	m.term.Go(m.converter.run)
+	m.term.Go(m.holder.run)
+	m.term.Go(m.keepers.run)
 }
 
 // Damaged returns the number of chunks without an intact replica, as far as repair has scanned.

@@ -114,14 +114,14 @@ func (g *merger) chooseRule() bool {
 
 // collect adds the small chunks of the next pages to the batch, until that is full.
 func (g *merger) collect() {
-	m, pins := g.c.m, g.c.m.pins()
+	m := g.c.m
 	for n := 0; n < noPages && !g.scan.over() && !m.term.Over(); n++ {
 		var page []state.Chunk
 		before := g.scan
 		m.term.View(func(v *state.View) { page, _ = g.scan.next(v, term.PageSize) })
 		for i := range page {
 			c := &page[i]
-			if c.Rule() != g.rule || !worthMerging(c, pins) || time.Now().Before(g.stuck[c.ID].until) ||
+			if c.Rule() != g.rule || !worthMerging(c) || time.Now().Before(g.stuck[c.ID].until) ||
 				!m.mergeable(c) {
 				continue
 			}
@@ -134,12 +134,9 @@ func (g *merger) collect() {
 	}
 }
 
-// worthMerging reports whether moving a chunk's live bytes takes no more room than they have now.
-// Snapshots would keep the old bytes, and clones that share bytes would each get their own.
-func worthMerging(c *state.Chunk, p pins) bool {
-	free, _ := p.wins(c, false)
-	return free && c.Live > 0 && c.Live <= int64(c.Length)
-}
+// worthMerging reports whether a chunk's live bytes take no more room after moving, once the
+// present snapshots are gone. Clones that share bytes would each get their own.
+func worthMerging(c *state.Chunk) bool { return c.Kept == 0 && c.Live > 0 && c.Live <= int64(c.Length) }
 
 // move has a mount empty some chunks, and reports whether it did.
 func (g *merger) move(chunks []lcfs.ChunkID) bool {

@@ -6,18 +6,18 @@ import (
 	"lcfs/master/internal/state"
 )
 
-// TestWorthMerging: merging must not store bytes twice for good.
+// TestWorthMerging: merging must not store shared bytes twice.
 func TestWorthMerging(t *testing.T) {
 	for name, c := range map[string]struct {
 		state.Chunk
 		want bool
 	}{
-		"in scheduled snapshots only":  {state.Chunk{Live: 900, Changed: 15}, true},
-		"in a snapshot of a person":    {state.Chunk{Live: 900, Changed: 5}, false},
-		"with bytes of a snapshot":     {state.Chunk{Live: 400, Kept: 500, Changed: 25}, false},
-		"with bytes that clones share": {state.Chunk{Live: 1800, Changed: 25}, false},
+		"with the bytes of files":      {state.Chunk{Live: 900}, true},
+		"that is held for a backup":    {state.Chunk{}, false},
+		"with bytes of a snapshot":     {state.Chunk{Live: 400, Kept: 500}, false},
+		"with bytes that clones share": {state.Chunk{Live: 1800}, false},
 	} {
-		if c.Length = 1000; worthMerging(&c.Chunk, pins{stays: 10, goes: 20}) != c.want {
+		if c.Length = 1000; worthMerging(&c.Chunk) != c.want {
 			t.Errorf("a chunk %s: want merging to be %v", name, c.want)
 		}
 	}

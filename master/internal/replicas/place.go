@@ -56,7 +56,9 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	m.servers.Suspect(o.Avoid)
 	s := m.term.Cluster().Settings
 	var asked uint8
+	var forMoves bool
 	m.term.View(func(v *state.View) {
+		forMoves = o.Compact && v.ClusterVersion() >= state.Release6
 		if v.HasProjects() { // so all masters know the field
 			asked = uint8(min(o.Replicas, lcfs.MaxReplicas))
 		}
@@ -80,7 +82,7 @@ func (m *Manager) OpenChunk(o *wire.OpenChunk, d *placement.Doubts) (*state.Open
 	}
 	m.applyDoubts(candidates, o.Avoid, d, wish)
 	open := &state.OpenChunk{D: o.D, E: o.E, Suite: uint8(o.Suite), Salt: lcfs.Salt(o.Salt), VID: [16]byte(o.Vid),
-		Replicas: asked}
+		Replicas: asked, ForMoves: forMoves}
 	if err := m.choose(open, o, candidates, wish); err != nil {
 		m.compactor.demand.noteRefusal(wish.Replicas, time.Now())
 		return nil, m.refusal(op, err)

@@ -148,7 +148,9 @@ func (r *repair) round() {
 		m.term.Wake()
 	} else if r.rested.IsZero() {
 		r.rested = time.Now()
-		m.backlog.Store(r.found)
+		if m.backlog.Store(r.found); r.found.Fileless.Kept > 0 {
+			signal(m.keepers.due)
+		}
 		r.found = newBacklog()
 		maps.DeleteFunc(r.short, func(_ lcfs.ChunkID, w *shortage) bool { return w.met != r.number })
 		maps.DeleteFunc(r.damaged, func(_ lcfs.ChunkID, met int) bool { return met != r.number })
@@ -173,7 +175,7 @@ func (r *repair) due(n *state.Tally) bool {
 // them from one another.
 func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
-	if c.State != state.ChunkClosed || c.Length == 0 || c.Margin((*state.Replica).Has) >= 0 {
+	if c.State != state.ChunkClosed || c.Length == 0 || c.Held() || c.Margin((*state.Replica).Has) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
 	}

@@ -28,7 +28,7 @@ func surveyOf(replicas int, alive string) survey {
 func TestSlowCopiesFail(t *testing.T) {
 	r := newRepair(&Manager{term: &term.Term{}})
 	r.survey = surveyOf(2, "ab")
-	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Length: 100, Synced: 100, Replicas: []state.Replica{
+	c := &state.Chunk{ID: 1, State: state.ChunkClosed, Live: 1, Length: 100, Synced: 100, Replicas: []state.Replica{
 		{Server: "a", State: state.ReplicaCopying}, {Server: "b", State: state.ReplicaCopying}}}
 	r.short[c.ID] = &shortage{since: time.Now(), retry: time.Now().Add(time.Hour),
 		tried: map[lcfs.ServerID]int{"a": 1, "b": 1}}

@@ -33,8 +33,10 @@ func (m *Manager) LowOnSpace() bool {
 	return full > 0 && others < m.serversNeeded()
 }
 
-// Erasing reports whether any attached chunkserver still has replicas to erase.
+// Erasing reports whether any attached chunkserver still has replicas to erase, or will have once
+// the chunks of backups make room.
 func (m *Manager) Erasing() (yes bool) {
+	yes = m.Held().Bytes >= lcfs.MaxChunkSize
 	for id := range m.servers.Streams() {
 		m.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
 	}
@@ -45,17 +47,28 @@ func (m *Manager) Erasing() (yes bool) {
 // scheduled snapshots: see pins.
 func (m *Manager) Pinned() int64 { return m.pinned.Load() }
 
+// Waiting returns the bytes of garbage in chunks that are worth compacting, and that stay until
+// snapshots go.
+func (m *Manager) Waiting() int64 { return m.waiting.Load() }
+
 // pins says how snapshots limit compaction. If a chunk was closed before a snapshot was taken, the
-// snapshot has its files, too. Resealing them elsewhere would store them twice as long as the
-// snapshot exists.
+// snapshot has its files, too. Resealing them elsewhere stores them twice, until the old chunk goes
+// with the last such snapshot. That limits compaction only if space is tight.
 type pins struct{ stays, goes int64 } // the times of the newest manual snapshot, and of the newest other one
 
-// wins reports whether compacting a chunk frees space now, and whether it does later, once the
-// scheduled snapshots are gone. If space is tight, now requires that the space is freed at once.
-// Bytes that a snapshot holds stay in place, and so does their chunk.
-func (p pins) wins(c *state.Chunk, tight bool) (now, later bool) {
+// wins reports whether compacting a chunk frees space at once, and whether it does once the
+// scheduled snapshots are gone.
+func (p pins) wins(c *state.Chunk) (now, later bool) {
 	later = c.Changed > p.stays
-	return later && c.Kept == 0 && (!tight || c.Changed > p.goes), later
+	return later && c.Kept == 0 && c.Changed > p.goes, later
+}
+
+// allows reports whether a chunk's live bytes should move. If space is tight, that must free space
+// at once. But the cluster cannot drop a named snapshot, and the next one would have the chunk
+// again: so a few live bytes move out of such a chunk, if they fit into the programs' room.
+func (p pins) allows(c *state.Chunk, tight bool, room int64) bool {
+	now, later := p.wins(c)
+	return c.Live > 0 && (!tight || now || !later && c.Live <= min(int64(c.Length)/4, room))
 }
 
 func (m *Manager) pins() (p pins) {

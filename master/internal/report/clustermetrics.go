@@ -36,6 +36,7 @@ type clusterMetrics struct {
 
 	coding   codingMetrics
 	projects projectMetrics
+	backups  backupMetrics
 	tally    *tally.Metrics
 }
 
@@ -53,6 +54,7 @@ func newClusterMetrics(leading func() *Reporter) *clusterMetrics {
 	c.describeReach()
 	c.describeCoding()
 	c.describeProjects()
+	c.describeBackups()
 	c.closed = c.gauge("lcfs_cluster_master_unreachable",
 		"1 for a master that runs, but to whose port other masters cannot connect.", "server", "host", "port")
 	c.certificate = c.gauge("lcfs_cluster_certificate_end_timestamp_seconds",
@@ -128,6 +130,7 @@ func (c *clusterMetrics) Collect(ch chan<- prometheus.Metric) {
 	c.collectChunks(ch, s)
 	c.coding.collect(ch, &s.Coding)
 	c.projects.collect(ch, s.Projects)
+	c.backups.collect(ch, &s.Backups)
 	c.collectMounts(ch, s.Mounts)
 	c.tally.Collect(r.Mounts.Tally(), ch)
 }

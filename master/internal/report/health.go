@@ -35,6 +35,9 @@ type diagnosis struct {
 	private   bool            // the cluster belongs to one mount, on one machine
 	rollback  []status.Reason // about changes that the masters have lost
 	oldMounts []string        // the places of the mounts that cannot decode shards
+	backups   backupFacts
+
+	damagedSnapshots []string // see replicas.Manager.DamagedSnapshots
 
 	minReplicas    int                // the setting
 	acceptsTwo     bool               // see OptionTwoMasters
@@ -46,7 +49,7 @@ type diagnosis struct {
 func (d *diagnosis) judge() (health string, reasons []status.Reason) {
 	reasons = slices.Concat(d.rollback, d.checkChunks(), d.checkRules(), d.checkSpace(), d.checkMasters(),
 		d.checkParted(), d.checkDuplicates(), d.checkPorts(), d.checkUnreported(), d.checkChunkservers(),
-		d.checkFull(), d.checkCertificates(), d.checkCrashes(), d.checkCoding())
+		d.checkFull(), d.checkCertificates(), d.checkCrashes(), d.checkCoding(), d.checkBackups())
 	slices.SortStableFunc(reasons, func(a, b status.Reason) int {
 		return cmp.Compare(status.Severity(b.Health), status.Severity(a.Health))
 	})
@@ -73,7 +76,10 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	if comparing > 0 {
 		add(status.Degraded, "wait a minute", "chunkservers are still telling what they have of %s", plural(comparing, "chunk"))
 	}
-	if lost := d.Chunks.ByReplicas[0] - comparing; lost > 0 {
+	fileless, lost := &d.backlog.Fileless, d.Chunks.ByReplicas[0]-comparing
+	lost -= min(lost, uint64(fileless.Held))
+	out = append(out, d.checkFileless(min(lost, uint64(fileless.Kept)))...)
+	if lost -= min(lost, uint64(fileless.Kept)); lost > 0 {
 		add(status.Unavailable, "bring back the chunkservers and disks that have them; 'lcfs verify MOUNTPOINT' names the files",
 			"%s %s", plural(lost, "chunk"), words.lost)
 	}
@@ -91,9 +97,8 @@ func (d *diagnosis) checkChunks() (out []status.Reason) {
 	case few > 0:
 		add(status.Degraded, words.wait, "%s %s", plural(few, "chunk"), words.few)
 	}
-	if d.Chunks.Damaged > 0 {
-		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", plural(d.Chunks.Damaged, "chunk"),
-			words.damaged)
+	if damaged := d.Chunks.Damaged - min(d.Chunks.Damaged, uint64(fileless.Damaged)); damaged > 0 {
+		add(status.Degraded, "'lcfs verify MOUNTPOINT' names the files", "%s %s", plural(damaged, "chunk"), words.damaged)
 	}
 	if d.Balance.Setting == "off" && d.Balance.Bytes > 0 {
 		add(status.Healthy, "run 'lcfs set balance=gentle' to rebalance them",

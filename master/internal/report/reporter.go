@@ -121,6 +121,8 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 	r.Term.View(func(v *state.View) {
 		d.acceptsTwo, d.noOptions = state.Option(v, OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.Release2
 	})
+	s.Snapshots.Garbage = r.Replicas.Waiting()
+	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()
 	if s.Coding.Chunks > 0 {
 		d.oldMounts = r.Mounts.WithoutShards()
 	}

@@ -46,6 +46,7 @@ func (t *tx) applyOrUndo(f func() *Result) *Result {
 	clear(t.lives)
 	t.fresh = false
 	clear(t.users)
+	t.cuts = nil
 	return r
 }
 
@@ -112,10 +113,13 @@ func (t *tx) putSecrets(sealed []byte) *Result {
 	c, _ := t.cluster()
 	c.Secrets = sealed
 	t.putRecord(key(tCluster), &c)
+	for _, b := range t.backups() { // the members would refuse a master with the old secrets
+		t.lapse(&b)
+	}
 	return &Result{}
 }
 
-// replicaCommand applies the commands that change one replica.
+// replicaCommand applies the commands that decide which replicas exist.
 func (t *tx) replicaCommand(cmd Command) *Result {
 	switch k := cmd.(type) {
 	case *ReportReplica:
@@ -134,6 +138,12 @@ func (t *tx) replicaCommand(cmd Command) *Result {
 		return coder{t}.trim(k)
 	case *AdoptReplica:
 		return coder{t}.adopt(k)
+	case *BeginBackup:
+		return t.beginBackup(k)
+	case *EndBackup:
+		return t.endBackup(k)
+	case *ReleaseChunks:
+		return t.releaseChunks(k)
 	}
 	return refuse(lcfs.Invalid, "only a session can do this")
 }

@@ -17,6 +17,7 @@ type chunkSet struct {
 	now    int64                               // time of the log entry
 	loaded map[lcfs.ChunkID]*Chunk             // by the current command; see tx.applyOrUndo
 	used   lcfs.ChunkID                        // chunk of the extent in the last call of use
+	cuts   map[cutExtent]bool                  // by the current commit; see noteMoves
 	fresh  bool                                // the command creates the inode of the next extents
 	lives  map[lcfs.ServerID]*ServerTransition // cache of alive
 }
@@ -92,8 +93,8 @@ func (cs *chunkSet) saveLoaded() {
 
 // save puts a chunk that the command has loaded, and updates everything that depends on it.
 func (cs *chunkSet) save(c *Chunk) {
-	if c.State == ChunkClosed && c.Live == 0 && c.Kept == 0 {
-		cs.doom(c)
+	if c.Held() {
+		cs.holdOrDoom(c)
 	}
 	if c.State == ChunkClosed && (c.Synced < c.Length || c.writing()) {
 		cs.endFinalizing(c)
@@ -120,7 +121,8 @@ func (cs *chunkSet) save(c *Chunk) {
 	cs.putRecord(chunkKey(c.ID), c)
 }
 
-// doom marks a chunk that no file or snapshot needs as DOOMED, and orders its replicas erased.
+// doom marks a chunk that no file, snapshot or backup needs as DOOMED, and orders its replicas
+// erased.
 func (cs *chunkSet) doom(c *Chunk) {
 	c.State, c.Changed = ChunkDoomed, cs.now
 	cs.dropRedo(c, math.MaxUint32)

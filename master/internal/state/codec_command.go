@@ -81,6 +81,9 @@ var commands = [...]func() Command{
 	kindReserveRoom:         empty[ReserveRoom],
 	kindExpireReservation:   empty[ExpireReservation],
 	kindOverdrawRoom:        empty[OverdrawRoom],
+	kindBeginBackup:         empty[BeginBackup],
+	kindEndBackup:           empty[EndBackup],
+	kindReleaseChunks:       empty[ReleaseChunks],
 }
 
 func empty[T any, P interface {
@@ -204,10 +207,16 @@ func (k *OpenChunk) fields(c *codec) {
 	c.fixed(k.Salt[:])
 	c.fixed(k.VID[:])
 	list(c, &k.Servers, func(s *lcfs.ServerID) { str(c, s) })
-	if c.more(k.Replicas != 0) {
-		if u8(c, &k.Replicas); k.Replicas == 0 { // no writer stores it, and a command has one encoding
-			c.in.Fail()
-		}
+	if !c.more(k.Replicas != 0 || k.ForMoves) {
+		return
+	}
+	u8(c, &k.Replicas)
+	flagged := c.more(k.ForMoves)
+	if flagged {
+		c.flag(&k.ForMoves)
+	}
+	if !k.ForMoves && (flagged || k.Replicas == 0) { // no writer stores that, and a command has one encoding
+		c.in.Fail()
 	}
 }
 

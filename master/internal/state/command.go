@@ -59,6 +59,9 @@ const (
 	kindReserveRoom
 	kindExpireReservation
 	kindOverdrawRoom
+	kindBeginBackup
+	kindEndBackup
+	kindReleaseChunks
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster
@@ -145,6 +148,9 @@ type OpenChunk struct {
 	// Replicas is the number that the projects of the coming bytes ask for; 0: the setting. It
 	// counts only while the chunk has no bytes, and only if there is a project.
 	Replicas uint8
+	// ForMoves says that the chunk gets only bytes that the mount moves out of other chunks. It
+	// needs Release6.
+	ForMoves bool
 }
 
 // CloseChunk closes a chunk at its committed length. It also succeeds if the chunk is closed or
@@ -245,7 +251,7 @@ type LastMount struct {
 	At         int64
 }
 
-// PutSecrets replaces the masters' sealed secrets.
+// PutSecrets replaces the masters' sealed secrets, and ends the holds of all backups.
 type PutSecrets struct{ Secrets []byte }
 
 // TakeSnapshot takes a snapshot of the volume. Exist: a snapshot has this name. Limit: there are

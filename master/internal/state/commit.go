@@ -43,6 +43,7 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 		for i := range changes {
 			v.countLinks(&changes[i], k.Held)
 		}
+		t.noteMoves(c.Extents)
 		t.m.recent.note(c)
 		return &Result{}
 	})

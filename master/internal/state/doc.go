@@ -54,6 +54,12 @@
 // freed, whose bytes pass on with its rows. So the bytes of all snapshots add up to their total
 // cost.
 //
+// # Backups
+//
+// A chunk without extents stays while a backup needs it for files whose bytes a mount has moved
+// since (backup.go). The leader decides when a backup's hold ends, and then has the chunks
+// released.
+//
 // # Replicas of projects
 //
 // A stake (stake.go) counts one project's bytes in one chunk, old extents included, under the

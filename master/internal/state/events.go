@@ -158,3 +158,11 @@ func Option(v *View, name string) string {
 	o, _ := row(v.r, key(tOption, []byte(name)), parse[SetOption])
 	return o.Value
 }
+
+// TimeOption returns the time that SetOption has stored under a name, or else the default.
+func TimeOption(v *View, name string, otherwise time.Duration) time.Duration {
+	if d, err := time.ParseDuration(Option(v, name)); err == nil {
+		return d
+	}
+	return otherwise
+}

@@ -66,7 +66,7 @@ func TestGolden(t *testing.T) {
 		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
-	}, projectRecords()...) {
+	}, append(projectRecords(), backupRecords()...)...) {
 		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
 	}
 	path := filepath.Join("testdata", "rows.golden")
@@ -111,5 +111,17 @@ func projectRecords() []record {
 		&Levels{1, 2},
 		ofSession(&Commit{Rows: []byte{2}, After: 3}),
 		ofSession(&OverdrawRoom{ReserveRoom{Project: 2, Keep: pair(3), Need: pair(5), Want: pair(7)}}),
+	}
+}
+
+// backupRecords returns one of each row and command of backups.
+func backupRecords() []record {
+	return []record{
+		&Backup{Number: 1, Began: 2, Master: "m1", Automatic: true, Below: 3, Saved: true},
+		&Chunk{ID: 1, Replicas: []Replica{{"cs1", 2, ReplicaGood, 0}}, ForMoves: true, Moved: 3},
+		&entry{Time: 1, Cmd: &SessionCommand{Body: &OpenChunk{Servers: fourServers[:1], ForMoves: true}}},
+		&entry{Time: 1, Cmd: &BeginBackup{Master: "m1", Automatic: true}},
+		&entry{Time: 1, Cmd: &EndBackup{Number: 2, Saved: true}},
+		&entry{Time: 1, Cmd: &ReleaseChunks{Chunks: []lcfs.ChunkID{2, 3}}},
 	}
 }

@@ -14,6 +14,7 @@ func (t *tx) beginIncarnation(k *BeginIncarnation) *Result {
 	if k.Incarnation <= cluster.Incarnation {
 		return refuse(lcfs.Exist, "that incarnation has been")
 	}
+	t.restoreBackups()
 	cluster.Incarnation = k.Incarnation
 	t.putRecord(key(tCluster), &cluster)
 	t.putNumber(key(tBegan), k.Term)

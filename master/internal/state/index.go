@@ -16,6 +16,7 @@ const (
 	ClassHalfDead                     // at least half of the chunk, and WorthIt bytes, are garbage
 	ClassPartlyDead                   // the same for a tenth of the chunk, but less than half
 	ClassCoded                        // a replica is a shard
+	ClassHeld                         // the chunk exists only for backups
 
 	classRuled Class = 64 // the first LevelClass of the rules other than 0
 )
@@ -30,6 +31,9 @@ func (cs *chunkSet) indexed(id lcfs.ChunkID) bool {
 
 // dead returns the class of a chunk by its share of garbage, or 0.
 func (c *Chunk) dead() Class {
+	if c.Held() {
+		return ClassHeld
+	}
 	if c.State != ChunkClosed || c.Synced < c.Length {
 		return 0
 	}

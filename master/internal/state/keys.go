@@ -48,6 +48,8 @@ const (
 	tFormer   table = 'Q' // volume, inode → former; only in the keys of tOldRow and tNotes
 	tSchedule table = 'H' // → Schedule; no row: DefaultSchedule
 
+	tBackup table = 'b' // number → Backup
+
 	tProject     table = 'J' // project → Project
 	tReservation table = 'j' // project, session → Reservation
 

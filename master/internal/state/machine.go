@@ -110,6 +110,7 @@ const (
 	indexedSys   = 4 // the indexes of index.go exist or are being built
 	codedSys     = 5 // a chunk has or has had a shard
 	projectSys   = 6 // a project exists or has existed
+	backupSys    = 7 // a backup has had a row, or a chunk has been ForMoves
 )
 
 func (s *sys) encode() []byte {
@@ -119,7 +120,7 @@ func (s *sys) encode() []byte {
 }
 
 func parseSys(b []byte) (s sys, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= projectSys {
+	if len(b) > 0 && b[0] > version && b[0] <= backupSys {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}

@@ -173,6 +173,8 @@ type Chunk struct {
 	Code     Code  // zero unless a replica is a shard
 	Asked    uint8 // the chunk's Rule while it has no bytes: see OpenChunk.Replicas
 	Ruled    RuledBytes
+	ForMoves bool   // see OpenChunk.ForMoves
+	Moved    uint64 // index of the last commit that moved bytes out of the chunk: see backup.go
 }
 
 func (k *Chunk) fields(c *codec) {
@@ -191,7 +193,8 @@ func (k *Chunk) fields(c *codec) {
 		u64(c, &r.Epoch)
 		u8(c, &r.State)
 	})
-	ruled := k.Asked != 0 || k.Ruled != RuledBytes{}
+	moves := k.ForMoves || k.Moved != 0
+	ruled := k.Asked != 0 || k.Ruled != RuledBytes{} || moves
 	if c.more(k.Kept != 0 || k.Coded() || ruled) {
 		u64(c, &k.Kept)
 	}
@@ -204,6 +207,10 @@ func (k *Chunk) fields(c *codec) {
 	if c.more(ruled) {
 		u8(c, &k.Asked)
 		k.Ruled.fields(c)
+	}
+	if c.more(moves) {
+		c.flag(&k.ForMoves)
+		u64(c, &k.Moved)
 	}
 }
 

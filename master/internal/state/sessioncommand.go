@@ -176,6 +176,7 @@ func (t *tx) openChunk(sid lcfs.SessionID, k *OpenChunk) *Result {
 	if t.m.sys.Projects > 0 {
 		c.Asked = min(k.Replicas, lcfs.MaxReplicas)
 	}
+	c.ForMoves = k.ForMoves && t.allowHolds()
 	t.m.sys.NextChunk++
 	for _, id := range k.Servers {
 		if s, _ := t.server(id); s.State != ServerAlive || s.Role != lcfs.RoleChunkserver || c.Replica(id) != nil {

@@ -1,5 +1,11 @@
 package state
 
+import (
+	"math"
+
+	"lcfs/pkg/lcfs"
+)
+
 // ClusterVersion says which commands the log may contain. A master stops at a command that it does
 // not know, so the leader raises the version only when every master supports the new one. The
 // version never falls. Its value, in the log and on the wire, is the greatest kind of command that
@@ -19,9 +25,11 @@ const (
 	Release4 = ClusterVersion(kindExpireReservation)
 	// Release5 adds overdrafts, and changes the effect of commands: see docs/FORMATS.md.
 	Release5 = ClusterVersion(kindOverdrawRoom)
+	// Release6 adds the holds of backups.
+	Release6 = ClusterVersion(kindReleaseChunks)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release5
+	NewestVersion = Release6
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it
@@ -36,6 +44,11 @@ func (r *reader) clusterVersion() ClusterVersion {
 }
 
 func (t *tx) raiseClusterVersion(k *RaiseClusterVersion) *Result {
+	if k.To >= Release6 && t.clusterVersion() < Release6 { // no open chunk says whether it is ForMoves
+		for _, row := range t.keys(key(tOpen), math.MaxInt) {
+			t.close(t.load(lcfs.ChunkID(lastID(row))))
+		}
+	}
 	if k.To > t.clusterVersion() {
 		t.putRecord(key(tClusterVersion), k)
 		t.m.sys.format = max(t.m.sys.format, versionedSys)

@@ -30,6 +30,7 @@ func (v volume) Delete(key []byte) {
 	if table(key[0]) == meta.Extents {
 		v.noteUse(key, v.used, -1)
 		stakes{&v.chunkSet}.cut(key)
+		v.noteCut(cutExtent{inodeIn(key), v.used})
 	}
 	v.replace(key, gone)
 }

@@ -1,0 +1,156 @@
+package replicas
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/lcfs"
+)
+
+// OptionBackupHold is the cluster setting that says for how long the state holds chunks for a
+// backup of the masters.
+const OptionBackupHold = "backup-hold"
+
+// DefaultBackupHold applies until the setting is changed.
+const DefaultBackupHold = 7 * 24 * time.Hour
+
+const (
+	holdEvery = 2 * time.Second // between two scans of the held chunks
+	holdShare = 50              // a scan is followed by a pause of at least so many times its duration
+	// freedAfter is more than the time that chunkservers need to erase replicas and report their
+	// free space.
+	freedAfter = 4 * time.Second
+)
+
+// Held sums up the chunks that exist only for backups.
+type Held struct{ Chunks, Bytes int64 }
+
+// holder ends the holds of backups that are too old or take room that programs need, and releases
+// the chunks that no backup needs.
+type holder struct {
+	m    *Manager
+	due  chan struct{}
+	held atomic.Pointer[Held] // as of the last scan
+
+	released time.Time // when a chunk was last released; only run uses it
+}
+
+func newHolder(m *Manager) *holder {
+	h := &holder{m: m, due: make(chan struct{}, 1)}
+	h.held.Store(&Held{})
+	return h
+}
+
+// Held returns the chunks that exist only for backups, as of the last scan.
+func (m *Manager) Held() Held { return *m.holder.held.Load() }
+
+// BackupsChanged makes the leader look at the held chunks at once.
+func (m *Manager) BackupsChanged() { signal(m.holder.due) }
+
+// holdsChunks reports whether some chunk exists only for backups.
+func (m *Manager) holdsChunks() (yes bool) {
+	m.term.View(func(v *state.View) { yes = len(state.InClass(v, state.ClassHeld, 0, 1)) > 0 })
+	return yes
+}
+
+// run works until the term ends.
+func (h *holder) run() {
+	for pause := holdEvery; ; {
+		select {
+		case <-h.m.term.Done():
+			return
+		case <-h.due:
+		case <-time.After(pause):
+		}
+		began := time.Now()
+		if err := h.round(); err != nil && !h.m.term.Over() {
+			h.m.log.Warn("chunks stay held for backups", "err", err)
+		}
+		took := time.Since(began)
+		h.m.compactor.pause(min(lookShare*took, holdEvery)) // each refused chunk sends a signal
+		pause = max(holdEvery, holdShare*took)
+	}
+}
+
+func (h *holder) round() error {
+	var backups []state.Backup
+	var limit time.Duration
+	h.m.term.View(func(v *state.View) {
+		backups, limit = state.Backups(v), state.TimeOption(v, OptionBackupHold, DefaultBackupHold)
+	})
+	for _, b := range backups {
+		if !b.Lapsed && time.Since(time.Unix(0, b.Began)) > limit {
+			if err := h.endHold(&b); err != nil {
+				return err
+			}
+		}
+	}
+	oldest, err := h.release()
+	if err != nil || oldest == nil || !h.lacksRoom() {
+		return err
+	}
+	if err := h.endHold(oldest); err != nil {
+		return err
+	}
+	h.m.log.Warn("disks run full: files that have moved since a backup of the masters are no longer kept for it",
+		"backup", time.Unix(0, oldest.Began))
+	signal(h.due)
+	return nil
+}
+
+func (h *holder) endHold(b *state.Backup) error {
+	if _, err := h.m.term.Propose(&state.EndBackup{Number: b.Number}); lcfs.KindOf(err) != lcfs.NotFound {
+		return err
+	}
+	return nil // a newer backup has replaced it
+}
+
+// lacksRoom reports whether the held chunks should make room, although the last released ones have
+// had their effect: programs or repairs wait, or disks are nearly full and a new chunk would fit.
+func (h *holder) lacksRoom() bool {
+	m, freed, now := h.m, h.released.Add(freedAfter), time.Now()
+	demand := &m.compactor.demand
+	return demand.lately(now) && demand.lastRefusal().After(freed) ||
+		m.Backlog().Waits[Room] > 0 && now.After(freed.Add(2*idlePause)) ||
+		m.Held().Bytes >= lcfs.MaxChunkSize && now.After(freed) && m.LowOnSpace()
+}
+
+// release scans the held chunks, releases those that no backup needs, and counts the others. It
+// returns the oldest backup that needs one, or nil.
+func (h *holder) release() (oldest *state.Backup, err error) {
+	held, scan := &Held{}, chunkScan{lists: []list{class(byDead, state.ClassHeld)}}
+	for !scan.over() && !h.m.term.Over() {
+		var page []state.Chunk
+		var holds state.Holds
+		h.m.term.View(func(v *state.View) {
+			page, _ = scan.next(v, term.PageSize)
+			holds = state.ReadHolds(v)
+		})
+		var spare []lcfs.ChunkID
+		settings := h.m.term.Cluster().Settings
+		for i := range page {
+			c := &page[i]
+			if !holds.Keep(c) || c.Wanted(settings) > int(settings.Replicas) { // the state then lowers its number
+				spare = append(spare, c.ID)
+				continue
+			}
+			held.Chunks, held.Bytes = held.Chunks+1, held.Bytes+int64(c.Length)
+			b := &holds.Backups[slices.IndexFunc(holds.Backups, func(b state.Backup) bool { return b.Needs(c) })]
+			if oldest == nil || b.Number < oldest.Number {
+				oldest = b
+			}
+		}
+		if len(spare) > 0 {
+			if _, err := h.m.term.Propose(&state.ReleaseChunks{Chunks: spare}); err != nil {
+				return nil, err
+			}
+			h.released = time.Now()
+			h.m.term.Wake()
+		}
+	}
+	h.held.Store(held)
+	return oldest, nil
+}

@@ -1,0 +1,123 @@
+package replicas
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+)
+
+// Fileless counts the chunks that cannot be read, and in which no present file has bytes. A restore
+// of the masters leaves such chunks: it brings back snapshots that have expired since the backup.
+type Fileless struct {
+	Kept    int64 // snapshots have bytes in them
+	Held    int64 // they exist only for backups
+	Damaged int64 // of Kept: no server has an intact replica, not even a dead one
+
+	kept map[lcfs.ChunkID]bool // at most maxShort of Kept
+}
+
+// count adds a closed chunk that cannot be read, unless a file has bytes in it.
+func (f *Fileless) count(c *state.Chunk, damaged bool) {
+	switch {
+	case c.Live > 0:
+		return
+	case c.Held():
+		f.Held++
+	default:
+		if f.Kept++; f.kept == nil {
+			f.kept = map[lcfs.ChunkID]bool{}
+		}
+		if len(f.kept) < maxShort {
+			f.kept[c.ID] = true
+		}
+	}
+	if damaged {
+		f.Damaged++
+	}
+}
+
+// canRead reports whether the intact replicas on live servers give a chunk.
+func (s *survey) canRead(c *state.Chunk) bool {
+	return c.Margin(func(p *state.Replica) bool { return p.Has() && s.alive[p.Server] }) >= 0
+}
+
+// keepers finds the snapshots that have bytes in the chunks of Fileless.Kept.
+type keepers struct {
+	m     *Manager
+	due   chan struct{}                   // signals the end of a scan that has found such chunks
+	found atomic.Pointer[map[uint64]bool] // the numbers of the snapshots; nil: not known
+}
+
+// run searches whenever the chunks have changed, until the term ends. A new snapshot never gets
+// such a chunk, since no file has it.
+func (k *keepers) run() {
+	var searched map[lcfs.ChunkID]bool
+	for {
+		select {
+		case <-k.m.term.Done():
+			return
+		case <-k.due:
+		}
+		if chunks := k.m.Backlog().Fileless.kept; !maps.Equal(chunks, searched) {
+			began := time.Now()
+			searched = chunks
+			k.found.Store(new(k.m.findKeepers(chunks)))
+			k.m.compactor.pause(lookShare * time.Since(began))
+		}
+	}
+}
+
+// findKeepers returns the numbers of the snapshots that have bytes in some chunks without files.
+func (m *Manager) findKeepers(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
+	found := map[uint64]bool{}
+	var snapshots []state.Snapshot
+	m.term.View(func(v *state.View) { snapshots = v.Snapshots() })
+	// The rows of a dropped snapshot pass to older ones, so the search goes the same way.
+	for _, s := range slices.Backward(snapshots) {
+		for from, more := []byte(nil), len(chunks) > 0; more && !m.term.Over(); more = from != nil {
+			m.term.View(func(v *state.View) { from = state.FindKeepers(v, s.Number, chunks, from, found) })
+		}
+	}
+	return found
+}
+
+// DamagedSnapshots returns the names of the snapshots that have bytes in the chunks of
+// Fileless.Kept, as far as they are known.
+func (m *Manager) DamagedSnapshots() []string {
+	if found := m.keepers.found.Load(); found != nil {
+		return m.nameSnapshots(*found)
+	}
+	return nil
+}
+
+func (m *Manager) nameSnapshots(numbers map[uint64]bool) (names []string) {
+	m.term.View(func(v *state.View) {
+		for _, s := range v.Snapshots() {
+			if numbers[s.Number] && !s.Going {
+				names = append(names, s.Name)
+			}
+		}
+	})
+	return names
+}
+
+// CommandToDelete returns the command that deletes snapshots, for a shell.
+func CommandToDelete(snapshots []string) string {
+	words := []string{"lcfs snapshot delete"}
+	if slices.ContainsFunc(snapshots, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+		words = append(words, "--")
+	}
+	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-+:,@"
+	for _, name := range snapshots {
+		if strings.Trim(name, plain) != "" {
+			name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+		}
+		words = append(words, name)
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,223 @@
+package state
+
+import (
+	"maps"
+	"slices"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// shelf is a volume in which each file has one extent of 100 bytes.
+type shelf struct {
+	*workload
+	versions map[lcfs.Ino]uint64
+}
+
+func newShelf(t *testing.T) *shelf {
+	s := &shelf{newWorkload(t, 1), map[lcfs.Ino]uint64{}}
+	t.Cleanup(func() {
+		checkState(t, s.m)
+		s.m.Close()
+	})
+	for s.ok(&Sweep{}).More {
+	}
+	s.versions[lcfs.RootIno] = s.nodes[lcfs.RootIno].v
+	s.send(&meta.Commit{}, lcfs.RootIno)
+	s.store(false, s.newFile()) // this file stays
+	return s
+}
+
+func (s *shelf) send(c *meta.Commit, inos ...lcfs.Ino) {
+	s.t.Helper()
+	for _, ino := range inos {
+		s.versions[ino]++
+		row := rootAt(s.versions[ino])
+		if ino != lcfs.RootIno {
+			row = inodeOf(ino, meta.TypeFile)
+			row.V = s.versions[ino]
+		}
+		c.Inodes = append(c.Inodes, row)
+	}
+	s.ok(s.mount(&Commit{Rows: c.Append(nil)}))
+}
+
+func nameOf(ino lcfs.Ino) []meta.Dentry {
+	return []meta.Dentry{dentryOf(lcfs.RootIno, string(rune(ino)), ino, meta.TypeFile)}
+}
+
+func (s *shelf) newFile() lcfs.Ino {
+	s.next++
+	s.send(&meta.Commit{Dentries: nameOf(s.next)}, lcfs.RootIno, s.next)
+	return s.next
+}
+
+func (s *shelf) deleteFile(ino lcfs.Ino) {
+	s.send(&meta.Commit{Removed: nameOf(ino)}, lcfs.RootIno, ino)
+	s.ok(&FreeOrphan{ino})
+}
+
+// store puts the bytes of files into a new chunk, which it closes.
+func (s *shelf) store(moves bool, inos ...lcfs.Ino) lcfs.ChunkID {
+	id := s.ok(s.mount(&OpenChunk{Servers: fourServers[:2], ForMoves: moves})).Chunk
+	c := &meta.Commit{Chunks: []meta.ChunkCommit{{Chunk: id, Length: 1000, RedoOff: 64, Redo: make([]byte, 936)}}}
+	for _, ino := range inos {
+		if s.versions[ino] > 1 {
+			c.Cut = append(c.Cut, meta.ExtentKey{Ino: ino})
+		}
+		c.Extents = append(c.Extents, meta.FileExtent{Ino: ino, Extent: meta.Extent{Len: 100, Chunk: id, Block: 64,
+			Sealed: 200}})
+	}
+	s.send(c, inos...)
+	s.ok(&CloseChunk{id})
+	return id
+}
+
+func (s *shelf) backUp(master lcfs.ServerID, automatic bool) uint64 {
+	number := s.ok(&BeginBackup{master, automatic}).Index
+	s.ok(&EndBackup{number, true})
+	return number
+}
+
+// wantHeld asks for the release of all held chunks, and compares those that stay.
+func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
+	s.t.Helper()
+	list := func() (ids []lcfs.ChunkID) {
+		s.m.View(func(v *View) {
+			for _, c := range InClass(v, ClassHeld, 0, MaxList) {
+				ids = append(ids, c.ID)
+			}
+		})
+		return ids
+	}
+	s.ok(&ReleaseChunks{list()})
+	if got := list(); !slices.Equal(got, want) {
+		s.t.Errorf("%s: the chunks %v are held, want %v", why, got, want)
+	}
+}
+
+// TestHeldChunks: a chunk stays if bytes have moved out of it since a backup that has it.
+func TestHeldChunks(t *testing.T) {
+	s := newShelf(t)
+	var f [7]lcfs.Ino
+	for i := range f {
+		f[i] = s.newFile()
+	}
+	early, mixed, kept := s.store(false, f[0], f[1]), s.store(false, f[2], f[3]), s.store(false, f[4])
+	s.store(false, f[5])
+	s.store(true, f[0])
+	s.backUp("m1", false)
+	s.deleteFile(f[1])
+	s.wantHeld("moved before the backup, and deleted after it")
+	s.store(false, f[5])
+	s.wantHeld("overwritten")
+	s.store(false, f[6])
+	s.store(true, f[6])
+	s.wantHeld("newer than the backup")
+	s.store(true, f[2])
+	s.deleteFile(f[3])
+	s.wantHeld("moved, and emptied by a deletion", mixed)
+	s.ok(&TakeSnapshot{Name: "s"})
+	s.store(true, f[4])
+	s.ok(&DropSnapshot{s.m.sys.Latest})
+	s.ok(&FreeSnapshot{s.m.sys.Snapshots})
+	s.wantHeld("moved, and emptied by the end of a snapshot", mixed, kept)
+	s.m.View(func(v *View) {
+		if c, _ := v.Chunk(early); c.State != ChunkDoomed {
+			t.Errorf("%s stays", describeChunk(c))
+		}
+	})
+
+	for _, r := range fourServers[:2] {
+		c := s.chunkRow(kept)
+		s.ok(&MarkStale{kept, r, c.Replica(r).Epoch})
+	}
+	s.wantHeld("damaged", mixed, kept)
+	for _, ino := range []lcfs.Ino{f[0] - 1, f[0], f[2], f[4], f[5], f[6]} {
+		s.deleteFile(ino)
+	}
+	s.wantHeld("all files are deleted")
+}
+
+func (s *shelf) chunkRow(id lcfs.ChunkID) (c Chunk) {
+	s.m.View(func(v *View) { c, _ = v.Chunk(id) })
+	return c
+}
+
+// TestHoldsEnd: only a saved backup of the same kind and, if automatic, of the same master replaces
+// a backup.
+func TestHoldsEnd(t *testing.T) {
+	s := newShelf(t)
+	ino := s.newFile()
+	first := s.store(false, ino)
+	s.backUp("m1", false)
+	s.backUp("m1", true)
+	second := s.store(true, ino)
+	s.ok(&EndBackup{Number: s.ok(&BeginBackup{Master: "m1"}).Index})
+	s.backUp("m1", true)
+	s.wantHeld("a manual backup has failed", first)
+	s.backUp("m2", false)
+	s.wantHeld("both kinds have newer backups")
+	s.store(true, ino)
+	s.backUp("m1", false)
+	s.backUp("m2", true)
+	s.wantHeld("another master has a newer automatic backup", second)
+	s.ok(&PutSecrets{})
+	s.wantHeld("the authority is replaced")
+
+	writing := s.ok(&BeginBackup{Master: "m1"}).Index
+	late := s.store(true, ino) // the backup may have this chunk
+	s.ok(&EndBackup{writing, true})
+	s.store(true, ino)
+	s.wantHeld("chunks from the time of the writing", late-1, late)
+	s.ok(&EndBackup{Number: writing})
+	s.wantHeld("the leader has ended the hold")
+
+	s.backUp("m2", true)
+	s.store(true, ino)
+	s.ok(&BeginBackup{Master: "m1"})
+	s.ok(&BeginIncarnation{Incarnation: inc + 1})
+	s.wantHeld("the masters are restored")
+	s.m.View(func(v *View) {
+		if own := Backups(v)[1]; !own.Saved || own.Lapsed || own.Automatic {
+			t.Errorf("the restored backup has the row %+v", own)
+		}
+	})
+
+	for range 2 * maxBackups {
+		s.ok(&BeginBackup{Master: "m1"})
+	}
+	s.m.View(func(v *View) {
+		if rows := Backups(v); len(rows) != maxBackups || !rows[0].Saved {
+			t.Errorf("%d rows, the first %+v", len(rows), rows[0])
+		}
+	})
+}
+
+// TestFindKeepers finds the snapshots that have a file's old bytes, and no others.
+func TestFindKeepers(t *testing.T) {
+	s := newShelf(t)
+	take := func() uint64 {
+		s.ok(&TakeSnapshot{Name: string(rune('a' + s.m.sys.Snapshots%26))})
+		return s.m.sys.Latest
+	}
+	take()
+	ino := s.newFile()
+	s.store(false, ino)
+	take()
+	lost := s.store(false, ino)
+	want := map[uint64]bool{take(): true, take(): true}
+	s.store(false, ino)
+	take()
+	s.deleteFile(ino)
+	found := map[uint64]bool{}
+	s.m.View(func(v *View) {
+		for _, row := range v.Snapshots() {
+			FindKeepers(v, row.Number, map[lcfs.ChunkID]bool{lost: true}, nil, found)
+		}
+	})
+	if !maps.Equal(found, want) {
+		t.Errorf("found %v, want %v", found, want)
+	}
+}
