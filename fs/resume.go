@@ -93,6 +93,7 @@ func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err
 	tree := snapshotfs.NewTree(v.past, v.ops, v.shared)
 	srv, err := fusefs.Inherit(v.ops, tree, kernel, v.kernelConfig(MountOptions{}))
 	if err == nil {
+		ops.InheritOpens(v.ops)
 		ops.KeepPromises(v.ops, promises)
 	}
 	return srv, err

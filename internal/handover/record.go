@@ -30,6 +30,10 @@ const (
 	madeChange Kind = 20 // see Note
 	Pages      Kind = 21 // fusefs: a file of which the kernel may have pages
 	KernelHold Kind = 22 // metadata: a removed inode that the kernel has; earlier releases ignore it
+	// Earlier releases ignore these, too.
+	Open     Kind = 23 // metadata: what the mount knows of an open inode beside its handles
+	Lost     Kind = 24 // filedata: lost bytes of a file that are not in lost+found yet
+	LostPart Kind = 25 // filedata: a range of these bytes
 )
 
 // The words of a slot's head.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/test/cluster"
 )
 
 func (r *rig) rename(mount int, from, to string) error {
@@ -80,6 +82,26 @@ func TestMoveOpenFile(t *testing.T) {
 			r.awaitUse("p", 0, 1)
 		})
 	}
+}
+
+// TestMoveAndTakeover kills the worker of a mount that has accepted bytes for a file, after another
+// mount has moved that file into a project without room for them.
+func TestMoveAndTakeover(t *testing.T) {
+	const quota = 100 * kib
+	r := newRig(t)
+	r.project("create", "p", "--quota", quota)
+	r.shell(3, "touch log") // a third mount keeps the writer from getting a lease
+	f, want := r.open(2, "log", os.O_WRONLY), r.random(2*quota)
+	_, err := f.Write(want)
+	r.Must(err)
+	if err = r.rename(1, "log", "p/log"); errors.Is(err, unix.EDQUOT) {
+		t.Skip("the machine is so busy that the bytes were flushed before the move")
+	}
+	r.Must(err)
+	cluster.KillProcess(r.Worker(t, mountName(2)))(t)
+	r.Must(errors.Join(f.Sync(), f.Close()))
+	r.wantContent("p/log", want)
+	r.awaitUse("p", 2*quota, 2)
 }
 
 // TestMoveProject moves a project into others, and out again, while a program writes in it.

@@ -36,7 +36,7 @@
 // While the segments in use exceed the cache's limit by half, reads wait and nothing is prefetched.
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
-// (inherit.go).
+// (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.
 //
 // # Goroutines and locks
 //

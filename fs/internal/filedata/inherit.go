@@ -150,6 +150,7 @@ func (d *Data) Inherit() error {
 			f.waitsSince = int64(since)
 		}
 	}
+	d.inheritLost()
 	return nil
 }
 
@@ -175,4 +176,56 @@ func (f *file) inherit(b *buffer) {
 	}
 	f.d.dirty.Add(b.live)
 	f.d.mem.add(int64(cap(b.b)))
+}
+
+// The words of a handover.Lost. Its body is the FID. A handover.LostPart has the words of a Buffer,
+// and its bytes as the body.
+const (
+	lostIno = iota
+	lostMtime
+	lostSize
+	lostFull
+	lostOver
+)
+
+// remember records l until Data.Drop. If the process ends before all parts have their records, the
+// next one still finds these bytes in their buffers.
+func (l *Lost) remember(shared *handover.Memory) {
+	if shared == nil {
+		return
+	}
+	head := shared.Put(handover.Lost, l.FID[:], uint64(l.Ino), uint64(l.Mtime), uint64(l.Size), handover.Flag(l.Full),
+		handover.Flag(l.Over))
+	l.records = append(l.records, head)
+	for _, p := range l.Parts {
+		l.records = append(l.records, shared.Put(handover.LostPart, p.Bytes, head.Order(), uint64(p.Off)))
+	}
+}
+
+// inheritLost passes the lost bytes that the previous process has not saved to Config.Keep.
+func (d *Data) inheritLost() {
+	parts := map[uint64][]handover.Record{}
+	for _, r := range d.cfg.Shared.Inherited(handover.LostPart) {
+		parts[r.Word(partOf)] = append(parts[r.Word(partOf)], r)
+	}
+	for _, head := range d.cfg.Shared.Inherited(handover.Lost) {
+		l := &Lost{Ino: lcfs.Ino(head.Word(lostIno)), Mtime: int64(head.Word(lostMtime)),
+			Full: head.Word(lostFull) != 0, Over: head.Word(lostOver) != 0,
+			records: append([]handover.Record{head}, parts[head.Order()]...)}
+		copy(l.FID[:], head.Body())
+		delete(parts, head.Order())
+		for _, r := range l.records[1:] {
+			l.Parts = append(l.Parts, Part{int64(r.Word(partOff)), slices.Clone(r.Body())})
+			l.Size += int64(len(r.Body()))
+		}
+		if d.kept.Add(l.Size); l.Over {
+			l.Size = int64(head.Word(lostSize))
+		}
+		d.cfg.Keep(l)
+	}
+	for _, list := range parts { // of a Lost that was being dropped
+		for _, r := range list {
+			r.Drop()
+		}
+	}
 }

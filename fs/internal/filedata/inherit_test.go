@@ -1,7 +1,9 @@
 package filedata
 
 import (
+	"bytes"
 	"context"
+	"reflect"
 	"sync"
 	"testing"
 
@@ -20,12 +22,14 @@ type mortal struct {
 	memory handovertest.Memory
 	gate   sync.RWMutex // commits wait while it is locked
 	dead   bool
+	kept   []*Lost
 }
 
 func live(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *mortal {
 	p := &mortal{Cluster: c, memory: memory}
 	cfg := config(c, 0)
 	cfg.Meta, cfg.Shared = p, memory.Memory
+	cfg.Keep = func(l *Lost) { p.kept = append(p.kept, l) }
 	p.d = New(cfg)
 	t.Cleanup(p.d.Close)
 	if err := p.d.Inherit(); err != nil {
@@ -165,5 +169,33 @@ func TestInheritReplicas(t *testing.T) {
 	}
 	if row, err := c.Chunk(t.Context(), extents[0].Chunk, true); err != nil || len(row.Replicas) != 3 {
 		t.Errorf("the bytes are on %v, %v", row.GetReplicas(), err)
+	}
+}
+
+// Lost bytes reach Config.Keep in each process, until they are dropped.
+func TestInheritLost(t *testing.T) {
+	const ino = 2
+	p := live(t, chunktest.New(t.Errorf), handovertest.New(t))
+	want := []Part{{0, []byte("first")}, {100, bytes.Repeat([]byte("second"), 1000)}}
+	for _, part := range want {
+		if err := p.d.Write(t.Context(), ino, fid, part.Off, part.Bytes, 7); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.d.Lose(lcfs.Fenced)
+	for range 2 {
+		p.gate.Lock()
+		if p = p.die(t, ino); len(p.kept) != 1 {
+			t.Fatalf("the next process keeps %d files", len(p.kept))
+		}
+		if l := p.kept[0]; l.Ino != ino || l.FID != fid || l.Mtime != 7 || l.Size != 6005 ||
+			!reflect.DeepEqual(l.Parts, want) {
+			t.Fatalf("it keeps %+v", l)
+		}
+	}
+	p.d.Drop(p.kept[0])
+	p.gate.Lock()
+	if used, next := p.d.kept.Load(), p.die(t, ino); used != 0 || len(next.kept) > 0 {
+		t.Errorf("after Drop, %d bytes count, and the next process keeps %d files", used, len(next.kept))
 	}
 }

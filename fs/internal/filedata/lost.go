@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -22,6 +23,8 @@ type Lost struct {
 	// Over means that Parts is empty, although Size bytes were lost: all Lost values together may
 	// hold only as much memory as dirty data may.
 	Over bool
+
+	records []handover.Record // see inherit.go
 }
 
 // Part is a contiguous piece of a file.
@@ -82,6 +85,7 @@ func (f *file) keep(why error) {
 		l.Parts[i].Bytes = slices.Clone(p.Bytes)
 	}
 	slices.SortFunc(l.Parts, func(a, b Part) int { return cmp.Compare(a.Off, b.Off) })
+	l.remember(f.d.cfg.Shared)
 	f.d.cfg.Keep(l)
 }
 
@@ -94,7 +98,10 @@ func (d *Data) Drop(l *Lost) {
 	if !l.Over {
 		d.kept.Add(-l.Size)
 	}
-	l.Parts, l.Size = nil, 0
+	for i := range l.records {
+		l.records[i].Drop()
+	}
+	l.Parts, l.Size, l.records = nil, 0, nil
 }
 
 // Restore writes lost bytes to another file, which must not be in use, and waits until they are

@@ -45,13 +45,15 @@ func ProjectOfWrite(v *DB, ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
 	if o == nil {
 		return known
 	}
-	a := &o.accepted
+	a := o.accepted
 	if n := v.nodes[ino]; n != nil && !n.gone {
 		known = n.Rec.Project()
 	} else if a.some {
 		known = a.project
 	}
-	*a = accepted{project: known, some: true, mixed: a.mixed || a.some && a.project != known}
+	if o.accepted = (accepted{project: known, some: true, mixed: a.outside(known)}); o.accepted != a {
+		o.remember(v.journal.shared, ino)
+	}
 	return known
 }
 

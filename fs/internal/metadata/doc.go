@@ -126,7 +126,7 @@
 //
 // With Config.Shared, leases, promises and pending changes have records (records.go). The next
 // process sends the changes without caching them, and reads no row until the masters have answered
-// them all (inherit.go).
+// them all (inherit.go). An open inode has a record once it is written to or doubted.
 //
 // # Locks and goroutines
 //

@@ -85,6 +85,49 @@ func (s opens) reopen(ino lcfs.Ino, fid lcfs.FID) *open {
 	return o
 }
 
+// The words of a handover.Open.
+const (
+	openIno = iota
+	openDoubted
+	openProject // the fields of accepted
+	openSome
+	openMixed
+)
+
+// remember records the fields of o that the next process cannot find out.
+func (o *open) remember(shared *handover.Memory, ino lcfs.Ino) {
+	a := o.accepted
+	o.record.Replace(shared.Put(handover.Open, nil, uint64(ino), handover.Flag(o.doubted), uint64(a.project),
+		handover.Flag(a.some), handover.Flag(a.mixed)))
+}
+
+// InheritOpens takes over what the previous process knew of its open inodes. Call it after each
+// Reopen, and before the session says hello. The commit of inherited bytes needs to know the
+// project that has accepted them, so each file for which dirty is true gets a further handle. The
+// caller closes the returned files after it has flushed them.
+func InheritOpens(v *DB, dirty func(lcfs.Ino) bool) (held []lcfs.Ino) {
+	for _, r := range v.journal.shared.Inherited(handover.Open) { // oldest first
+		ino := lcfs.Ino(r.Word(openIno))
+		holds := dirty(ino) // without mu, as package filedata commits under its own locks
+		v.mu.Lock()
+		if holds {
+			v.opens.reopen(ino, lcfs.FID{})
+			held = append(held, ino)
+		}
+		if o := v.opens[ino]; o == nil {
+			r.Drop()
+		} else {
+			o.record.Replace(r)
+			o.accepted = accepted{lcfs.ProjectID(r.Word(openProject)), r.Word(openSome) != 0, r.Word(openMixed) != 0}
+			if o.doubted = r.Word(openDoubted) != 0; o.doubted {
+				v.recheckSoon()
+			}
+		}
+		v.mu.Unlock()
+	}
+	return held
+}
+
 func (ls *leases) inherit(at uint64) {
 	for _, r := range ls.shared.Inherited(handover.Lease) {
 		ino := lcfs.Ino(r.Word(0))
@@ -122,7 +165,7 @@ func (j *journal) settle() {
 	for _, ino := range in.held {
 		o := j.cache.opens[ino]
 		if o.handles--; o.handles == 0 {
-			delete(j.cache.opens, ino)
+			j.cache.opens.forget(ino)
 			closed = append(closed, ino)
 		}
 	}

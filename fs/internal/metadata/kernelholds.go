@@ -30,6 +30,7 @@ func (s opens) kernelHold(ino lcfs.Ino) *kernelHold {
 const (
 	kernelHoldIno = iota
 	kernelHoldFile
+	kernelHoldProject
 )
 
 // HoldForKernel keeps an inode without a name until ReleaseForKernel. It does nothing if the inode
@@ -42,7 +43,7 @@ func HoldForKernel(tx *Tx, n *Node) {
 	h := v.opens.kernelHold(ino) // not nil: the inode has outlived an earlier removal
 	if h == nil {
 		h = &kernelHold{file: n.Rec.IsFile(), project: n.Rec.Project()}
-		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file))
+		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file), uint64(h.project))
 		o := v.opens.hold(ino, n)
 		o.dir, o.firm, o.kernel = n.Rec.Home(), true, h
 	}
@@ -125,6 +126,7 @@ func (v *DB) inheritKernelHolds() {
 			r.Drop()
 			continue
 		}
-		v.opens.reopen(ino, lcfs.FID{}).kernel = &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0}
+		v.opens.reopen(ino, lcfs.FID{}).kernel = &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0,
+			project: lcfs.ProjectID(r.Word(kernelHoldProject))}
 	}
 }

@@ -3,6 +3,7 @@ package metadata
 import (
 	"context"
 
+	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/wire"
 )
@@ -19,8 +20,9 @@ type open struct {
 	last    *batch
 	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see opens.doubt
 
-	kernel   *kernelHold // nil unless one of the handles is the kernel's
-	accepted accepted    // see ProjectOfWrite
+	kernel   *kernelHold     // nil unless one of the handles is the kernel's
+	accepted accepted        // see ProjectOfWrite
+	record   handover.Record // of accepted and doubted; see inherit.go
 }
 
 // opens holds the inodes that have handles, or whose close the masters have yet to hear of. Guarded
@@ -55,15 +57,22 @@ func (s opens) hold(ino lcfs.Ino, n *Node) *open {
 	return o
 }
 
+// forget removes an inode that has no handle left.
+func (s opens) forget(ino lcfs.Ino) {
+	s[ino].record.Drop()
+	delete(s, ino)
+}
+
 // doubt marks the open inodes when a session has ended. Until the masters know the next session,
 // other mounts treat these inodes as closed. A mount that removes such a file drops its own
 // unwritten data, even if the masters keep the rest because this mount is back. So an inode counts
 // as gone if it had a name at the end of the session and has none now. Run rechecks soon, because a
 // file that is removed later must stay usable through its open handles.
-func (s opens) doubt(nodes map[lcfs.Ino]*Node) {
+func (s opens) doubt(nodes map[lcfs.Ino]*Node, shared *handover.Memory) {
 	for ino, o := range s {
 		if n := nodes[ino]; n == nil || n.Rec.Nlink > 0 {
 			o.doubted = true
+			o.remember(shared, ino)
 		}
 	}
 }
@@ -71,8 +80,9 @@ func (s opens) doubt(nodes map[lcfs.Ino]*Node) {
 // survives reports whether the open handles of n are still valid; see doubt.
 func (s opens) survives(n *Node) bool {
 	o := s[n.Rec.Ino]
-	if o != nil && n.Rec.Nlink > 0 {
+	if o != nil && o.doubted && n.Rec.Nlink > 0 {
 		o.doubted = false
+		o.record.Set(openDoubted, 0)
 	}
 	return o == nil || !o.doubted
 }
@@ -218,7 +228,7 @@ func (v *DB) close(ino lcfs.Ino) (gone bool) {
 	n := v.nodes[ino]
 	gone = n != nil && !n.gone && n.Rec.Nlink == 0
 	if n != nil && !o.told { // if the inode is gone, the batch that removes it is still unsent
-		delete(v.opens, ino)
+		v.opens.forget(ino)
 		return gone
 	}
 	if n != nil && n.batch != nil && (n.Rec.V > 0 || !gone) {
@@ -227,7 +237,7 @@ func (v *DB) close(ino lcfs.Ino) (gone bool) {
 		}
 		return gone
 	}
-	delete(v.opens, ino)
+	v.opens.forget(ino)
 	v.master.Release(ino)
 	return gone
 }
@@ -236,7 +246,7 @@ func (v *DB) close(ino lcfs.Ino) (gone bool) {
 func (j *journal) release(b *batch) {
 	for _, n := range b.touched {
 		if o := j.cache.opens[n.Rec.Ino]; o != nil && o.handles == 0 && o.last == b {
-			delete(j.cache.opens, n.Rec.Ino)
+			j.cache.opens.forget(n.Rec.Ino)
 			j.master.Release(n.Rec.Ino)
 		}
 	}

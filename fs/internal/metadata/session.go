@@ -20,8 +20,13 @@ func (v *DB) Reset(cause error, renew func()) {
 	v.inos = inoRange{}
 	v.began.Store(v.tick())
 	v.contradicted = false
-	v.opens.doubt(v.nodes)
+	v.opens.doubt(v.nodes, v.journal.shared)
 	clear(v.nodes)
+	v.recheckSoon()
+}
+
+// recheckSoon has Run recheck the doubted inodes.
+func (v *DB) recheckSoon() {
 	select {
 	case v.renewed <- struct{}{}:
 	default:

@@ -21,6 +21,21 @@ func KeepPromises(v *Volume, promises []*metadata.Promise) {
 	}
 }
 
+// InheritOpens takes over the rest of what the previous process knew of its open files. Call it
+// after each Reopen, and before the session says hello.
+func InheritOpens(v *Volume) {
+	held := metadata.InheritOpens(v.names, func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
+	if len(held) == 0 {
+		return
+	}
+	go func() {
+		_ = v.data.WriteOut(v.running, held...) // the programs of a file learn of a loss
+		for _, ino := range held {
+			v.letGo(ino)
+		}
+	}()
+}
+
 // Settled returns a channel that is closed once the notes of inherited requests are final. It is
 // nil if they are.
 func Settled(v *Volume) <-chan struct{} { return metadata.Inherited(v.names) }

@@ -22,6 +22,7 @@ import (
 	"lcfs/internal/handover/handovertest"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
+	"lcfs/pkg/meta"
 	"lcfs/pkg/wire"
 )
 
@@ -135,6 +136,29 @@ func TestInheritChanges(t *testing.T) {
 	left := p.memory.Heir(t)
 	if n := len(left.Inherited(handover.Change)) + len(left.Inherited(handover.Command)); n > 0 {
 		t.Errorf("%d records are left after a sync", n)
+	}
+}
+
+// TestInheritDoubt is TestRemovedWhileAway with a takeover before the mount has looked at the file
+// again.
+func TestInheritDoubt(t *testing.T) {
+	w := newWorld(t).withData(t)
+	conn, other := w.Connect(false), w.mount(t, false)
+	defer conn.Close()
+	p := w.process(t, conn, handovertest.New(t))
+	f, err := p.vol.Open(bg, other.create(t, root, "f", meta.TypeFile|0o644), false)
+	must(t, err)
+	p.names.Reset(lcfs.Fenced, func() {})
+	must(t, other.Unlink(bg, root, "f")) // the masters keep the file, as if the mount were back already
+	p = p.die(t, w, false)
+	defer p.stop()
+	ops.Reopen(p.vol, &f)
+	ops.InheritOpens(p.vol)
+	_, err = p.vol.GetAttr(bg, f.Ino)
+	wantKind(t, "stat what was removed meanwhile", err, lcfs.Stale)
+	p.vol.Release(f.Ino)
+	if n := len(p.memory.Heir(t).Inherited(handover.Open)); n > 0 {
+		t.Errorf("%d records are left after the close", n)
 	}
 }
 
