@@ -19,7 +19,7 @@
 //
 // TestTwin runs workers that make each call in a mount and on ext4, and compare the results
 // (package twin). TestChores runs a compile, git and SQLite beside a loop of chmod -R and rm -rf.
-// TestTogether runs both in a volume with projects, snapshots, shards, new keys and takeovers.
+// TestUpkeep runs both in a volume with projects, snapshots, shards, new keys and takeovers.
 //
 // On a local filesystem TestCrowd must find no fault. The exception is tmpfs, which may list a name
 // twice if the name is replaced during the listing.
@@ -28,5 +28,5 @@
 //
 // LCFS_TEST_SEED chooses the operations but not their order across processes, so a failing seed may
 // need several runs to fail again. LCFS_TEST_ROUNDS sets the number of seeds, which run one after
-// another. scripts/soak runs the tests for longer: crowd, trouble, twin, chores and together.
+// another. scripts/soak runs the tests for longer: crowd, trouble, twin, chores and upkeep.
 package crowd

@@ -13,12 +13,12 @@ import (
 	"lcfs/test/cluster"
 )
 
-// TestTogether runs twins in two mounts, and the chores in a project. Meanwhile workers are killed
+// TestUpkeep runs twins in two mounts, and the chores in a project. Meanwhile workers are killed
 // and replaced, snapshots come and go, the volume gets new keys, and chunks become shards. No
 // program may notice any of it.
-func TestTogether(t *testing.T) {
+func TestUpkeep(t *testing.T) {
 	if !soaks() {
-		t.Skip("takes minutes; scripts/soak together runs it")
+		t.Skip("takes minutes; scripts/soak upkeep runs it")
 	}
 	u := &upkeep{twinRig: newTwinRig(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2, Mounts: 2})}
 	u.lcfs("set", "coding=on", "coding-after=0s")

@@ -1,0 +1,65 @@
+package together
+
+// An action is one thing that the administrator does, while the programs work. It begins and ends
+// with all servers running. It records its effects in the model, and ends the test if a command
+// fails.
+type action struct {
+	name  string
+	times int  // for each seed of a soak
+	slow  bool // only a soak takes the action; the brief test takes each of the others once
+	take  func(*rig)
+}
+
+// actions has everything that an administrator can do to a cluster. Every new feature adds its
+// commands here.
+var actions = []action{
+	{"kill a worker", 4, false, (*rig).killWorker},
+	{"replace a worker", 2, false, (*rig).replaceWorker},
+	{"mount again", 1, false, (*rig).mountAgain},
+
+	{"store an archive", 2, false, (*rig).storeArchive},
+	{"await shards", 1, true, (*rig).awaitShards},
+	{"switch coding", 1, false, (*rig).switchCoding},
+	{"change the replicas", 1, false, (*rig).changeReplicas},
+	{"change other settings", 1, false, (*rig).changeSettings},
+	{"change a project", 2, false, (*rig).changeProject},
+	{"make a project anew", 1, false, (*rig).remakeProject},
+	{"take a snapshot", 2, false, (*rig).takeSnapshot},
+	{"delete a snapshot", 2, false, (*rig).dropSnapshot},
+	{"clone a directory", 1, false, (*rig).cloneDirectory},
+	{"restore files", 1, false, (*rig).restoreFiles},
+	{"rotate the key", 1, false, (*rig).rotateKey},
+	{"add and remove a key", 1, false, (*rig).lendKey},
+
+	{"check the health", 2, false, (*rig).sampleHealth},
+	{"scrub", 1, false, (*rig).scrub},
+	{"restart a chunkserver", 1, false, (*rig).restartChunkserver},
+	{"restart all chunkservers", 1, true, (*rig).restartChunkservers},
+	{"restart the leader", 2, false, (*rig).restartLeader},
+	{"drain a chunkserver", 1, false, (*rig).drainChunkserver},
+	{"lose a chunkserver", 1, true, (*rig).loseChunkserver},
+	{"remove a chunkserver", 1, true, (*rig).removeChunkserver},
+	{"lose a master", 1, true, (*rig).loseMaster},
+
+	{"back up the masters", 1, false, (*rig).backUp},
+	{"fetch an automatic backup", 1, true, (*rig).fetchBackup},
+	{"await compaction", 1, true, (*rig).awaitCompaction},
+	{"restore the masters", 1, false, (*rig).restoreMasters},
+}
+
+// planActions returns the actions of one seed, in a random order.
+func (r *rig) planActions() (plan []action) {
+	for _, a := range actions {
+		if !soaks() && !a.slow {
+			plan = append(plan, a)
+		}
+		for i := 0; soaks() && i < a.times; i++ {
+			plan = append(plan, a)
+		}
+	}
+	r.Rand.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
+	if soaks() { // the first restore may have come too early to meet much
+		plan = append(plan, action{name: "restore the masters at last", take: (*rig).restoreMasters})
+	}
+	return plan
+}

@@ -1,0 +1,126 @@
+package together
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/rpc"
+	"os"
+	"os/exec"
+	"sync"
+	"testing"
+	"time"
+)
+
+// The programs make their system calls in a child process. The test's process starts commands all
+// the time, and each of these would inherit and close the open files, which flushes their bytes.
+const callsVariable = "LCFS_TEST_CALLS"
+
+// hangsAfter is far longer than any call or command takes, also on a busy machine.
+const hangsAfter = 3 * time.Minute
+
+func TestMain(m *testing.M) {
+	if os.Getenv(callsVariable) != "" {
+		server := rpc.NewServer()
+		if err := server.Register(&Calls{}); err != nil {
+			panic(err)
+		}
+		server.ServeConn(pipes{os.Stdin, os.Stdout})
+		return
+	}
+	os.Exit(m.Run())
+}
+
+type pipes struct {
+	io.ReadCloser
+	out io.WriteCloser
+}
+
+func (p pipes) Write(b []byte) (int, error) { return p.out.Write(b) }
+func (p pipes) Close() error                { return errors.Join(p.out.Close(), p.ReadCloser.Close()) }
+
+// startCalls starts the child, which ends with the test or its process. Call it before the cluster
+// starts: a call that hangs ends only with its mount.
+func startCalls(t *testing.T) *rpc.Client {
+	cmd := exec.Command(os.Args[0])
+	// a signal would end a call that waits for a server
+	cmd.Env, cmd.Stderr = append(os.Environ(), callsVariable+"=1", "GODEBUG=asyncpreemptoff=1"), os.Stderr
+	in, inErr := cmd.StdinPipe()
+	out, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _, _ = in.Close(), cmd.Wait() }) // the calls have reported their errors
+	return rpc.NewClient(pipes{out, in})
+}
+
+// call has the child run a method of Calls. Only Read gives a sum.
+func (r *rig) call(method string, args Args) (Sum, error) {
+	select {
+	case done := <-r.calls.Go("Calls."+method, args, new(Sum), nil).Done:
+		return *done.Reply.(*Sum), done.Error
+	case <-time.After(hangsAfter):
+		return "", fmt.Errorf("%s of %s hangs", method, args.Path)
+	}
+}
+
+// Args has the arguments of all methods of Calls.
+type Args struct {
+	Path, To string
+	Offset   int
+	Data     []byte
+}
+
+// Sum is the SHA-256 of a file, as in cluster.Manifest.
+type Sum string
+
+func sumOf(content []byte) Sum { return Sum(fmt.Sprintf("%x", sha256.Sum256(content))) }
+
+// Calls is the child's service.
+type Calls struct {
+	open sync.Map // *os.File by path
+}
+
+// Write writes to a file, which may be new, and keeps it open.
+func (c *Calls) Write(a Args, _ *Sum) error {
+	f, err := os.OpenFile(a.Path, os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	c.open.Store(a.Path, f)
+	_, err = f.WriteAt(a.Data, int64(a.Offset))
+	return err
+}
+
+// Sync syncs and closes the file that Write has kept open.
+func (c *Calls) Sync(a Args, _ *Sum) error {
+	kept, _ := c.open.LoadAndDelete(a.Path)
+	f := kept.(*os.File)
+	return errors.Join(f.Sync(), f.Close())
+}
+
+// Copy makes a file that shares its bytes with another, by copy_file_range.
+func (*Calls) Copy(a Args, _ *Sum) error {
+	from, err := os.Open(a.Path)
+	if err != nil {
+		return err
+	}
+	defer from.Close()
+	to, err := os.Create(a.To)
+	if err != nil {
+		return err
+	}
+	_, err = to.ReadFrom(from)
+	return errors.Join(err, to.Close())
+}
+
+func (*Calls) Read(a Args, sum *Sum) error {
+	content, err := os.ReadFile(a.Path)
+	*sum = sumOf(content)
+	return err
+}
+
+func (*Calls) Truncate(a Args, _ *Sum) error { return os.Truncate(a.Path, int64(a.Offset)) }
+func (*Calls) Rename(a Args, _ *Sum) error   { return os.Rename(a.Path, a.To) }
+func (*Calls) Remove(a Args, _ *Sum) error   { return os.Remove(a.Path) }

@@ -1,0 +1,30 @@
+// Package together tests all features at once, in a cluster of real processes: three masters, four
+// chunkservers and two mounts.
+//
+// Programs write, sync, rename, copy, remove and read files in and outside projects
+// (programs_test.go). A model has the exact content of each file and snapshot (model_test.go). Most
+// of the time each program has bytes that it has not synced yet, so that every event meets some.
+//
+// Meanwhile an administrator takes the actions of one table in a random order (actions_test.go).
+// Every new feature adds its commands to that table. The administrator stays within the documented
+// limits: a chunk wants two replicas or more, and only one server is away at a time. The actions
+// are in volume_test.go, servers_test.go and restore_test.go.
+//
+// The test checks four things:
+//
+//   - Every file and snapshot matches the model: while the programs work, after a restore, and at
+//     the end through a new mount (model_test.go).
+//   - Bytes have their wanted copies on the disks when fsync returns, if enough servers run
+//     (copies_test.go).
+//   - The status says HEALTHY only if all servers run and the chunks have their copies. Each
+//     command that it advises succeeds (status_test.go).
+//   - The disks are empty after everything is deleted (together_test.go).
+//
+// A machine that stalls makes the leader doubt healthy servers. The test notes each stall, and
+// counts no copies for a while after it.
+//
+// By default the administrator takes each action once, except for the slow ones. scripts/soak
+// together takes them all, and starts a new cluster for each seed. A failure prints the seed and
+// the actions so far. The seed decides the actions, but not what the programs do meanwhile, so a
+// failing seed may need several runs.
+package together

@@ -1,0 +1,212 @@
+package together
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	programs     = 4
+	namesPerArea = 5         // of one program
+	longestWrite = 400 << 10 // bytes
+	longestRest  = 1500 * time.Millisecond
+)
+
+// A program works on its own files, in a directory of each area.
+type program struct {
+	r       *rig
+	number  int
+	random  *rand.Rand
+	mounts  []string // each call goes to one of these
+	pending *write   // nil if all bytes are synced
+}
+
+// write is a range of a file that is still open.
+type write struct {
+	mount, path    string
+	offset, length int
+	began          time.Time
+}
+
+// startPrograms lets the programs work until stop is called, or the test fails.
+func (r *rig) startPrograms() (stop func()) {
+	var running sync.WaitGroup
+	over := make(chan struct{})
+	for i := range programs {
+		home, other := r.Mounts[i%2], r.Mounts[1-i%2] // so the first gets leases, and loses them
+		p := &program{r: r, number: i, random: rand.New(rand.NewPCG(r.seed, uint64(1+i))),
+			mounts: []string{home, home, home, home, other}}
+		r.programs = append(r.programs, p)
+		for _, area := range areas {
+			r.Must(os.Mkdir(filepath.Join(r.Mounts[0], p.dir(area)), 0o755))
+		}
+		running.Go(func() { p.work(over) })
+	}
+	return sync.OnceFunc(func() { close(over); running.Wait() })
+}
+
+// pause runs f between the steps of the programs. These keep their unsynced bytes.
+func (r *rig) pause(f func()) {
+	r.steps.Lock()
+	defer r.steps.Unlock()
+	r.stopIfFailed()
+	f()
+}
+
+// settle runs f between the steps of the programs, when these have synced and closed their files.
+func (r *rig) settle(f func()) {
+	r.pause(func() {
+		for _, p := range r.programs {
+			r.Must(p.sync())
+		}
+		f()
+	})
+}
+
+func (p *program) work(over <-chan struct{}) {
+	for !p.r.Failed() {
+		p.r.steps.RLock()
+		if err := p.step(); err != nil {
+			p.r.note("program %d fails", p.number)
+			p.r.Errorf("program %d: %v", p.number, err)
+		}
+		p.r.steps.RUnlock()
+		select {
+		case <-over:
+			return
+		case <-time.After(time.Duration(p.random.Int64N(int64(longestRest)))):
+		}
+	}
+}
+
+// step syncs the last write, does something to a file, and begins the next write.
+func (p *program) step() error {
+	if err := p.sync(); err != nil {
+		return err
+	}
+	if path := p.choosePath(p.chooseArea()); p.r.now().files[path] != nil {
+		uses := []func(string) error{p.read, p.read, p.read, p.truncate, p.rename, p.copy, p.remove}
+		if err := uses[p.random.IntN(len(uses))](path); err != nil {
+			return err
+		}
+	}
+	path, offset := p.choosePath(p.chooseArea()), 0
+	if old := p.r.now().files[path]; old != nil {
+		offset = p.random.IntN(min(len(old.content), longestWrite) + 1000) // at times behind a hole
+	}
+	length := 1 + p.random.IntN(longestWrite)
+	if p.random.IntN(3) == 0 {
+		length = 1 + length/100 // the commit carries so few bytes itself
+	}
+	return p.write(path, offset, length)
+}
+
+func (p *program) dir(area string) string { return fmt.Sprint(area, "/program-", p.number) }
+
+func (p *program) chooseArea() string { return areas[p.random.IntN(len(areas))] }
+
+// choosePath favours the first names, so that old files lie between the garbage of busy ones.
+func (p *program) choosePath(area string) string {
+	return fmt.Sprint(p.dir(area), "/", min(int(p.random.ExpFloat64()), namesPerArea-1))
+}
+
+// chooseTarget returns another path, which at times lies across the border of a project.
+func (p *program) chooseTarget(path string) string {
+	area := areaOf(path)
+	if p.random.IntN(4) == 0 {
+		area = p.chooseArea()
+	}
+	for {
+		if to := fmt.Sprint(p.dir(area), "/", p.random.IntN(namesPerArea)); to != path {
+			return to
+		}
+	}
+}
+
+func (p *program) chooseMount() string { return p.mounts[p.random.IntN(len(p.mounts))] }
+
+// write leaves its file open, for sync.
+func (p *program) write(path string, offset, length int) error {
+	w := &write{p.chooseMount(), path, offset, length, time.Now()}
+	var content []byte
+	if old := p.r.now().files[path]; old != nil {
+		content = old.content
+	}
+	content = resize(content, max(len(content), offset+length))
+	data := content[offset : offset+length]
+	for i := range data {
+		data[i] = byte(p.random.Uint32())
+	}
+	p.store(path, content)
+	p.pending = w
+	_, err := p.r.call("Write", Args{Path: filepath.Join(w.mount, path), Offset: offset, Data: data})
+	return err
+}
+
+// resize returns a copy of content, cut or filled with zeros.
+func resize(content []byte, size int) []byte {
+	return slices.Concat(content[:min(size, len(content))], make([]byte, max(0, size-len(content))))
+}
+
+func (p *program) store(path string, content []byte) {
+	v := newVersion(content)
+	p.r.update(func(m *model) { m.files[path] = v })
+}
+
+// sync ends the pending write, and counts the copies of its bytes.
+func (p *program) sync() error {
+	w := p.pending
+	if w == nil {
+		return nil
+	}
+	p.pending = nil
+	if _, err := p.r.call("Sync", Args{Path: filepath.Join(w.mount, w.path)}); err != nil {
+		return err
+	}
+	return p.r.checkSynced(w)
+}
+
+func (p *program) read(path string) error {
+	at := filepath.Join(p.chooseMount(), path)
+	sum, err := p.r.call("Read", Args{Path: at})
+	if err == nil && sum != p.r.now().files[path].sum {
+		return errors.New(at + " has other bytes than were written")
+	}
+	return err
+}
+
+func (p *program) truncate(path string) error {
+	size := p.random.IntN(longestWrite)
+	p.store(path, resize(p.r.now().files[path].content, size))
+	_, err := p.r.call("Truncate", Args{Path: filepath.Join(p.chooseMount(), path), Offset: size})
+	return err
+}
+
+func (p *program) rename(path string) error {
+	mount, to := p.chooseMount(), p.chooseTarget(path)
+	p.r.update(func(m *model) {
+		m.files[to] = m.files[path]
+		delete(m.files, path)
+	})
+	_, err := p.r.call("Rename", Args{Path: filepath.Join(mount, path), To: filepath.Join(mount, to)})
+	return err
+}
+
+func (p *program) copy(path string) error {
+	mount, to := p.chooseMount(), p.chooseTarget(path)
+	p.store(to, p.r.now().files[path].content)
+	_, err := p.r.call("Copy", Args{Path: filepath.Join(mount, path), To: filepath.Join(mount, to)})
+	return err
+}
+
+func (p *program) remove(path string) error {
+	p.r.update(func(m *model) { delete(m.files, path) })
+	_, err := p.r.call("Remove", Args{Path: filepath.Join(p.chooseMount(), path)})
+	return err
+}

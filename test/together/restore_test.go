@@ -1,0 +1,148 @@
+package together
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lcfs/internal/status"
+	"lcfs/test/cluster"
+)
+
+func (r *rig) backupFile() string { return filepath.Join(r.Dir, "backup") }
+
+// recordBackup holds the programs while save fills backupFile, so that the model knows the content.
+func (r *rig) recordBackup(save func()) {
+	r.settle(func() {
+		for _, mount := range r.Mounts {
+			r.lcfs("sync", mount)
+		}
+		save()
+		r.backup = new(r.now())
+	})
+}
+
+func (r *rig) backUp() { r.recordBackup(func() { r.lcfs("backup", r.backupFile()) }) }
+
+// fetchBackup has the masters write their automatic backups, and copies one.
+func (r *rig) fetchBackup() {
+	r.recordBackup(func() {
+		began := time.Now()
+		r.lcfs("set", "backup-every=10s")
+		s := r.awaitStatus("a new automatic backup", func(s *status.Cluster) bool {
+			return s.Backups.Automatic != nil && s.Backups.Automatic.Time.After(began)
+		})
+		r.lcfs("set", "backup-every=24h")
+		files, err := filepath.Glob(r.dataDir(string(s.Backups.Automatic.Master)) + "/backups/*.backup")
+		r.Must(err)
+		newest, err := os.ReadFile(slices.Max(files))
+		r.Must(errors.Join(err, os.WriteFile(r.backupFile(), newest, 0o600)))
+	})
+}
+
+// awaitCompaction leaves a small file alone in its chunk after a backup, and waits until a mount
+// has moved the file. A restore then needs the old chunk.
+func (r *rig) awaitCompaction() {
+	const pieces = 8 // of garbage; one large file would get a chunk of its own
+	area, old := choose(r, areas...), ""
+	small, garbage := area+"/small", area+"/garbage-"
+	locate := func() string {
+		info, err := r.inspect(filepath.Join(r.Mounts[0], small))
+		r.Must(err)
+		return info.Chunks[0].ID
+	}
+	r.settle(func() {
+		r.closeChunks()
+		r.storeFile(small, 10<<10)
+		for i := range pieces {
+			r.storeFile(fmt.Sprint(garbage, i), 300<<10)
+		}
+		old = locate()
+		r.closeChunks()
+	})
+	choose(r, r.backUp, r.fetchBackup)()
+	for i := range pieces {
+		r.removeAll(fmt.Sprint(garbage, i))
+	}
+	cluster.Wait(r, "a mount to compact chunk "+old, func() error {
+		r.stopIfFailed()
+		r.deleteOtherSnapshots() // a scheduled one may keep the garbage
+		if locate() == old {
+			return errors.New(small + " is still there")
+		}
+		return nil
+	})
+}
+
+// restoreMasters loses all masters, and follows the recipe of docs/BACKUPS.md. One mount stays.
+func (r *rig) restoreMasters() {
+	if r.backup == nil {
+		r.backUp()
+		r.rest()
+	}
+	r.awaitSpare()
+	defer r.excuse("", 1)()
+	r.settle(func() {
+		later := filepath.Join(r.Mounts[0], "after-the-backup")
+		r.Must(os.Mkdir(later, 0o755))
+		r.lcfs("sync", r.Mounts[0])
+		r.End("mount-2")
+		r.ExpectUndo(r, "mount-1")
+		r.replaceMasters()
+		cluster.Wait(r, "mount-1 to go back", func() error {
+			if _, err := os.Stat(later); !errors.Is(err, fs.ErrNotExist) {
+				return errors.Join(err, errors.New("it has "+later))
+			}
+			return nil
+		})
+		r.lcfs("set", "backup-every=24h") // as before fetchBackup
+		r.removeDamaged()
+		r.followAdvice()
+		r.deleteOtherSnapshots()
+		r.checkVolume(r.Mounts[1])
+		for _, c := range r.awaitLeader().Chunkservers {
+			if c.State != status.Left {
+				r.takeOutDead(string(c.ID), "drain")
+			}
+		}
+	})
+	r.backup, r.restored = nil, true
+	r.awaitSpare()
+}
+
+// replaceMasters restores the backup at the address of an old master, and adds the others.
+func (r *rig) replaceMasters() {
+	old := r.listServers("master")
+	for _, name := range old {
+		r.Kill(r, name)
+	}
+	for _, name := range old[1:] {
+		r.discardServer(name)
+	}
+	r.Must(os.RemoveAll(r.dataDir(old[0])))
+	r.lcfs("restore", r.backupFile(), "--id", old[0], "--data-dir", r.dataDir(old[0]))
+	r.addServers("master", masters)
+}
+
+// removeDamaged takes the model back to the backup. It removes the files that were changed or
+// deleted since, as their chunks may be gone, and forgets the deleted snapshots. All others have to
+// be whole.
+func (r *rig) removeDamaged() {
+	lost := r.now()
+	r.update(func(m *model) {
+		*m = r.backup.clone()
+		maps.DeleteFunc(m.snapshots, func(name string, _ snapshot) bool { return lost.snapshots[name].files == nil })
+	})
+	unchanged := slices.Collect(maps.Values(lost.files))
+	for path, v := range r.backup.files {
+		if !slices.Contains(unchanged, v) {
+			r.Must(r.owner.remove(path))
+		}
+	}
+	r.note("  %d of %d files are unchanged", len(r.now().files), len(r.backup.files))
+}

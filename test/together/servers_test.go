@@ -1,0 +1,162 @@
+package together
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"lcfs/internal/status"
+)
+
+func (r *rig) dataDir(server string) string { return filepath.Join(r.Dir, "data", server) }
+
+// listServers returns the names of the members with a role, master or chunkserver.
+func (r *rig) listServers(role string) (names []string) {
+	marks, _ := filepath.Glob(filepath.Join(r.Dir, "run", role+"-*.joined")) // a valid pattern
+	for _, mark := range marks {
+		names = append(names, strings.TrimSuffix(filepath.Base(mark), ".joined"))
+	}
+	return names
+}
+
+// addServers lets new servers join, until a role has so many members.
+func (r *rig) addServers(role string, members int) {
+	left, _ := filepath.Glob(filepath.Join(r.Dir, "run", role+"-*.left")) // a valid pattern
+	r.note("  new %ss join", role)
+	r.Up(r, "--"+role+"s", fmt.Sprint(members+len(left)))
+}
+
+// discardServer ends a server for good, and removes its data.
+func (r *rig) discardServer(name string) {
+	if r.Running(name) {
+		r.Kill(r, name)
+	}
+	mark := filepath.Join(r.Dir, "run", name)
+	r.Must(errors.Join(os.Rename(mark+".joined", mark+".left"), os.RemoveAll(r.dataDir(name))))
+	if r.away == name {
+		r.away = ""
+	}
+}
+
+// stopServer kills a server or shuts it down. It returns when the status names the server.
+func (r *rig) stopServer(name string) {
+	if r.Rand.IntN(2) == 0 {
+		r.note("  %s is killed", name)
+		r.Kill(r, name)
+	} else {
+		r.note("  %s shuts down", name)
+		r.End(name)
+	}
+	r.away, r.awaySince = name, time.Now()
+	r.awaitStatus("that "+name+" is away", func(s *status.Cluster) bool {
+		return s.Health != status.Healthy && slices.ContainsFunc(s.Reasons, func(reason status.Reason) bool {
+			return string(reason.Server) == name || strings.Contains(reason.What, name)
+		})
+	})
+}
+
+func (r *rig) startServer() {
+	r.note("  %s starts", r.away)
+	r.away = ""
+	r.Up(r)
+}
+
+func (r *rig) restartChunkserver() { r.restart(choose(r, r.listServers("chunkserver")...)) }
+
+func (r *rig) restart(chunkserver string) {
+	r.awaitSpare()
+	defer r.excuse("", chunkservers-1)()
+	r.stopServer(chunkserver)
+	r.rest()
+	r.startServer()
+	r.awaitSpare()
+}
+
+// restartChunkservers restarts all in turn, as for an upgrade, while a project needs all of them.
+// The programs then work alone until the restarts are no excuse any more.
+func (r *rig) restartChunkservers() {
+	r.setProject(areas[1], project{replicas: chunkservers})
+	for _, name := range slices.Repeat(r.listServers("chunkserver"), choose(r, 1, 2)) {
+		r.restart(name)
+		r.rest()
+	}
+	for over := time.Now().Add(catchUp * 3 / 2); time.Now().Before(over); {
+		r.rest()
+	}
+}
+
+func (r *rig) restartLeader() {
+	r.awaitVoters()
+	r.stopServer(r.Leader())
+	r.rest()
+	r.startServer()
+	r.awaitSpare()
+}
+
+// takeOut drains or removes a server. After a restore, that may be one that has left before.
+func (r *rig) takeOut(name string, command ...string) {
+	r.lcfs(append(command, name)...)
+	if role, _, _ := strings.Cut(name, "-"); slices.Contains(r.listServers(role), name) {
+		r.discardServer(name)
+	}
+}
+
+// drainChunkserver replaces a chunkserver that works.
+func (r *rig) drainChunkserver() {
+	old := choose(r, r.listServers("chunkserver")...)
+	r.addServers("chunkserver", chunkservers+1)
+	r.awaitSpare()
+	r.takeOut(old, "drain")
+}
+
+// loseChunkserver does what the status advises for a dead chunkserver.
+func (r *rig) loseChunkserver() {
+	defer r.excuse("", chunkservers-1)()
+	name := choose(r, r.listServers("chunkserver")...)
+	r.awaitSpare()
+	r.stopServer(name)
+	r.awaitStatus("that "+name+" is dead", func(s *status.Cluster) bool {
+		return slices.ContainsFunc(s.Chunkservers, func(c status.Chunkserver) bool { return c.State == status.Dead })
+	})
+	r.followAdvice()
+	r.away = ""
+	r.addServers("chunkserver", chunkservers)
+	r.awaitSpare()
+}
+
+// removeChunkserver shuts a chunkserver out at once, and with it one copy of the newest bytes.
+func (r *rig) removeChunkserver() {
+	name := choose(r, r.listServers("chunkserver")...)
+	r.awaitSpare()
+	defer r.excuse("", 1)()
+	r.takeOut(name, "server", "remove")
+	r.addServers("chunkserver", chunkservers)
+	r.awaitSpare()
+}
+
+// loseMaster does what the status advises for a dead master.
+func (r *rig) loseMaster() {
+	r.awaitVoters()
+	r.stopServer(choose(r, r.listServers("master")...))
+	r.followAdvice()
+	r.away = ""
+	r.addServers("master", masters)
+	r.awaitSpare()
+}
+
+// sampleHealth checks the status against the copies of some files.
+func (r *rig) sampleHealth() {
+	const sample = 10
+	r.followAdvice()
+	r.settle(func() {
+		paths := r.now().files.below("")
+		r.Rand.Shuffle(len(paths), func(i, j int) { paths[i], paths[j] = paths[j], paths[i] })
+		r.checkHealth(paths[:min(len(paths), sample)])
+	})
+}
+
+func (r *rig) scrub() { r.lcfs("scrub") }

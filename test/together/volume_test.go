@@ -1,0 +1,237 @@
+package together
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"lcfs/fs"
+	"lcfs/pkg/keys"
+	"lcfs/test/cluster"
+)
+
+func choose[T any](r *rig, from ...T) T { return from[r.Rand.IntN(len(from))] }
+
+func (r *rig) anyMount() string { return choose(r, r.Mounts...) }
+
+func (r *rig) killWorker() {
+	i := r.Rand.IntN(len(r.Mounts))
+	r.note("  mount-%d", i+1)
+	cluster.KillProcess(r.Worker(r, fmt.Sprint("mount-", i+1)))(r)
+	r.Must(syscall.Statfs(r.Mounts[i], new(syscall.Statfs_t))) // the next worker answers
+}
+
+func (r *rig) replaceWorker() { r.lcfs("mount", "--replace", r.anyMount()) }
+
+// mountAgain reads everything through a new mount.
+func (r *rig) mountAgain() {
+	i := r.Rand.IntN(len(r.Mounts))
+	r.note("  mount-%d", i+1)
+	r.settle(func() {
+		r.Remount(i)
+		r.checkVolume(r.Mounts[i])
+	})
+}
+
+// storeFile writes and syncs a file in place of an older one.
+func (r *rig) storeFile(path string, size int) {
+	r.removeAll(path)
+	r.Must(r.owner.write(path, 0, size))
+	r.Must(r.owner.sync())
+}
+
+func (r *rig) removeAll(path string) {
+	r.update(func(m *model) {
+		maps.DeleteFunc(m.files, func(p string, _ *version) bool { return strings.HasPrefix(p+"/", path+"/") })
+	})
+	r.Must(os.RemoveAll(filepath.Join(r.anyMount(), path)))
+}
+
+func (r *rig) storeArchive() { r.storeParts(choose(r, areas...), choose(r, 1, 2)) }
+
+// storeParts writes enough bytes for shards: into one chunk, or into several that a mount has to
+// merge first.
+func (r *rig) storeParts(area string, parts int) {
+	const size = 9 << 20
+	r.note("  in %s, in %d parts", area, parts)
+	for i := range parts {
+		path := fmt.Sprint(area, "/archive-", i)
+		r.storeFile(path, size/parts)
+		r.verify(filepath.Join(r.Mounts[0], path)) // closes the chunk
+	}
+}
+
+// awaitShards makes sure that the next actions meet shards.
+func (r *rig) awaitShards() {
+	r.setReplicas(leastReplicas)
+	r.lcfs("set", "coding=on")
+	r.storeParts(areas[0], 1)
+	archive := areas[0] + "/archive-0"
+	cluster.Wait(r, "the archive to become shards", func() error {
+		r.stopIfFailed()
+		for _, mount := range r.Mounts { // closes the chunk into which a mount has merged the archive
+			r.verify(filepath.Join(mount, archive))
+		}
+		info, err := r.inspect(filepath.Join(r.Mounts[0], archive))
+		if err != nil || !slices.ContainsFunc(info.Chunks, func(c fs.ChunkInfo) bool { return c.Code != "" }) {
+			return errors.Join(err, fmt.Errorf("it has %+v", info.Chunks))
+		}
+		return nil
+	})
+}
+
+// switchCoding turns shards into replicas for a moment, or until the next switch.
+func (r *rig) switchCoding() {
+	r.lcfs("set", "coding=off")
+	if r.Rand.IntN(3) > 0 {
+		r.rest()
+		r.lcfs("set", "coding=on")
+	}
+}
+
+func (r *rig) changeReplicas() { r.setReplicas(5 - r.now().replicas) } // 2 or 3
+
+func (r *rig) setReplicas(n int) {
+	r.changeRules(func(m *model) { m.replicas = n }, func() { r.lcfs("set", fmt.Sprint("replicas=", n)) })
+}
+
+// changeSettings changes the settings that no program may notice.
+func (r *rig) changeSettings() {
+	r.lcfs("set", "balance="+choose(r, "off", "gentle", "fast"), "min-replicas="+choose(r, "1", "2"))
+}
+
+// flags returns the options of `lcfs project`. The programs never reach the quota.
+func (p project) flags() []string {
+	replicas, snapshots := "default", "on"
+	if p.replicas > 0 {
+		replicas = fmt.Sprint(p.replicas)
+	}
+	if p.unsnapped {
+		snapshots = "off"
+	}
+	return []string{"--replicas", replicas, "--snapshots", snapshots, "--quota", "1G"}
+}
+
+func (r *rig) chooseRules() project {
+	return project{replicas: choose(r, 0, 2, 3, chunkservers, chunkservers), unsnapped: r.Rand.IntN(2) == 0}
+}
+
+func (r *rig) changeProject() { r.setProject(choose(r, areas[1:]...), r.chooseRules()) }
+
+func (r *rig) setProject(area string, p project) {
+	r.changeRules(func(m *model) { m.projects[area] = p }, func() {
+		r.lcfs(append([]string{"project", "set", filepath.Join(r.anyMount(), area)}, p.flags()...)...)
+	})
+}
+
+// remakeProject deletes a project, and turns its directory into a new one.
+func (r *rig) remakeProject() {
+	area, p := choose(r, areas[1:]...), r.chooseRules()
+	dir := filepath.Join(r.anyMount(), area)
+	r.changeRules(func(m *model) { delete(m.projects, area) }, func() { r.lcfs("project", "delete", dir) })
+	r.rest()
+	r.settle(func() {
+		r.changeRules(func(m *model) { m.projects[area] = p }, func() {
+			r.lcfs(append([]string{"project", "create", "--yes", dir}, p.flags()...)...)
+		})
+		r.recordCopy(r.now().files, area, area)
+	})
+	r.removeAll(area + ".before")
+}
+
+// recordCopy tells the model that a directory of a tree was copied into the volume.
+func (r *rig) recordCopy(from tree, dir, to string) {
+	r.update(func(m *model) {
+		for _, path := range from.below(dir) {
+			copied := *from[path]
+			m.files[to+strings.TrimPrefix(path, dir)] = &copied
+		}
+	})
+}
+
+// takeSnapshot expects the snapshot to have the programs' unsynced bytes, too.
+func (r *rig) takeSnapshot() {
+	r.taken++
+	name := fmt.Sprint("snapshot-", r.taken)
+	r.pause(func() {
+		for {
+			var answer struct{ Without []string }
+			r.Must(json.Unmarshal(r.lcfs("snapshot", "create", "--json", name), &answer))
+			if len(answer.Without) == 0 {
+				break
+			}
+			r.lcfs("snapshot", "delete", name) // a mount was too slow
+			name += "-again"
+		}
+		r.update(func(m *model) { m.snapshots[name] = snapshot{maps.Clone(m.files), maps.Clone(m.projects)} })
+	})
+}
+
+// chooseSnapshot takes a snapshot if there is none.
+func (r *rig) chooseSnapshot() string {
+	if len(r.now().snapshots) == 0 {
+		r.takeSnapshot()
+		r.rest()
+	}
+	return choose(r, slices.Sorted(maps.Keys(r.now().snapshots))...)
+}
+
+func (r *rig) dropSnapshot() {
+	name := r.chooseSnapshot()
+	r.checkSnapshot(r.anyMount(), name)
+	r.deleteSnapshot(name)
+}
+
+func (r *rig) deleteSnapshot(name string) {
+	r.update(func(m *model) { delete(m.snapshots, name) })
+	r.lcfs("snapshot", "delete", name)
+}
+
+// deleteOtherSnapshots deletes the snapshots that the model lacks, such as the scheduled ones.
+func (r *rig) deleteOtherSnapshots() {
+	var all []struct{ Name string }
+	out, err := r.run("snapshot", "list", "--json")
+	r.Must(errors.Join(err, json.Unmarshal(out, &all)))
+	for _, s := range all {
+		if _, known := r.now().snapshots[s.Name]; !known {
+			r.deleteSnapshot(s.Name)
+		}
+	}
+}
+
+// cloneDirectory clones a program's directory, which may lie in another project.
+func (r *rig) cloneDirectory() {
+	mount, from, to := r.anyMount(), choose(r, r.programs...).dir(choose(r, areas...)), choose(r, areas...)+"/clone"
+	r.removeAll(to)
+	r.settle(func() {
+		r.lcfs("clone", filepath.Join(mount, from), filepath.Join(mount, to))
+		r.recordCopy(r.now().files, from, to)
+	})
+}
+
+// restoreFiles removes a program's directory, and gets it back from a snapshot.
+func (r *rig) restoreFiles() {
+	name, dir := r.chooseSnapshot(), choose(r, r.programs...).dir(areas[0])
+	r.settle(func() {
+		r.removeAll(dir)
+		r.lcfs("restore-files", "--yes", "--from", name, filepath.Join(r.anyMount(), dir))
+		r.recordCopy(r.now().snapshots[name].files, dir, dir)
+	})
+}
+
+func (r *rig) rotateKey() { r.lcfs("key", "rotate", "--mount", r.anyMount()) }
+
+// lendKey admits a machine to the volume, and removes it.
+func (r *rig) lendKey() {
+	guest, err := keys.NewIdentity()
+	r.Must(err)
+	r.lcfs("key", "add", "--mount", r.anyMount(), "--label", "guest", guest.Recipient(), guest.MemberKey())
+	r.rest()
+	r.lcfs("key", "remove", "--mount", r.anyMount(), "guest")
+}
