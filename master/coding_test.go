@@ -104,6 +104,21 @@ func TestNoRoomForShards(t *testing.T) {
 	waitFor(t, "the shards", func() bool { return strings.HasSuffix(w.form(id), "1 2 3") && hindrance() == "" })
 }
 
+// TestShardIsRefused: a chunkserver may report enough room, and have too little on each of its
+// disks. The status says that, too.
+func TestShardIsRefused(t *testing.T) {
+	t.Parallel()
+	w := newCodingWard(t, 4)
+	w.reach(w.write(codedSize, true), "0 0")
+	for _, s := range w.servers {
+		s.cfg.Fault.Fail("store.copy", 0, unix.ENOSPC)
+	}
+	w.setCoding("on", "0s")
+	waitFor(t, "the status to speak of room", func() bool {
+		return w.leader().replicas.Coding().Hindrance == "too few chunkservers have room"
+	})
+}
+
 // TestNoRoomForReplicas refuses the settings that would turn shards into replicas on full disks,
 // and changes none of those that come with them.
 func TestNoRoomForReplicas(t *testing.T) {
