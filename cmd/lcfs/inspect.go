@@ -165,6 +165,7 @@ func verifyCommand() *cobra.Command {
 root that was committed when the data was written. For a directory, the command checks all names and files below it.
 It lists the files with bytes that have no intact replica left, and the files that cannot be checked now because no
 server with a replica answers. A shard counts as a replica; a chunk with shards is intact if enough of them are.
+A chunk wants no more replicas than the cluster has chunkservers, dead ones included.
 
 Exit status 0: all replicas are intact; 3: fewer replicas than wanted can be reached; 4: a replica or a file's record
 is damaged, or some bytes have no replica left.`,

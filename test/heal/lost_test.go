@@ -44,6 +44,27 @@ func TestLost(t *testing.T) {
 	}
 }
 
+// TestVerifyLacking has a chunk whose replicas are all intact, but too few.
+func TestVerifyLacking(t *testing.T) {
+	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
+	w.Kill(t, "chunkserver-2")
+	cluster.Wait(t, "the server to count as dead", func() error {
+		out, _ := w.Command("status").Output() // the exit status is the health
+		if !strings.Contains(string(out), " dead") {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	w.Must(w.Write("f", 1<<10, 0, nil))
+	w.Must(w.Command("verify", w.Mounts[0]).Run())
+	w.Must(w.Command("set", "replicas=2").Run())
+	verify := w.Command("verify", w.Mounts[0])
+	out, _ := verify.CombinedOutput()
+	if verify.ProcessState.ExitCode() != 3 || !strings.Contains(string(out), "1 of 2 wanted replicas exist") {
+		t.Errorf("%v: %s", verify.ProcessState, out)
+	}
+}
+
 // names waits until lcfs verify ends with a status and says something of a file, and checks that it
 // says the same of the file in a snapshot.
 func (w *Ward) names(status int, name, what string) {

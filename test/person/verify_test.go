@@ -33,10 +33,7 @@ func TestVerify(t *testing.T) {
 	}
 
 	h.run(t, "set", "replicas=2")
-	if said := h.refused(t, 3, "verify", point+"/3"); !strings.Contains(said, "1 of 2 wanted replicas exist") {
-		t.Errorf("a lacking replica is reported as %s", said)
-	}
-	h.run(t, "set", "replicas=1")
+	h.run(t, "verify", point) // one chunkserver cannot have more
 
 	chunk := only(t, h.path("@/data/chunkserver-1/chunks/*/*.chunk"))
 	b, err := os.ReadFile(chunk)

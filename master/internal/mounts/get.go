@@ -326,13 +326,17 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 	}
 	now := t.term.Now()
 	settings := t.term.Cluster().Settings
+	servers := 0
+	if len(chunks) > 0 && !write {
+		servers = t.all.countChunkservers()
+	}
 	rows := make([]*wire.ChunkRow, len(chunks))
 	for i := range chunks {
 		c := &chunks[i]
 		wanted := c.Wanted(settings)
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
-			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(wanted)}
+			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(min(wanted, servers))}
 		replaced := t.all.listReplaced(c, wanted)
 		for _, r := range c.Replicas {
 			if r.State == state.ReplicaErasing && c.State != state.ChunkDoomed || slices.Contains(replaced, r.Server) {
@@ -359,6 +363,19 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 }
 
 func byShard(a, b *wire.Replica) int { return cmp.Compare(a.Shard, b.Shard) }
+
+// countChunkservers returns how many replicas a chunk can have in this cluster. Dead servers count.
+func (all *Mounts) countChunkservers() (n int) {
+	all.term.View(func(v *state.View) {
+		servers := v.Servers()
+		for i := 0; i < len(servers) && n < lcfs.MaxReplicas; i++ {
+			if s := &servers[i]; s.Role == lcfs.RoleChunkserver && s.State != state.ServerLeft {
+				n++
+			}
+		}
+	})
+	return n
+}
 
 // listReplaced returns the dead servers with a replica of a chunk, if the good replicas on live
 // servers have the wanted margin.
