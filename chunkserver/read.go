@@ -118,6 +118,9 @@ func (s *Server) serveLeaves(c *wire.DataConn, f wire.Frame, r *store.Replica) e
 	}
 	tree, length, leaves, err := read()
 	if err != nil {
+		if now, _ := s.store.Get(r.ID); now != nil && now != r && now.Header == r.Header {
+			return s.serveLeaves(c, f, now) // a conversion has replaced the replica meanwhile
+		}
 		return s.reply(c, f, err, nil)
 	}
 	f.Offset, f.Form = length, erasure.Form{}

@@ -178,8 +178,18 @@ func (d *disk) giveWay() {
 
 // ReadBack returns the chunkLeaves of a replica; each disk reads one replica at a time.
 // If the leaves of a finalized replica do not match its root, ReadBack queues a check. Kinds
-// Corrupt, IO, NotFound.
+// Corrupt, IO; NotFound also if the replica was erased or replaced meanwhile.
 func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
+	tree, length, leaves, err := r.readBack()
+	r.mu.Lock() // an erasure or a replacement changes the files first
+	defer r.mu.Unlock()
+	if !r.inUse() {
+		return 0, 0, nil, r.err("read back", lcfs.NotFound, errErased)
+	}
+	return tree, length, leaves, err
+}
+
+func (r *Replica) readBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	state, length, root := r.Status()
 	if state != Good && !r.IsShard() {
 		return r.Leaves()

@@ -121,6 +121,19 @@ func (h *harness) version() string {
 	return string(b)
 }
 
+// A reader that still has a replica after its conversion must not take it for damaged.
+func TestReadBackReplaced(t *testing.T) {
+	t.Parallel()
+	h, c := newStore(t), sample
+	old := c.put(h, erasure.Whole, 5)
+	for s := range erasure.Shard(2) {
+		next := c.put(h, s+1, 6+lcfs.Epoch(s))
+		_, _, _, err := old.ReadBack()
+		want(t, "read back what was replaced", err, lcfs.NotFound)
+		old = next
+	}
+}
+
 // TestShardLife takes a replica through all forms.
 func TestShardLife(t *testing.T) {
 	t.Parallel()

@@ -145,22 +145,23 @@ func (s *scrubbing) one(r *scrubbed) {
 		return
 	}
 	err := s.m.servers.Prove(&r.chunk, r.replica, wire.LeavesAnew)
-	kind := lcfs.KindOf(err)
-	switch {
+	var now state.Chunk
+	if err != nil {
+		s.m.term.View(func(v *state.View) { now, _ = v.Chunk(r.chunk.ID) })
+	}
+	switch kind, p := lcfs.KindOf(err), now.Replica(r.replica.Server); {
 	case err == nil:
 		s.bytes.Add(uint64(r.chunk.Size(r.replica.Shard)))
-	case kind == lcfs.Corrupt || kind == lcfs.IO:
+	case p != nil && p.Shard != r.replica.Shard:
+		return // converted meanwhile
+	case kind == lcfs.Corrupt || kind == lcfs.IO: // counts even if its repair has begun
+		s.damaged.Add(1)
+	case p == nil || *p != r.replica:
+		return // erased or replaced meanwhile
+	case kind == lcfs.NotFound:
 		s.damaged.Add(1)
 	default:
-		var now state.Chunk
-		s.m.term.View(func(v *state.View) { now, _ = v.Chunk(r.chunk.ID) })
-		if p := now.Replica(r.replica.Server); p == nil || *p != r.replica {
-			return // erased or replaced meanwhile
-		} else if kind == lcfs.NotFound {
-			s.damaged.Add(1)
-		} else {
-			s.unreachable.Add(1)
-		}
+		s.unreachable.Add(1)
 	}
 	s.read.Add(1)
 }
