@@ -93,6 +93,9 @@ func (r *rig) restoreMasters() {
 		r.lcfs("sync", r.Mounts[0])
 		r.End("mount-2")
 		r.ExpectUndo(r, "mount-1")
+		if r.restored { // masters that begin twice from one backup end the new sessions, too
+			r.ExpectUndo(r, "mount-2")
+		}
 		r.replaceMasters()
 		cluster.Wait(r, "mount-1 to go back", func() error {
 			if _, err := os.Stat(later); !errors.Is(err, fs.ErrNotExist) {
@@ -111,7 +114,7 @@ func (r *rig) restoreMasters() {
 			}
 		}
 	})
-	r.backup, r.restored = nil, true
+	r.restored = true
 	r.awaitSpare()
 }
 
