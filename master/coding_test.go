@@ -69,6 +69,20 @@ func newWardOnDisks(t *testing.T) (w codingWard, disks []string) {
 	return w, disks
 }
 
+// leaveFree resizes disks, so that each has so many bytes free.
+func leaveFree(t *testing.T, disks []string, free uint64) {
+	for _, disk := range disks {
+		var st unix.Statfs_t
+		err := unix.Statfs(disk, &st)
+		if err == nil {
+			err = unix.Mount("", disk, "", unix.MS_REMOUNT, fmt.Sprint("size=", (st.Blocks-st.Bfree)*uint64(st.Bsize)+free))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // TestNoRoomForShards leaves each disk room for a shard, but not for the bytes that a chunkserver
 // keeps free. The status says so until there is room.
 func TestNoRoomForShards(t *testing.T) {
@@ -76,19 +90,7 @@ func TestNoRoomForShards(t *testing.T) {
 	w, disks := newWardOnDisks(t)
 	id := w.write(codedSize, true)
 	w.reach(id, "0 0")
-	leave := func(free uint64) {
-		for _, disk := range disks {
-			var st unix.Statfs_t
-			err := unix.Statfs(disk, &st)
-			if err == nil {
-				err = unix.Mount("", disk, "", unix.MS_REMOUNT, fmt.Sprint("size=", (st.Blocks-st.Bfree)*uint64(st.Bsize)+free))
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-	}
-	leave(lcfs.DiskSpare / 2)
+	leaveFree(t, disks, lcfs.DiskSpare/2)
 	waitFor(t, "the leader to know of the disks", func() bool {
 		return !slices.ContainsFunc(w.leader().replicas.Candidates(),
 			func(s placement.Server) bool { return s.Free > lcfs.DiskSpare })
@@ -99,7 +101,7 @@ func TestNoRoomForShards(t *testing.T) {
 	if got := w.form(id); got != "0 0" {
 		t.Errorf("a conversion has begun that cannot end: %s", got)
 	}
-	leave(1 << 30)
+	leaveFree(t, disks, 1<<30)
 	w.leader().replicas.CodingChanged()
 	waitFor(t, "the shards", func() bool { return strings.HasSuffix(w.form(id), "1 2 3") && hindrance() == "" })
 }

@@ -53,6 +53,29 @@ func TestDrain(t *testing.T) {
 	}
 }
 
+// TestDrainWithoutRoom: a drain gives up if the other servers stay full, and works once they have
+// room.
+func TestDrainWithoutRoom(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for half a minute")
+	}
+	t.Parallel()
+	w, disks := newWardOnDisks(t)
+	id := w.write(codedSize, true)
+	w.healthy(2)
+	server := lcfs.ServerID(w.mount.get(&wire.Get{Chunks: []uint64{id}}).Chunks[0].Replicas[0].Server)
+	leaveFree(t, disks, lcfs.DiskSpare/2)
+	waitFor(t, "the leader to know of the disks", func() bool { return w.leader().replicas.Space().Free == 0 })
+	quiet := func(*wire.DrainProgress) error { return nil }
+	if err := w.leader().admin.Drain(t.Context(), server, quiet); lcfs.KindOf(err) != lcfs.NoSpace {
+		t.Errorf("a drain without room gives %v", err)
+	}
+	leaveFree(t, disks, 1<<30)
+	if err := w.leader().admin.Drain(t.Context(), server, quiet); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestDrainLastGood drains a server as its refusal advises, with one copy less, when the other
 // server's copy has rotted since it was last read. The log takes that one for good.
 func TestDrainLastGood(t *testing.T) {

@@ -16,7 +16,8 @@ func TestSet(t *testing.T) {
 	if got := h.run(t, "set", "replicas=2", "erase-after=1m", "balance=fast"); got != "" {
 		t.Errorf("changing them says %q", got)
 	}
-	const want = `{"balance":"fast","coding":"off","coding-after":"24h0m0s","erase-after":"1m0s","min-replicas":"1",` +
+	const want = `{"backup-every":"24h0m0s","backup-hold":"168h0m0s",` +
+		`"balance":"fast","coding":"off","coding-after":"24h0m0s","erase-after":"1m0s","min-replicas":"1",` +
 		`"replicas":"2","two-masters":"warn"}`
 	if got := h.run(t, "set", "--json"); got != want {
 		t.Errorf("then they are %s, not %s", got, want)

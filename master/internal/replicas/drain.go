@@ -16,7 +16,8 @@ import (
 
 // DrainServer has all chunks of a server copied to other servers, and sends the progress. It
 // returns when no chunk needs the server any more. Kind Invalid if too few servers would stay, or
-// if the last chunks cannot be copied because no live server has them.
+// if the last chunks cannot be copied because no live server has them; NoSpace if the other
+// servers have no room for them.
 func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*wire.DrainProgress) error) error {
 	const op = "drain server"
 	m.mu.Lock()
@@ -43,15 +44,7 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		began := time.Now()
 		// The server must be seen empty twice: by then a chunk that was being placed when the drain
 		// began is in the state.
-		wanted := int(m.term.Cluster().Settings.Replicas)
-		others := 0 // counted from the state: they may not have attached to a new leader yet
-		m.term.View(func(v *state.View) {
-			for _, s := range v.Servers() {
-				if s.Role == lcfs.RoleChunkserver && s.State == state.ServerAlive && s.ID != id {
-					others++
-				}
-			}
-		})
+		wanted, others := int(m.term.Cluster().Settings.Replicas), d.countOthers()
 		if others == 0 {
 			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks; add a chunkserver first")
 		} else if others < wanted {
@@ -67,6 +60,9 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		}
 		if left > 0 && left == uint64(len(stuck)) {
 			return lcfs.E(op, lcfs.Invalid, d.explainStuck(stuck))
+		} else if d.lacksRoom(left) {
+			return lcfs.Errorf(op, lcfs.NoSpace, "the other chunkservers have no room for %d of its chunks; "+
+				"delete files, or add a disk or a chunkserver, and run the command again", left)
 		} else if left > 0 {
 			empty = 0
 		} else if empty++; empty == 2 {
@@ -90,6 +86,7 @@ const (
 	progressEvery = time.Second            // between two counts of the chunks that still need the server
 	proveEvery    = 500 * time.Millisecond // between two rounds of proving the replicas on other servers
 	sourceFor     = 15 * time.Second       // a drain waits so long for a chunk that no live server has
+	roomFor       = 30 * time.Second       // and so long for room on the other servers
 	// A repeated scan of many rows is followed by a pause of lookShare times its duration.
 	lookShare = 5
 )
@@ -101,9 +98,24 @@ type drain struct {
 	ctx context.Context // ends with the drain
 
 	sourceless map[lcfs.ChunkID]time.Time // since when no live server has had the chunk; needing uses it
+	left       uint64                     // chunks that needed the server at the last count
+	moved      time.Time                  // when that number last fell, or no copy waited for room
 
 	mu     sync.Mutex
 	proven map[placed]struct{} // replicas on other servers that were verified on disk; guarded by mu
+}
+
+// countOthers counts the other live chunkservers in the state: they may not have attached to a new
+// leader yet.
+func (d *drain) countOthers() (n int) {
+	d.m.term.View(func(v *state.View) {
+		for _, s := range v.Servers() {
+			if s.Role == lcfs.RoleChunkserver && s.State == state.ServerAlive && s.ID != d.id {
+				n++
+			}
+		}
+	})
+	return n
 }
 
 // placed is a replica of a chunk.
@@ -189,6 +201,16 @@ func (d *drain) hasWaited(c *state.Chunk, since time.Time, now *survey) bool {
 		return p.State == state.ReplicaCopying && now.alive[p.Server]
 	})
 	return !mends && now.at.Sub(since) > sourceFor
+}
+
+// lacksRoom reports whether the drain has stood still for long, with copies that wait for room.
+// Programs find less room during a drain, so it must not go on in vain.
+func (d *drain) lacksRoom(left uint64) bool {
+	if left == 0 || left < d.left || d.moved.IsZero() || d.m.Backlog().Waits[Room] == 0 {
+		d.moved = time.Now()
+	}
+	d.left = left
+	return time.Since(d.moved) > roomFor
 }
 
 // explainStuck says which data has no source, and how to go on.

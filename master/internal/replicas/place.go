@@ -18,7 +18,9 @@ const attachAfter = 8 * time.Second
 
 // keptFree returns the bytes of a disk that are reserved for compaction, which needs space in order
 // to free space.
-func keptFree(capacity uint64) int64 { return int64(min(2*lcfs.MaxChunkSize, capacity/16)) }
+func keptFree(capacity uint64) int64 {
+	return max(lcfs.DiskSpare, int64(min(2*lcfs.MaxChunkSize, capacity/16)))
+}
 
 // ReportFailures is called when a mount closes a chunk. It records in d the servers on which the
 // chunk has failed, and has them probed. If the chunk has synced bytes, the earlier failures of its
