@@ -79,6 +79,9 @@ func (l *lcfs) ready(t *testing.T, over <-chan struct{}) (ok bool) {
 		case closed(over):
 			return nil
 		case closed(l.ended):
+			if over != nil && l.wasKilled() { // at a fault point; over follows
+				return nil
+			}
 			t.Fatalf("lcfs mount has ended:\n%s", l.said())
 		}
 		if ok = strings.Contains(l.said(), "mounted at "); !ok {
@@ -87,6 +90,16 @@ func (l *lcfs) ready(t *testing.T, over <-chan struct{}) (ok bool) {
 		return nil
 	})
 	return ok
+}
+
+// wasKilled reports whether the process has ended by SIGKILL. A holder ends as its first worker
+// does if that dies before it has mounted.
+func (l *lcfs) wasKilled() bool {
+	if !closed(l.ended) {
+		return false
+	}
+	s := l.cmd.ProcessState.Sys().(syscall.WaitStatus)
+	return s.Signaled() && s.Signal() == syscall.SIGKILL
 }
 
 func closed(c <-chan struct{}) bool {
