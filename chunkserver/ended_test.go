@@ -53,6 +53,10 @@ func TestEndedSession(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("its chain stays open")
 	}
+	// The servers close each connection in a goroutine of its own.
+	for began := time.Now(); c.read(w) == nil && time.Since(began) < time.Minute; {
+		time.Sleep(time.Millisecond)
+	}
 	if err := c.read(w); lcfs.KindOf(err) != lcfs.Unauthenticated {
 		t.Errorf("reading gives %v", err)
 	}

@@ -193,8 +193,10 @@ func TestOlderAtMasters(t *testing.T) {
 	v.keyring.Store(ahead)
 	ctx, cancel := context.WithTimeout(bg, time.Minute)
 	defer cancel()
-	if err := v.Rotate(ctx); lcfs.KindOf(err) != lcfs.Conflict {
-		t.Errorf("it gets %v", err)
+	// The change succeeds if the mount has given the masters its own keyring meanwhile.
+	err := v.Rotate(ctx)
+	if lcfs.KindOf(err) != lcfs.Conflict && (err != nil || v.Keyring().Serial() <= ahead.Serial()) {
+		t.Errorf("it gets %v, and the keyring %d after %d", err, v.Keyring().Serial(), ahead.Serial())
 	}
 	must(t, v.Close(bg))
 }

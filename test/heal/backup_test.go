@@ -40,14 +40,15 @@ func TestBackupRestores(t *testing.T) {
 	w.Sound()
 	w.lcfs("backup", backup)
 
+	w.lcfs("snapshot", "create", "morning") // nothing is garbage until this one goes
 	w.removeFiles(append(temporary, "deleted")...)
 	f, err := os.OpenFile(filepath.Join(mnt, "overwritten"), os.O_WRONLY, 0)
 	w.Must(err)
 	_, err = f.Write(make([]byte, 100_000))
 	w.Must(errors.Join(err, f.Sync(), f.Close()))
 	delete(w.Sums, "overwritten")
-	w.lcfs("snapshot", "delete", "last month")
 	w.lcfs("snapshot", "create", "night")
+	w.lcfs("snapshot", "delete", "last month", "morning")
 	w.await("compaction beside a snapshot", func(s *status.Cluster) bool {
 		return s.Snapshots.Bytes == 200_000 && s.Snapshots.Garbage >= 1_800_000
 	})

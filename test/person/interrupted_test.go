@@ -19,7 +19,7 @@ func TestInterrupted(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"drain chunkserver-1", "drain chunkserver-1: interrupted, and the server stays in the cluster; run the command again to resume"},
 		{"scrub", "scrub: interrupted"},
-		{"backup @/file", "back up: interrupted"},
+		{"backup @/file", "back up to @/file: interrupted"},
 		{"status", "ask for the status: interrupted"},
 		{"set replicas=2", "change settings: interrupted"},
 		{"snapshot create", "take a snapshot: interrupted"},
