@@ -52,8 +52,8 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 	q := &wire.BeginBackupRequest{Master: string(s.Self.ID), Automatic: automatic}
 	r, err := s.BeginBackup(ctx, q)
 	for ; err != nil; r, err = s.BeginBackup(ctx, q) {
-		if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch {
-			return 0, err
+		if err = wire.FromStatus(err); lcfs.KindOf(err) == lcfs.VersionMismatch { // an older leader lacks the call
+			return 0, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "a master is of an older release")
 		}
 		select { // the masters may be electing a leader
 		case <-time.After(retryEvery):
