@@ -398,6 +398,11 @@ func testLossBelow(t *testing.T) {
 	m.create(t, root, "b", meta.TypeFile)
 	answer <- lcfs.Invalid
 	wantKind(t, "fsync", <-synced, lcfs.Invalid)
+	// That fsync may have returned before the upper change was refused. The next one reports it
+	// then.
+	if err := m.SyncNames(bg, root); err != nil {
+		wantKind(t, "the next fsync", err, lcfs.Invalid)
+	}
 	m.create(t, root, "c", meta.TypeFile)
 	must(t, m.SyncNames(bg, root))
 	same(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
