@@ -55,7 +55,7 @@ on a master. Exit status 3: the backup is saved but may be old, because this mas
 					remedy: "if other masters have a leader, run this on one of them"}
 			case unheld != "":
 				cmd.PrintErrf("lcfs: the backup is saved, but the cluster may erase chunks that it needs: %s; "+
-					"repeat it when all masters run this release\n", plain(unheld))
+					"repeat it when that has changed\n", plain(unheld))
 			}
 			return nil
 		},
