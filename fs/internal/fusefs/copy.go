@@ -27,8 +27,7 @@ func (fs *filesystem) copyPast(r *request) error {
 func (f *files) copyFrom(r *request, from ops.Source) error {
 	in := args[fuse.CopyFileRangeIn](r)
 	to := f.handles.open(in.FhOut)
-	if err := f.dropPrivileges(r, to.Ino, in.Uid != 0, true); err != nil {
-		// the kernel does not say whether the program may keep the privileges
+	if err := f.dropPrivileges(r, to.Ino, !f.keepsSetID(r, to.Ino), true); err != nil {
 		return err
 	}
 	f.handles.resizes.begin(r, to.Ino, in.FhOut)

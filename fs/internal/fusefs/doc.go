@@ -72,6 +72,10 @@
 // Other users of the mount reach this process only through the mount. For them, ioctl.go offers one
 // request that no file operation covers: to sync the whole mount.
 //
+// A mount that lets other users in also allows idmapped mounts, where the kernel offers them. The
+// kernel maps the owners itself, but no longer says who sends a request. So no code reads a
+// request's uid, except as the owner of a new inode; request.user finds the sender (user.go).
+//
 // # Readers
 //
 // Most requests are answered from memory. One goroutine, a reader, reads a request and answers it

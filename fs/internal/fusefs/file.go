@@ -33,6 +33,9 @@ func (f *files) create(r *request) error {
 // tmpfile is open(2) with O_TMPFILE.
 func (f *files) tmpfile(r *request) error {
 	in := args[fuse.CreateIn](r)
+	if in.Uid == noID || in.Gid == noID {
+		return unix.EOVERFLOW // the idmapping lacks the program's user; the kernel checks that for other files
+	}
 	a, file, err := f.vol.Tmpfile(ops.ForKernel(r.call), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
 		in.Flags&unix.O_APPEND != 0)
 	return f.created(r, &a, file, err)
@@ -44,7 +47,7 @@ func (f *files) created(r *request, a *ops.Attr, file ops.File, err error) error
 		out := result[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
 		in := args[fuse.CreateIn](r)
-		f.handles.add(r.unique, file, in.Flags, f.handles.sight.of(in.Uid, in.Pid), &out.OpenOut)
+		f.handles.add(r.unique, file, in.Flags, f.handles.sight.of(r.sentUser(), r.thread), &out.OpenOut)
 	}
 	return err
 }
@@ -72,7 +75,7 @@ func (f *files) open(r *request) error {
 		// do it now, before the new descriptor takes the number of one that the program has closed
 		f.locks.dropClosed(r.call, r.ino())
 	}
-	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(in.Uid, in.Pid) && !locked
+	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(r.sentUser(), r.thread) && !locked
 	f.handles.add(r.unique, file, in.Flags, seen, out)
 	f.handles.reader(file.Ino, r.thread)
 	if !keep {
@@ -175,6 +178,15 @@ func (f *files) dropPrivileges(r *request, ino lcfs.Ino, ids, capabilities bool)
 	return nil
 }
 
+// keepsSetID reports whether a file keeps its setuid and setgid bits when the request changes it.
+// The kernel says that only in a WRITE. Otherwise they stay if the program is known to be root's.
+func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
+	if uid, ok := r.user(); !ok || uid != 0 {
+		return false
+	}
+	return !r.conn.idmapped || !ops.MayBeSetID(r.call, f.vol, ino) || !actsForOthers(r.thread)
+}
+
 // flush comes at each close of a descriptor, unless the handle has FOPEN_NOFLUSH.
 func (f *files) flush(r *request) error {
 	in := args[fuse.FlushIn](r)
@@ -232,8 +244,7 @@ func (r *request) wroteBack(h openFile) {
 
 func (f *files) fallocate(r *request) error {
 	in := args[fuse.FallocateIn](r)
-	if err := f.dropPrivileges(r, r.ino(), in.Uid != 0, true); err != nil {
-		// the kernel does not say whether the program may keep the privileges
+	if err := f.dropPrivileges(r, r.ino(), !f.keepsSetID(r, r.ino()), true); err != nil {
 		return err
 	}
 	f.handles.resizes.begin(r, r.ino(), in.Fh)

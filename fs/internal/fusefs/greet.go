@@ -29,8 +29,12 @@ const wanted = fuse.CAP_ASYNC_READ | fuse.CAP_BIG_WRITES | fuse.CAP_MAX_PAGES | 
 // 6.6, programs can also map files that are open for appending.
 const wanted2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
 
-// greet answers the first request, in which the kernel says what it can do.
-func (c *conn) greet() error {
+// allowIdmap allows idmapped mounts, since Linux 6.12. Requests then lack the program's uid.
+const allowIdmap = fuse.CAP_ALLOW_IDMAP >> 32
+
+// greet answers the first request, in which the kernel says what it can do. others says whether
+// other users have access; an idmapped mount is of no use without them.
+func (c *conn) greet(others bool) error {
 	r := c.request()
 	defer c.retire(r)
 	if !c.next(r) {
@@ -49,6 +53,9 @@ func (c *conn) greet() error {
 		TimeGran: 1}
 	if in.Flags&fuse.CAP_INIT_EXT != 0 {
 		out.Flags, out.Flags2 = out.Flags|fuse.CAP_INIT_EXT, in.Flags2&wanted2
+		if others {
+			out.Flags2 |= in.Flags2 & allowIdmap
+		}
 	}
 	if out.Flags&fuse.CAP_INIT_EXT != 0 && hasDefaultTimeout() {
 		out.Flags2 |= in.Flags2 & (fuse.CAP_REQUEST_TIMEOUT >> 32)
@@ -56,6 +63,7 @@ func (c *conn) greet() error {
 	}
 	c.longSetxattr = out.Flags&fuse.CAP_SETXATTR_EXT != 0
 	c.mapsDirect = out.Flags2&wanted2 != 0
+	c.idmapped = out.Flags2&allowIdmap != 0
 	r.answer(fuse.OK)
 	c.order.note(r.unique)
 	return nil

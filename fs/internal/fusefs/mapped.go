@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"lcfs/pkg/lcfs"
@@ -84,11 +83,11 @@ func (s *syncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
 	return s.synced[uint32(cmd.Process.Pid)]
 }
 
-// find returns the file that a hidden name stands for. The names are only for syncFiles, so they
-// work only for the user who runs this process.
+// find returns the file that a hidden name stands for. The names pass by the permissions of
+// directories, so they work only for processes that this one has started.
 func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
-	if !ok || r.ino() != lcfs.RootIno || args[fuse.InHeader](r).Uid != uint32(os.Geteuid()) {
+	if !ok || r.ino() != lcfs.RootIno || !isChild(r.thread) {
 		return 0, false
 	}
 	s.mu.Lock()

@@ -54,8 +54,10 @@ func traces() bool {
 }
 
 // of reports whether this process can inspect the program of a thread. A thread outside this
-// process's pid namespace has no number, and cannot be inspected.
-func (s sight) of(uid, thread uint32) bool { return thread != 0 && (s.all || s.own && uid == s.uid) }
+// process's pid namespace has no number, and cannot be inspected. uid may be noID.
+func (s sight) of(uid, thread uint32) bool {
+	return thread != 0 && (s.all || s.own && (uid == s.uid || uid == noID && mayInspect(thread)))
+}
 
 // newOwner inspects the program whose thread asks for a lock. The request does not say whether the
 // lock belongs to the program or to the open file (F_OFD_SETLK), which can outlive the program. But

@@ -36,15 +36,18 @@ func programOf(thread uint32) (p program) {
 	return p
 }
 
-// startOf returns a process's start time: field 22 of its stat file, see proc(5). Field 2 is the
-// name in parentheses, which may itself contain parentheses.
-func startOf(pid int) string {
+// startOf returns a process's start time.
+func startOf(pid int) string { return statField(pid, 22) }
+
+// statField returns a later field than the second of a thread's stat file, or ""; see proc(5).
+// Field 2 is the name in parentheses, which may itself contain parentheses.
+func statField(pid, number int) string {
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
-	if len(fields) < 20 {
+	if len(fields) <= number-3 {
 		return ""
 	}
-	return fields[19]
+	return fields[number-3]
 }
 
 // command is the name under which a program was started, without the directory.

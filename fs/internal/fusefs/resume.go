@@ -23,6 +23,7 @@ const (
 	mountMapsDirect
 	mountDebug
 	mountDirSync
+	mountIdmapped
 )
 
 // aloneFor is how long a waiting request keeps later ones from starting after a fault.
@@ -35,7 +36,7 @@ func (s *Server) keep(cfg Config) error {
 	}
 	cfg.Shared.Put(handover.Mount, fields.AppendBytes(fields.AppendBytes(nil, s.dir), s.dev),
 		handover.Flag(s.conn.longSetxattr), handover.Flag(s.conn.mapsDirect), handover.Flag(cfg.Debug),
-		handover.Flag(s.fs.dirSync))
+		handover.Flag(s.fs.dirSync), handover.Flag(s.conn.idmapped))
 	return cfg.Holder.Keep(handover.Kernel, s.conn.fd)
 }
 
@@ -54,7 +55,7 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 		return nil, err
 	}
 	c.longSetxattr, c.mapsDirect = record.Word(mountLongSetxattr) != 0, record.Word(mountMapsDirect) != 0
-	cfg.Debug = record.Word(mountDebug) != 0
+	c.idmapped, cfg.Debug = record.Word(mountIdmapped) != 0, record.Word(mountDebug) != 0
 	for i := range c.told.last {
 		c.told.last[i].Store(several)
 	}

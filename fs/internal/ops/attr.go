@@ -114,6 +114,12 @@ func plain(mode uint32) uint32 {
 	return mode
 }
 
+// MayBeSetID is false if the cached record of a file has no set-ID bit that a write would remove.
+func MayBeSetID(ctx context.Context, v *Volume, ino lcfs.Ino) bool {
+	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	return err != nil || plain(rec.Mode) != rec.Mode
+}
+
 // DropPrivileges removes the set-ID bits and capabilities of a file that an unprivileged user
 // writes to. If the file has none, it sends no change. The kernel checks for capabilities only
 // before the first write, and another mount may have set some since.
