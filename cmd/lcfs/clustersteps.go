@@ -192,8 +192,8 @@ func (p *machinePlan) adoptVolume() error {
 func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cluster, error) {
 	const limit, poll = 2 * time.Minute, 200 * time.Millisecond
 	var own []lcfs.ServerID
-	m := &membership{}
-	m.identity, _ = pki.Load(p.memberDir(t.CID)) // any identity may ask for the status
+	ofClient, _ := pki.Load(p.memberDir(t.CID))
+	m := &membership{identity: ofClient} // any identity may ask for the status
 	for _, role := range serverRoles {
 		if identity, err := pki.Load(p.dirs(role)[0]); err == nil && p.roles[role] {
 			m.identity, own = identity, append(own, lcfs.ServerID(identity.ID))
@@ -217,6 +217,8 @@ func (p *machinePlan) awaitServers(ctx context.Context, t pki.Token) (*status.Cl
 			if awaited = unready(&s, own); awaited == "" {
 				return &s, nil
 			}
+		} else if lcfs.KindOf(err) == lcfs.AccessDenied && ofClient != nil && m.identity != ofClient {
+			m.identity = ofClient // the chunkserver has joined with an earlier client, which is shut out
 		} else if lcfs.KindOf(err) != lcfs.Unavailable || ctx.Err() != nil {
 			return nil, fail("ask for the status", errors.Join(ctx.Err(), err), "")
 		}

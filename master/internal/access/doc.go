@@ -25,7 +25,7 @@
 //   - The leader dies between two proposals. No certificate has left it. At worst a server's row
 //     remains, which the status reports as never having served.
 //   - A request is replayed by somebody who knows token and seat. That yields no new name, and no
-//     certificate for a server that has served.
+//     certificate for a server that has served, or for a client that has mounted.
 //   - The masters are restored. That deletes the rows of all tokens, so their options mean nothing.
 //   - An older master leads, although none answered when the token was made. It refuses a token of
 //     lcfs.RoleMachine, and uses up any other at once.

@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -101,13 +103,14 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 			}
 		}
 	}
-	if server := cmp.Or(t.seat.Names[lcfs.RoleChunkserver], t.seat.Names[lcfs.RoleMaster]); server != "" &&
-		role == lcfs.RoleClient {
-		if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: id}); err != nil {
+	takeSeat := t.takeSeat(role, id)
+	server := cmp.Or(t.seat.Names[lcfs.RoleChunkserver], t.seat.Names[lcfs.RoleMaster])
+	if client := t.seat.Names[lcfs.RoleClient]; server != "" && client != "" { // in whichever order they have joined
+		if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: client}); err != nil {
 			return err
 		}
 	}
-	_, err := i.Term.Propose(t.takeSeat(role, id))
+	_, err := i.Term.Propose(takeSeat)
 	return err
 }
 
@@ -115,6 +118,16 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 // with its master if it has none. It returns "" if there is no such client.
 func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
 	return lcfs.ServerID(state.Option(v, clientOfPrefix+string(server)))
+}
+
+// MountedLast reports whether a member of the volume has had its latest mount on a client.
+func MountedLast(v *state.View, client string) bool {
+	return slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == client })
+}
+
+// HasSession reports whether a client has a session, connected or not.
+func HasSession(v *state.View, client string) bool {
+	return slices.ContainsFunc(v.Sessions(), func(s state.Session) bool { return s.Client == client })
 }
 
 // nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate
@@ -147,16 +160,25 @@ func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
 	if !lcfs.ServerID(id).Valid() {
 		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: want 1 to 63 of a-z, 0-9 and '-'", state.Text(id))
 	}
+	if strings.HasPrefix(id, ClientPrefix) { // a client is shut out by a row of its name
+		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: only the names of clients begin with %q", id, ClientPrefix)
+	}
 	return id, i.checkFree(lcfs.ServerID(id))
 }
 
 // checkRepeat allows a machine to get another certificate for a name from its own seat, since the
-// first answer may have been lost. A server that has served has got that answer.
+// first answer may have been lost. A server that has served has got that answer, and so has a
+// client that has mounted.
 func (i *Issuer) checkRepeat(role lcfs.Role, id string) error {
+	row, _ := i.Self.Server(lcfs.ServerID(id))
+	answered := row.ID == "" || row.State != state.ServerEnrolled
 	if role == lcfs.RoleClient {
-		return i.Gate.CheckMember(role, id)
+		if err := i.Gate.CheckMember(role, id); err != nil {
+			return err
+		}
+		i.Term.View(func(v *state.View) { answered = HasSession(v, id) || MountedLast(v, id) })
 	}
-	if row, _ := i.Self.Server(lcfs.ServerID(id)); row.ID == "" || row.State != state.ServerEnrolled {
+	if answered {
 		return lcfs.Errorf("enrol", lcfs.Exist, "this machine has joined as %s already", id)
 	}
 	return nil

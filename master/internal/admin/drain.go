@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 
 	"lcfs/master/internal/state"
@@ -46,7 +47,7 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 			return err
 		}
 	}
-	if err := l.takeOut(ctx, id); err != nil {
+	if err := l.takeOut(ctx, id, true); err != nil {
 		return err
 	}
 	return send(&wire.DrainProgress{Done: true})
@@ -71,7 +72,13 @@ func (l *Leader) findSuccessor(ctx context.Context) (err error) {
 
 // takeOut records that a server has left, tells all members, and removes a master from the
 // consensus. If that last step fails, the leader repeats it later (master/members.go).
-func (l *Leader) takeOut(ctx context.Context, id lcfs.ServerID) error {
+//
+// The server's machine loses its tokens and its keyless client first: once the server has left, an
+// interrupted command cannot be repeated. See shutOutKeyless for drained.
+func (l *Leader) takeOut(ctx context.Context, id lcfs.ServerID, drained bool) error {
+	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeyless(id, drained)); err != nil {
+		return err
+	}
 	row, _ := l.Self.Server(id)
 	if row.State != state.ServerLeft {
 		row.State = state.ServerLeft

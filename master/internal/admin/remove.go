@@ -1,10 +1,8 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"encoding/hex"
-	"slices"
 	"strings"
 
 	"lcfs/master/internal/access"
@@ -48,20 +46,20 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 		return nil, lcfs.Errorf(op, lcfs.Invalid, why+"; bring it back and drain it, or lose their files with --force",
 			id, r.Lost, chunks)
 	}
-	if err := cmp.Or(l.Issuer.RevokeSharedTokens(), l.shutOutKeyless(id)); err != nil {
-		return nil, err
-	}
-	return r, l.takeOut(ctx, id)
+	return r, l.takeOut(ctx, id, false)
 }
 
 // shutOutKeyless shuts out the client that has joined together with a server, unless a member of
 // the volume has mounted there. The operator knows that machine only by its servers' names.
-func (l *Leader) shutOutKeyless(server lcfs.ServerID) (err error) {
+//
+// The state names only the last machine of each member. A drain must not end a mount, so it also
+// spares a client that has a session.
+func (l *Leader) shutOutKeyless(server lcfs.ServerID, drained bool) (err error) {
 	var client lcfs.ServerID
 	l.Term.View(func(v *state.View) {
 		client = access.ClientOf(v, server)
 		_, out := v.Server(client)
-		if out || slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == string(client) }) {
+		if out || access.MountedLast(v, string(client)) || drained && access.HasSession(v, string(client)) {
 			client = ""
 		}
 	})

@@ -9,11 +9,13 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lcfs/master/internal/access"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
 
@@ -24,7 +26,7 @@ var openToMembers = map[string]bool{
 	wire.Admin_Status_FullMethodName:        true,
 	wire.Admin_Events_FullMethodName:        true,
 	wire.Admin_ListSnapshots_FullMethodName: true,
-	wire.Admin_TakeSnapshot_FullMethodName:  true, // see CheckWriter
+	wire.Admin_TakeSnapshot_FullMethodName:  true, // see checkTaker
 }
 
 // InterceptCall is a gRPC interceptor that checks the caller's right to make a call of the Admin
@@ -53,13 +55,45 @@ func (s *Service) checkRight(ctx context.Context, method string) error {
 	role, id, err := wire.Peer(ctx)
 	switch {
 	case err != nil:
-	case role != lcfs.RoleMaster && !openToMembers[method]:
+	case role == lcfs.RoleMaster:
+	case !openToMembers[method]:
 		err = lcfs.Errorf("administrate", lcfs.AccessDenied,
 			"%s %s may not do that: use the control socket of a master", role, id)
-	case role == lcfs.RoleClient && method == wire.Admin_TakeSnapshot_FullMethodName:
-		s.Self.State.View(func(v *state.View) { err = CheckWriter(v, id) })
+	case method == wire.Admin_TakeSnapshot_FullMethodName:
+		s.Self.State.View(func(v *state.View) { err = checkTaker(v, role, id) })
+	case role == lcfs.RoleChunkserver:
+		s.Self.State.View(func(v *state.View) { err = checkMachine(v, lcfs.ServerID(id)) })
 	}
 	return err
+}
+
+// checkMachine refuses a chunkserver whose machine's client is shut out. The chunkserver goes on
+// serving, as it may have the only replica of a chunk. Kind AccessDenied.
+func checkMachine(v *state.View, server lcfs.ServerID) error {
+	client := access.ClientOf(v, server)
+	if row, _ := v.Server(client); row.State != state.ServerLeft {
+		return nil
+	}
+	return lcfs.Errorf("administrate", lcfs.AccessDenied,
+		"the machine of %s was taken out of the volume (%s): run this on a master", server, client)
+}
+
+// checkTaker says whether a member may take a snapshot. The masters never drop such a snapshot, so
+// it can fill the disks. A server's machine has a certificate for its chunkserver and one for its
+// client; only the second counts, and only once it has shown a key. Kinds: AccessDenied, NotFound.
+func checkTaker(v *state.View, role lcfs.Role, id string) error {
+	const op = "take a snapshot"
+	if role == lcfs.RoleClient && !strings.HasPrefix(id, pki.MachinePrefix) {
+		return CheckWriter(v, id)
+	}
+	if _, formatted := v.Keyring(); !formatted {
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet; the first mount makes it")
+	}
+	if role != lcfs.RoleClient || !access.MountedLast(v, id) && !access.HasSession(v, id) {
+		return lcfs.Errorf(op, lcfs.AccessDenied,
+			"this machine has not shown a key of the volume: run this on a master, or on a machine that mounts")
+	}
+	return CheckWriter(v, id)
 }
 
 // CheckWriter refuses a machine on which no member may change the volume. If the volume has

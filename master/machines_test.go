@@ -1,0 +1,161 @@
+package master
+
+import (
+	"errors"
+	"testing"
+
+	"lcfs/master/internal/access"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/client"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+// joinedMachine is a machine of 'lcfs cluster join' with a chunkserver.
+type joinedMachine struct {
+	token  pki.Token
+	server *pki.Identity
+	*fakeMount
+}
+
+// joinMachine enrols a machine in the given order of roles.
+func joinMachine(t *testing.T, m *Master, roles ...lcfs.Role) *joinedMachine {
+	t.Helper()
+	j := &joinedMachine{token: sharedToken(t, m, lcfs.RoleMachine, 1),
+		fakeMount: &fakeMount{t: t, addr: m.Addr(), sid: lcfs.NewSessionID()}}
+	j.token.Seat = pki.NewTokenSecret()
+	for _, role := range roles {
+		identity, _, err := client.Network{}.Enrol(t.Context(), j.token, role, "", "", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if role == lcfs.RoleClient {
+			j.identity = identity
+		} else {
+			j.server = identity
+		}
+	}
+	return j
+}
+
+func (j *joinedMachine) drain(t *testing.T, m *Master) {
+	t.Helper()
+	err := m.leading.Load().admin.Drain(t.Context(), lcfs.ServerID(j.server.ID),
+		func(*wire.DrainProgress) error { return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClient {
+	t.Helper()
+	conn, err := client.Network{}.DialMaster(m.Addr(), identity)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return wire.NewAdminClient(conn)
+}
+
+// A drain takes the machine's token and its keyless client, but ends no mount.
+func TestDrainTakesRights(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	for _, roles := range [][]lcfs.Role{{lcfs.RoleChunkserver, lcfs.RoleClient}, {lcfs.RoleClient, lcfs.RoleChunkserver}} {
+		j := joinMachine(t, m, roles...)
+		j.drain(t, m)
+		if err := m.gate.CheckMember(lcfs.RoleClient, j.identity.ID); !errors.Is(err, lcfs.Unauthenticated) {
+			t.Errorf("%v: the machine's client: %v", roles, err)
+		}
+	}
+	mounting := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
+	for _, f := range []*fakeMount{mounting.fakeMount, newMount(t, m)} { // the member's last mount is elsewhere
+		f.as(owner)
+		waitFor(t, "the masters to record the mount", func() (recorded bool) {
+			m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, f.identity.ID) })
+			return recorded
+		})
+	}
+	mounting.drain(t, m)
+	if err := m.gate.CheckMember(lcfs.RoleClient, mounting.identity.ID); err != nil {
+		t.Errorf("a machine with a mount: %v", err)
+	}
+	_, _, err := client.Network{}.Enrol(t.Context(), mounting.token, lcfs.RoleMaster, "", "", "")
+	if !errors.Is(err, lcfs.Unauthenticated) {
+		t.Errorf("the machine comes back as a master: %v", err)
+	}
+}
+
+// A server's machine takes snapshots only with a key, and sees nothing once its client is shut out.
+func TestRightsOfServersMachine(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	j := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
+	asServer, asClient := dialAdminAs(t, m, j.server), dialAdminAs(t, m, j.identity)
+	take := func(c wire.AdminClient) error {
+		_, err := c.TakeSnapshot(t.Context(), &wire.TakeSnapshotRequest{})
+		return wire.FromStatus(err)
+	}
+	look := func() []error {
+		_, status := asServer.Status(t.Context(), &wire.StatusRequest{})
+		_, events := asServer.Events(t.Context(), &wire.EventsRequest{})
+		_, list := asServer.ListSnapshots(t.Context(), &wire.ListSnapshotsRequest{})
+		return []error{status, events, list}
+	}
+	if err := take(asClient); !errors.Is(err, lcfs.AccessDenied) {
+		t.Errorf("a snapshot of the client without a key: %v", err)
+	}
+	j.as(owner)
+	if err := take(asClient); err != nil {
+		t.Errorf("a snapshot of the client with a key: %v", err)
+	}
+	if err := take(asServer); !errors.Is(err, lcfs.AccessDenied) {
+		t.Errorf("a snapshot of the chunkserver: %v", err)
+	}
+	if err := errors.Join(look()...); err != nil {
+		t.Error(err)
+	}
+	if !m.leading.Load().admin.RefuseMachine(j.identity.ID) {
+		t.Fatal("the machine is not shut out")
+	}
+	for i, err := range look() {
+		if !errors.Is(wire.FromStatus(err), lcfs.AccessDenied) {
+			t.Errorf("call %d of the chunkserver: %v", i, err)
+		}
+	}
+	if err := m.gate.CheckMember(lcfs.RoleChunkserver, j.server.ID); err != nil {
+		t.Errorf("the chunkserver cannot serve: %v", err)
+	}
+}
+
+func TestSeatOfClientThatMounted(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	j := joinMachine(t, m, lcfs.RoleClient, lcfs.RoleClient) // the first answer was lost
+	repeat := func(when string) {
+		_, _, err := client.Network{}.Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")
+		if !errors.Is(err, lcfs.Exist) {
+			t.Errorf("another certificate %s: %v", when, err)
+		}
+	}
+	j.as(owner)
+	repeat("during a mount")
+	waitFor(t, "the masters to record the mount", func() (recorded bool) {
+		m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, j.identity.ID) })
+		return recorded
+	})
+	j.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
+	repeat("after a mount")
+}
+
+func TestNamesOfClientsAreReserved(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	laptop, token := join(t, m, lcfs.RoleClient, "").ID, sharedToken(t, m, lcfs.RoleMachine, 1)
+	for _, role := range []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver} {
+		if _, _, err := (client.Network{}).Enrol(t.Context(), token, role, laptop, "", ""); !errors.Is(err, lcfs.Invalid) {
+			t.Errorf("a %s joins as %s: %v", role, laptop, err)
+		}
+	}
+}
