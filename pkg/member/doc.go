@@ -7,8 +7,9 @@
 //
 // All members share one key, which comes over an authenticated control stream and changes when a
 // server leaves (Pool.SetKey). The cluster's id is the gossip's label, so neighbouring clusters
-// never mix. A Pool refuses members that Config.Enrolled does not know.
+// never mix. A Pool refuses members that Config.Enrolled does not know. It limits the number of
+// TCP connections that it accepts, and their bytes (transport.go).
 //
-// Goroutines: serf's own, and one per Pool that forwards events; all end with Close. Nothing is
-// kept on disk.
+// Goroutines: serf's own, and two per Pool, which admit connections and forward events; all end
+// with Close. Nothing is kept on disk.
 package member

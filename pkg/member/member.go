@@ -125,6 +125,9 @@ func Open(c Config) (*Pool, error) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	ml.Logger = slog.NewLogLogger(log.Handler(), slog.LevelDebug)
+	if err := listen(ml); err != nil {
+		return nil, lcfs.E(op, lcfs.KindOf(err), err)
+	}
 
 	fromSerf := make(chan serf.Event, serfBuffer)
 	sc := serf.DefaultConfig()
@@ -142,6 +145,7 @@ func Open(c Config) (*Pool, error) {
 	sc.LeavePropagateDelay = leaveDelay
 	s, err := serf.Create(sc)
 	if err != nil {
+		_ = ml.Transport.Shutdown() // never fails
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	p := &Pool{serf: s, keys: ml.Keyring, name: string(c.Name), events: make(chan Event), stop: make(chan struct{})}

@@ -55,6 +55,19 @@ func (s *Strangers) Enter(conn net.Conn) *Stranger {
 	}
 }
 
+// Admit is Enter for a peer that never authenticates. Closing the result frees its place.
+func (s *Strangers) Admit(conn net.Conn) net.Conn { return placedConn{conn, s.Enter(conn)} }
+
+type placedConn struct {
+	net.Conn
+	place *Stranger
+}
+
+func (c placedConn) Close() error {
+	c.place.Leave()
+	return c.Conn.Close()
+}
+
 func (s *Strangers) add(conn net.Conn) *Stranger {
 	g := &Stranger{conn: conn, of: s, since: time.Now()}
 	s.mu.Lock()
