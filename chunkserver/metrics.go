@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"lcfs/chunkserver/internal/store"
+	"lcfs/internal/plainhttp"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/tally"
 )
@@ -118,9 +119,9 @@ func (s *Server) serveHTTP() (stop func(), err error) {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(s.registry(), promhttp.HandlerOpts{}))
-	h := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
+	h := plainhttp.New(l, mux)
 	s.running.Go(func() {
-		if err := h.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := h.Serve(); !errors.Is(err, http.ErrServerClosed) {
 			s.log.Warn("metrics", "err", err)
 		}
 	})

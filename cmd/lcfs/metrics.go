@@ -5,12 +5,12 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"lcfs/internal/plainhttp"
 	"lcfs/pkg/tally"
 )
 
@@ -31,9 +31,8 @@ func (o *mountOptions) serveMetrics(log *slog.Logger, say func(string, ...any)) 
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(r, promhttp.HandlerOpts{}))
-	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	go func() {
-		if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := plainhttp.New(l, mux).Serve(); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("metrics are no longer served", "err", err)
 		}
 	}()

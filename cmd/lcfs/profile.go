@@ -6,7 +6,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
-	"time"
+
+	"lcfs/internal/plainhttp"
 )
 
 // serveProfiles serves Go's profiles at http://addr/debug/pprof/ until the process ends. Profiles
@@ -20,9 +21,8 @@ func serveProfiles(addr string, log *slog.Logger) error {
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	srv := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	go func() {
-		if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := plainhttp.New(l, mux).Serve(); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("profiles are no longer served", "err", err)
 		}
 	}()

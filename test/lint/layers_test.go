@@ -27,7 +27,7 @@ var layers = []struct {
 	{folders: []string{"pkg/embedded"}}, // the one exception in pkg: forwards to embedded, where it was before
 	{folders: []string{"embedded"}},
 	{folders: []string{"fs", "chunkserver", "master"}, sealed: true},
-	{folders: []string{"pkg/client", "internal/lane", "internal/reach"}},
+	{folders: []string{"pkg/client", "internal/lane", "internal/reach", "internal/plainhttp"}},
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
 	{folders: []string{"pkg/keys", "internal/status"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},

@@ -7,9 +7,10 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
+
+	"lcfs/internal/plainhttp"
 )
 
 //go:embed index.html page.css page.js
@@ -83,7 +84,7 @@ func (p *pages) refusal(r *http.Request) string {
 		return ""
 	case !fromHere(r):
 		return "This page is for the master's own machine.\n'lcfs dashboard' there says how to look from elsewhere."
-	case !byAddress(r.Host):
+	case !plainhttp.ByAddress(r.Host):
 		return "This page has another name here.\nOpen it as localhost or by its address: under a name there could be anybody's site."
 	}
 	return ""
@@ -99,16 +100,6 @@ func fromHere(r *http.Request) bool {
 	remote, failed := netip.ParseAddrPort(r.RemoteAddr)
 	a, b := local.Addr().Unmap(), remote.Addr().Unmap()
 	return err == nil && failed == nil && (a == b || a.IsLoopback() && b.IsLoopback())
-}
-
-// byAddress reports whether a request names the host by an address, or by the one name that always
-// means this machine.
-func byAddress(host string) bool {
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	_, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return err == nil || host == "localhost"
 }
 
 // answers gives concurrent requests the same answer, so that more browsers cost the masters

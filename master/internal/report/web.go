@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"lcfs/internal/plainhttp"
 	"lcfs/master/internal/dashboard"
 	"lcfs/master/internal/datadir"
 	"lcfs/master/internal/local"
@@ -82,15 +83,15 @@ func (w *Web) Run(ctx context.Context) {
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
-	plain := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	secure := dashboard.Server(page, w.certificate())
 	secure.ErrorLog = slog.NewLogLogger(w.Self.Log.Handler(), slog.LevelDebug) // strangers cause most of these errors
 
 	var running sync.WaitGroup
-	stop := context.AfterFunc(ctx, func() { plain.Close(); secure.Close() })
-	defer stop()
+	defer context.AfterFunc(ctx, func() { secure.Close() })()
 	if w.plain != nil {
-		running.Go(func() { _ = plain.Serve(w.plain) })
+		plain := plainhttp.New(w.plain, mux)
+		defer context.AfterFunc(ctx, func() { plain.Close() })()
+		running.Go(func() { _ = plain.Serve() })
 	}
 	if w.secure != nil {
 		running.Go(func() { _ = secure.ServeTLS(w.secure, "", "") })
