@@ -24,17 +24,18 @@ func ours(from place) bool {
 	return int(from.Uid) == os.Geteuid() && int(from.Gid) == os.Getegid() && from.Mode&0o7000 == 0
 }
 
-// dress gives an open copy the attributes of its source.
-func dress(from place, copied *os.File) error {
-	if err := permit(from, copied); err != nil {
+// dress gives an open copy the attributes of its source, which is open as src.
+func dress(from place, src, copied *os.File) error {
+	if err := permit(from, src, copied); err != nil {
 		return err
 	}
 	return unix.UtimesNanoAt(unix.AT_FDCWD, self(copied), []unix.Timespec{from.Atim, from.Mtim}, 0)
 }
 
-// permit gives an open copy the owner, mode and extended attributes of its source.
-func permit(from place, f *os.File) error {
-	path, mode := self(f), from.Mode&0o7777
+// permit gives an open copy the owner, mode and extended attributes of its source, which is open
+// as src. The source's name may lead to another file by now.
+func permit(from place, src, copied *os.File) error {
+	path, mode := self(copied), from.Mode&0o7777
 	if !from.dressed {
 		err := unix.Chown(path, int(from.Uid), int(from.Gid))
 		if errors.Is(err, unix.EPERM) && !from.exact {
@@ -45,7 +46,7 @@ func permit(from place, f *os.File) error {
 			return err
 		}
 	}
-	if err := xattrs(from, path); err != nil {
+	if err := xattrs(from, self(src), path); err != nil {
 		return err
 	}
 	if from.Mode&unix.S_IFMT == unix.S_IFLNK || from.dressed {
@@ -56,9 +57,8 @@ func permit(from place, f *os.File) error {
 
 // xattrs copies extended attributes, including access control lists. For users other than root it
 // skips the attributes that only root may set.
-func xattrs(from place, path string) error {
-	src := from.dir.at(from.name)
-	list, err := grown(func(b []byte) (int, error) { return unix.Llistxattr(src, b) })
+func xattrs(from place, src, path string) error {
+	list, err := grown(func(b []byte) (int, error) { return unix.Listxattr(src, b) })
 	if errors.Is(err, unix.ENOTSUP) || len(list) == 0 && err == nil {
 		return nil
 	}
@@ -70,7 +70,7 @@ func xattrs(from place, path string) error {
 		names = append(slices.Delete(names, i, i+1), acls[0])
 	}
 	for _, name := range names {
-		value, err := grown(func(b []byte) (int, error) { return unix.Lgetxattr(src, name, b) })
+		value, err := grown(func(b []byte) (int, error) { return unix.Getxattr(src, name, b) })
 		if err == nil {
 			err = unix.Setxattr(path, name, value, 0)
 		}

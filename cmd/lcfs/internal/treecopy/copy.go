@@ -17,8 +17,8 @@ import (
 // beside is the number of files that are copied in parallel.
 const beside = 8
 
-// maxDepth limits the directories inside one another, as a copy keeps two open for each. No path
-// that the kernel takes is deeper.
+// maxDepth limits the directories inside one another, as a copy keeps two open for each, and a
+// survey one. No path that the kernel takes is deeper.
 const maxDepth = 2048
 
 var errTooDeep = fmt.Errorf("it lies more than %d directories deep", maxDepth)
@@ -46,7 +46,7 @@ type inode struct{ dev, ino uint64 }
 // first is the first copy of a file with several names.
 type first struct {
 	made chan struct{} // closed when the copy exists or has failed
-	ino  uint64        // 0 if the copy has failed
+	is   inode         // zero if the copy has failed
 	path string        // of the copy, or deep.Path
 	deep *Dir          // the copy's directory, if that lies below maxPath
 	name string        // in deep
@@ -177,7 +177,7 @@ func (c *Copier) fill(ctx context.Context, from place, dst *Dir, top bool) error
 		}
 	}
 	copies.Wait()
-	return dst.fail("set attributes of", "", dress(from, dst.f))
+	return dst.fail("set attributes of", "", dress(from, src.f, dst.f))
 }
 
 // linked copies a file with several names once, and creates its other names as hard links.
@@ -195,13 +195,13 @@ func (c *Copier) linked(from place, to *Dir, as string, top bool) error {
 		defer close(f.made)
 		err := c.single(from, to, as, top)
 		if st, e := to.stat(as); err == nil && e == nil && st != nil {
-			f.ino = st.Ino
+			f.is = inode{st.Dev, st.Ino}
 		}
 		return err
 	}
 	c.mu.Unlock()
 	<-f.made
-	if f.ino != 0 {
+	if f.is != (inode{}) {
 		if err := c.link(f, to, as); err == nil || c.Exact {
 			return to.fail("link", as, err)
 		}
@@ -220,8 +220,8 @@ func (c *Copier) moved(from, to string) {
 	}
 }
 
-// link gives a copy another name. The copy's directory may be closed by now, so link uses the path,
-// and then checks the inode number.
+// link gives a copy another name. The copy's directory may be closed by now, so link opens the path,
+// and first checks that it still leads to the copy.
 func (c *Copier) link(f *first, to *Dir, as string) error {
 	dir, name := unix.AT_FDCWD, f.path
 	if f.deep != nil {
@@ -232,41 +232,48 @@ func (c *Copier) link(f *first, to *Dir, as string) error {
 		defer again.Close()
 		dir, name = again.Fd(), f.name
 	}
-	if err := unix.Linkat(dir, name, to.Fd(), as, 0); err != nil {
+	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
 		return err
 	}
-	if st, err := to.stat(as); err != nil || st == nil || st.Ino != f.ino {
-		_ = unix.Unlinkat(to.Fd(), as, 0)
+	copied := os.NewFile(uintptr(fd), name)
+	defer copied.Close()
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || f.is != (inode{st.Dev, st.Ino}) {
 		return unix.ESTALE
 	}
-	return nil
+	return unix.Linkat(unix.AT_FDCWD, self(copied), to.Fd(), as, unix.AT_SYMLINK_FOLLOW)
 }
 
 // single copies a file of any type other than a directory.
 func (c *Copier) single(from place, to *Dir, as string, top bool) error {
-	dir := to.Fd()
-	switch from.Mode & unix.S_IFMT {
-	case unix.S_IFREG:
+	if from.Mode&unix.S_IFMT == unix.S_IFREG {
 		return c.file(from, to, as, top)
-	case unix.S_IFLNK:
-		target, err := os.Readlink(from.dir.at(from.name))
-		if err != nil {
-			return err
+	}
+	src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_PATH)
+	if err != nil {
+		return err
+	}
+	defer src.Close()
+	if from.Mode&unix.S_IFMT == unix.S_IFLNK {
+		var target [unix.PathMax]byte // the kernel makes no longer one
+		n, failed := unix.Readlinkat(int(src.Fd()), "", target[:])
+		if failed != nil {
+			return from.dir.fail("readlink", from.name, failed)
 		}
-		if err := unix.Symlinkat(target, dir, as); err != nil {
-			return to.fail("make", as, err)
-		}
-	default:
-		if err := unix.Mknodat(dir, as, from.Mode, int(from.Rdev)); err != nil {
-			return to.fail("make", as, err)
-		}
+		err = unix.Symlinkat(string(target[:n]), to.Fd(), as)
+	} else {
+		err = unix.Mknodat(to.Fd(), as, from.Mode, int(from.Rdev))
+	}
+	if err != nil {
+		return to.fail("make", as, err)
 	}
 	made, err := to.made(as, from.Stat_t)
 	if err != nil {
 		return err
 	}
 	defer made.Close()
-	return to.fail("set attributes of", as, dress(from, made))
+	return to.fail("set attributes of", as, dress(from, src, made))
 }
 
 // file copies a regular file. Source and copy then share their bytes.
@@ -294,7 +301,7 @@ func (c *Copier) file(from place, to *Dir, as string, top bool) error {
 		}
 		return to.fail("copy to", as, err)
 	}
-	err = dress(from, dst)
+	err = dress(from, src, dst)
 	if unnamed {
 		if e := unix.Linkat(unix.AT_FDCWD, self(dst), to.Fd(), as, unix.AT_SYMLINK_FOLLOW); e != nil {
 			return to.fail("make", as, e)

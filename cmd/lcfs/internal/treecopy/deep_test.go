@@ -5,6 +5,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -40,8 +41,41 @@ func TestDeepLinks(t *testing.T) {
 	}
 }
 
-// TestTooDeep: a container's user can nest directories without end. A copy stops with an error, and
-// the removal needs little memory and few descriptors.
+// TestDeepNames compares trees that differ only in a part of a path that is too long to keep.
+func TestDeepNames(t *testing.T) {
+	name := strings.Repeat("n", 255)
+	survey := func(first, second string) *Survey { // the file lies below first
+		top := t.TempDir()
+		for _, middle := range []string{first, second} {
+			must(t, os.MkdirAll(top+"/"+name+"/"+middle, 0o755))
+			deep := nest(t, top+"/"+name+"/"+middle, name, 20)
+			if middle == first {
+				must(t, unix.Mknodat(deep, "file", unix.S_IFREG|0o644, 0))
+			}
+			must(t, unix.Close(deep))
+		}
+		d := open(t, top)
+		var age func(d *Dir, name string, st *unix.Stat_t) error
+		age = func(d *Dir, name string, st *unix.Stat_t) error {
+			must(t, unix.UtimesNanoAt(d.Fd(), name, make([]unix.Timespec, 2), 0))
+			if st.Mode&unix.S_IFMT != unix.S_IFDIR {
+				return nil
+			}
+			return d.each(name, st, age)
+		}
+		st, err := d.existing(name)
+		must(t, errors.Join(err, age(d, name, st)))
+		s, err := d.Survey(t.Context(), name, nil, new(atomic.Int64))
+		must(t, err)
+		return s
+	}
+	if s := survey("a", "b"); !s.Alike(survey("a", "b")) || s.Alike(survey("b", "a")) {
+		t.Error("the survey does not tell the trees apart by their whole paths")
+	}
+}
+
+// TestTooDeep: a container's user can nest directories without end. A copy and a survey stop with an
+// error, all need little memory, and the removal needs few descriptors.
 func TestTooDeep(t *testing.T) {
 	var limit unix.Rlimit
 	if must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)); limit.Cur < 3*maxDepth {
@@ -55,6 +89,9 @@ func TestTooDeep(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	if err := Clone(t.Context(), d, "from", open(t, dir+"/to")); !errors.Is(err, errTooDeep) {
 		t.Errorf("the copy ends with %.300v", err)
+	}
+	if _, err := d.Survey(t.Context(), "from", nil, new(atomic.Int64)); !errors.Is(err, errTooDeep) {
+		t.Errorf("the survey ends with %.300v", err)
 	}
 
 	must(t, unix.Setrlimit(unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: 100, Max: limit.Max}))

@@ -77,10 +77,13 @@ func (d *Dir) below(name string, f *os.File) *Dir {
 // path returns the path of name, which is only good for messages if d lies below maxPath.
 func (d *Dir) path(name string) string {
 	if d.above != nil {
-		return fmt.Sprintf("%.200s…/%s", d.Path, name)
+		return abridge(d.Path, name)
 	}
 	return filepath.Join(d.Path, name)
 }
+
+// abridge names a file far below path, for messages.
+func abridge(path, name string) string { return fmt.Sprintf("%.200s…/%s", path, name) }
 
 // reopen opens d again, given that its Path is now this one.
 func (d *Dir) reopen(path string) (*Dir, error) {

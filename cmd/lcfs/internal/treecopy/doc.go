@@ -10,10 +10,11 @@
 // change. If only size and time of modification are the same, it compares the bytes (same.go).
 //
 // A path is resolved once. From then on a Dir holds each directory open, and all names are relative
-// to a Dir. A file or directory is opened only if it is still the inode that was examined. So a
-// user who changes the tree meanwhile cannot redirect a copy that root runs.
+// to a Dir. A file or directory is opened only if it is still the inode that was examined, and
+// its content and attributes are read through that descriptor. So a user who changes the tree
+// meanwhile cannot redirect a copy that root runs.
 //
 // If a file cannot be copied, the error goes to Copier.Failed, and the copy continues. Several
-// files are copied in parallel, because each copy mostly waits for the mount. A copy goes at most
-// 2,048 directories deep; Remove has no such limit.
+// files are copied in parallel, because each copy mostly waits for the mount. A copy or a Survey
+// goes at most 2,048 directories deep; Remove has no such limit.
 package treecopy

@@ -129,7 +129,7 @@ func (r *Restorer) below(ctx context.Context, from place, now *Dir, rest []strin
 	}
 	defer made.Close()
 	plain(self(made.f))
-	if err := dress(from, made.f); err != nil {
+	if err := dress(from, past.f, made.f); err != nil {
 		return made.fail("set attributes of", "", err)
 	}
 	all := *r
@@ -213,12 +213,17 @@ func (r *Restorer) permit(from place, now *Dir, is *unix.Stat_t) error {
 		return err
 	}
 	if !r.Dry {
+		src, err := from.dir.openAs(from.name, from.Stat_t, unix.O_PATH)
+		if err != nil {
+			return err
+		}
+		defer src.Close()
 		f, err := now.openAs(from.name, is, unix.O_PATH)
 		if err != nil {
 			return err
 		}
 		defer f.Close()
-		if err := permit(from, f); err != nil {
+		if err := permit(from, src, f); err != nil {
 			return now.fail("set attributes of", from.name, err)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 type Survey struct {
 	Names int64 // below the top
 	// Changed is a path, relative to the top, whose inode is new or has changed since an earlier
-	// Survey; "" if there is none.
+	// Survey; "" if there is none. A path that is too long for the kernel lacks its middle.
 	Changed string
 
 	dev    uint64
@@ -43,6 +43,20 @@ type look struct {
 
 var seed = maphash.MakeSeed()
 
+// trail stands for the path of a file, in a size that does not grow with the depth.
+type trail struct {
+	shown string // for messages
+	hash  uint64 // of all names in the path
+}
+
+func (t trail) below(name string) trail {
+	shown := filepath.Join(t.shown, name)
+	if len(shown) > maxPath {
+		shown = abridge(t.shown, name)
+	}
+	return trail{shown, maphash.Comparable(seed, trail{name, t.hash})}
+}
+
 // Survey walks the tree at name, and adds each name in it to count. earlier may be nil.
 func (d *Dir) Survey(ctx context.Context, name string, earlier *Survey, count *atomic.Int64) (*Survey, error) {
 	top, err := d.existing(name)
@@ -51,8 +65,8 @@ func (d *Dir) Survey(ctx context.Context, name string, earlier *Survey, count *a
 	}
 	s := &Survey{dev: top.Dev, states: map[uint64]uint64{}, links: map[uint64]*links{}}
 	top.Ctim = unix.Timespec{} // a Swap changes it
-	var walk func(d *Dir, name, path string, st *unix.Stat_t) error
-	walk = func(d *Dir, name, path string, st *unix.Stat_t) error {
+	var walk func(d *Dir, name string, path trail, st *unix.Stat_t) error
+	walk = func(d *Dir, name string, path trail, st *unix.Stat_t) error {
 		if st.Dev != s.dev {
 			return d.fail("read", name, errors.New("it is another filesystem"))
 		}
@@ -60,13 +74,16 @@ func (d *Dir) Survey(ctx context.Context, name string, earlier *Survey, count *a
 		if st.Mode&unix.S_IFMT != unix.S_IFDIR {
 			return ctx.Err()
 		}
+		if d.depth >= maxDepth {
+			return d.fail("read", name, errTooDeep)
+		}
 		return d.each(name, st, func(dir *Dir, name string, st *unix.Stat_t) error {
 			s.Names++
 			count.Add(1)
-			return walk(dir, name, filepath.Join(path, name), st)
+			return walk(dir, name, path.below(name), st)
 		})
 	}
-	return s, walk(d, name, ".", top)
+	return s, walk(d, name, trail{shown: "."}, top)
 }
 
 // each calls do for each name in the subdirectory that is describes, until do fails.
@@ -86,22 +103,22 @@ func (d *Dir) each(name string, is *unix.Stat_t, do func(*Dir, string, *unix.Sta
 	return err
 }
 
-func (s *Survey) add(path string, st *unix.Stat_t, earlier *Survey) {
+func (s *Survey) add(path trail, st *unix.Stat_t, earlier *Survey) {
 	l := look{st.Mode, st.Uid, st.Gid, st.Rdev, st.Size, st.Mtim}
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
 		l.size = 0
 	} else if st.Nlink > 1 {
 		if s.links[st.Ino] == nil {
-			s.links[st.Ino] = &links{path, uint64(st.Nlink)}
+			s.links[st.Ino] = &links{path.shown, uint64(st.Nlink)}
 		}
 		if s.links[st.Ino].unmet--; s.links[st.Ino].unmet == 0 {
 			delete(s.links, st.Ino)
 		}
 	}
-	s.sum += maphash.Comparable(seed, [2]any{path, l})
+	s.sum += maphash.Comparable(seed, [2]any{path.hash, l})
 	s.states[st.Ino] = maphash.Comparable(seed, [2]any{st.Ctim, l})
 	if earlier != nil && s.Changed == "" && earlier.states[st.Ino] != s.states[st.Ino] {
-		s.Changed = path
+		s.Changed = path.shown
 	}
 }
 
