@@ -7,12 +7,14 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/daemon"
 )
@@ -46,8 +48,8 @@ func replaceForUsers(cmd *cobra.Command) (ok bool) {
 }
 
 // replaceAs runs the command as a user, and returns its output. The process gets nothing of root's:
-// no terminal, no open files, no groups and no environment. It finds the mounts by their abstract
-// sockets.
+// no terminal, no open files, no groups, no keys and no environment. It finds the mounts by their
+// abstract sockets.
 func replaceAs(ctx context.Context, uid int) (said string, err error) {
 	const noGroup = 65534
 	self, err := os.Executable()
@@ -61,8 +63,30 @@ func replaceAs(ctx context.Context, uid int) (said string, err error) {
 	run.Dir, run.Env, run.Stdout, run.Stderr, run.WaitDelay = "/", []string{}, &out, &out, time.Second
 	run.SysProcAttr = &syscall.SysProcAttr{Setsid: true,
 		Credential: &syscall.Credential{Uid: uint32(uid), Gid: noGroup}}
-	err = run.Run()
+	err = runWithoutKeys(run)
 	return string(out), err
+}
+
+// runWithoutKeys runs a command with an empty session keyring. A process inherits that keyring from
+// the thread that starts it, and may use its keys under any user id.
+func runWithoutKeys(run *exec.Cmd) error {
+	done := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good, so that no other goroutine gets the changed thread
+		err := leaveSessionKeyring()
+		// Without keyrings in the kernel, or behind a container's filter, the process has none either.
+		if err == nil || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) {
+			err = run.Run()
+		}
+		done <- err
+	}()
+	return <-done
+}
+
+// leaveSessionKeyring gives the calling thread a new session keyring, which has no name.
+func leaveSessionKeyring() error {
+	_, err := unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
+	return os.NewSyscallError("leave the session keyring", err)
 }
 
 // cappedText keeps the first userOutput bytes that are written to it.
