@@ -57,7 +57,7 @@ func clone(ctx context.Context, out, warn io.Writer, src, dst string) error {
 	defer target.Close()
 	name := filepath.Base(into)
 	draft, err := target.Draft(ctx, name, func() {
-		fmt.Fprintln(warn, "lcfs: waits for another 'lcfs clone' to "+dst)
+		fmt.Fprintln(warn, "lcfs: waits for another 'lcfs clone' to "+plain(dst))
 	})
 	switch {
 	case errors.Is(err, unix.EEXIST):
@@ -98,7 +98,7 @@ func undo(draft *treecopy.Draft, warn io.Writer, c *treecopy.Copier, what, dst s
 		fmt.Fprintf(warn, "lcfs: interrupted: removes what it has copied, %s\n", copied(c))
 	}
 	if e := draft.Discard(); e != nil {
-		fmt.Fprintf(warn, "lcfs: %s; the next 'lcfs clone' to %s tries it again\n", oneLine(e), dst)
+		fmt.Fprintf(warn, "lcfs: %s; the next 'lcfs clone' to %s tries it again\n", oneLine(e), plain(dst))
 	}
 	switch {
 	case interrupted(err):

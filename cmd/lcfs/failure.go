@@ -89,7 +89,8 @@ func withoutPath(err error) error {
 	return err
 }
 
-func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+// oneLine returns the text of err for a terminal. The text may have names that other users chose.
+func oneLine(err error) string { return printable(strings.Join(strings.Fields(err.Error()), " ")) }
 
 // report prints err, if there is one, and returns the exit status.
 func report(w io.Writer, err error) int {

@@ -182,7 +182,7 @@ is damaged, or some bytes have no replica left.`,
 					"%s, %s, %s: %d good, %d damaged, %d not reached\n", some(v.Files, "file"),
 					some(v.Chunks, "chunk"), some(v.Good+v.Damaged+v.Missing, "replica"), v.Good, v.Damaged, v.Missing)
 				for _, line := range v.Faults {
-					fmt.Fprintln(os.Stderr, line)
+					fmt.Fprintln(os.Stderr, plain(line))
 				}
 			}
 			switch {

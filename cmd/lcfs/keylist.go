@@ -3,7 +3,6 @@ package main
 import (
 	"encoding/json"
 	"fmt"
-	"strconv"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -62,12 +61,6 @@ to be mounted here. "(this machine)" marks the key in --state-dir, or with --mou
 	stateDirFlag(cmd, &mount.stateDir)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
-}
-
-// plain escapes untrusted text, so that the text stays on one line and cannot control the terminal.
-func plain(s string) string {
-	s = strconv.Quote(s)
-	return strings.ReplaceAll(s[1:len(s)-1], `\"`, `"`)
 }
 
 func where(p fs.Place) string { return plain(p.Host + ":" + p.Mount) }

@@ -27,8 +27,8 @@ func silent(path, mount string) error {
 		return fail(path, fmt.Errorf("%s has mounted %s", nameOf(owner), mount), "run this as "+nameOf(owner))
 	}
 	return fail(path, errors.New("the process behind "+mount+" does not answer"),
-		"see its log, which says why a takeover fails; if the holder has died too, 'lcfs umount "+mount+
-			"' removes the dead mount")
+		"see its log, which says why a takeover fails; if the holder has died too, "+quoteCommand("lcfs umount", mount)+
+			" removes the dead mount")
 }
 
 // reportCopies names the copies that keep a mount's process alive after the unmount at path.

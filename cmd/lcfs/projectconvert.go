@@ -8,8 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -272,7 +270,8 @@ func (c *conversion) warnOfDifferences(ctx context.Context, old *treecopy.Survey
 	}
 	const compare = "compare the old directory with the project before you remove it"
 	if now, err := c.survey(ctx, "looks for late changes", c.swap.Hidden, old); err != nil {
-		fmt.Fprintf(c.warn, "lcfs: warning: the last look for changes has failed: %s; %s\n", reason(err), compare)
+		fmt.Fprintf(c.warn, "lcfs: warning: the last look for changes has failed: %s; %s\n",
+			printable(reason(err)), compare)
 	} else if now.Changed != "" {
 		fmt.Fprintf(c.warn, "lcfs: warning: a program has changed %s at the last moment, and the project lacks "+
 			"that change; %s\n", c.pathOf(now.Changed), compare)
@@ -309,19 +308,4 @@ func (c *conversion) explain(err error) error {
 		remedy = "the command must read all files and keep their owners: run it as root, in a mount of root"
 	}
 	return fail(c.what, err, remedy)
-}
-
-var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
-
-// forShell quotes a path, so that a person can paste it into a shell. The result cannot control the
-// terminal.
-func forShell(path string) string {
-	switch escaped := plain(path); {
-	case plainWord.MatchString(path):
-		return path
-	case escaped == path:
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	default:
-		return "$'" + strings.ReplaceAll(escaped, "'", `\'`) + "'"
-	}
 }

@@ -127,13 +127,13 @@ func permitted(err error) string {
 			continue
 		}
 		if err != nil || isRoot() {
-			return "see 'ls -ld " + path + "' and 'lsattr -d " + path + "'"
+			return "see " + quoteCommand("ls -ld", path) + " and " + quoteCommand("lsattr -d", path)
 		}
 		switch uid := int(info.Sys().(*syscall.Stat_t).Uid); uid {
 		case 0:
 			return root
 		case os.Geteuid():
-			return "give yourself the right: chmod u+rwX " + path
+			return "give yourself the right: chmod u+rwX " + forShell(path)
 		default:
 			return "run it as " + nameOf(uid) + ", who owns " + path + ", or as root"
 		}

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -69,7 +68,7 @@ func replaceWorker(cmd *cobra.Command, p *daemon.Client) error {
 		return &failure{what: what, why: reason(err), remedy: "the mount goes on with version " + p.Version,
 			status: exitFailure, cause: err}
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "replaced the worker of %s: %s by %s\n", points, r.From, r.To)
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "replaced the worker of %s: %s by %s\n", plain(points), r.From, r.To)
 	return err
 }
 
@@ -89,10 +88,11 @@ func replaceAll(cmd *cobra.Command) error {
 	for _, p := range all {
 		switch point := slices.Min(p.Mounts); {
 		case p.Lineage == "":
-			hint("%s runs an earlier release, which cannot hand a mount over: unmount it, and mount it again", point)
+			hint("%s runs an earlier release, which cannot hand a mount over: unmount it, and mount it again",
+				plain(point))
 		case p.DataDir != "":
-			hint("%s has a cluster of its own, which cannot go back to an older version; to upgrade it, run: %s", point,
-				upgradeCommand(point))
+			hint("%s has a cluster of its own, which cannot go back to an older version; to upgrade it, run: "+
+				"lcfs mount --replace %s", plain(point), forShell(point))
 		default:
 			failed = report(cmd.ErrOrStderr(), replaceWorker(cmd, p)) != 0 || failed
 		}
@@ -108,17 +108,6 @@ func replaceAll(cmd *cobra.Command) error {
 		return &failure{status: exitFailure} // the reasons are printed
 	}
 	return nil
-}
-
-// upgradeCommand returns the command that replaces the worker of a mount, for a shell.
-func upgradeCommand(point string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/._-"
-	if strings.ContainsFunc(point, func(r rune) bool { return !unicode.IsPrint(r) }) {
-		point = "MOUNTPOINT" // the name could control the terminal
-	} else if strings.Trim(point, plain) != "" {
-		point = "'" + strings.ReplaceAll(point, "'", `'\''`) + "'"
-	}
-	return "lcfs mount --replace " + point
 }
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// plain escapes untrusted text, so that the text stays on one line and cannot control the terminal.
+func plain(s string) string { return printable(strings.ReplaceAll(s, `\`, `\\`)) }
+
+// printable is like plain, for a whole message. It leaves backslashes alone, so parts that have
+// passed plain or forShell stay as they are.
+func printable(s string) string {
+	var b strings.Builder
+	for s != "" {
+		r, n := utf8.DecodeRuneInString(s)
+		if invalid := r == utf8.RuneError && n == 1; invalid || !strconv.IsPrint(r) {
+			b.WriteString(strings.Trim(strconv.Quote(s[:n]), `"`))
+		} else {
+			b.WriteString(s[:n])
+		}
+		s = s[n:]
+	}
+	return b.String()
+}
+
+var plainWord = regexp.MustCompile(`^[\pL\pN_@%+=:,./-]+$`)
+
+// forShell quotes a path, so that a person can paste it into a shell. The result cannot control the
+// terminal, and oneLine leaves it as it is.
+func forShell(path string) string {
+	switch escaped := plain(path); {
+	case plainWord.MatchString(path):
+		return path
+	case escaped == path && !strings.Contains(path, "  "):
+		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+	default:
+		return "$'" + strings.NewReplacer("'", `\'`, "  ", `\x20\x20`).Replace(escaped) + "'"
+	}
+}
+
+// quoteCommand sets a command with a path apart in a sentence. If the path needs quotes, the
+// command gets none: pasted with both, the path would be outside all quotes.
+func quoteCommand(command, path string) string {
+	if word := forShell(path); word != path {
+		return command + " " + word
+	}
+	return "'" + command + " " + path + "'"
+}
