@@ -13,7 +13,7 @@ spec:
   attachRequired: false
   # The kubelet repeats its call, with which the driver mends a volume whose mount has died.
   requiresRepublish: true
-  # A new volume is open to every user of the pod. With File, each of those calls would walk
-  # through all files.
+  # The driver applies a pod's fsGroup itself, once for each pod. The kubelet would walk through
+  # all files at each of those calls.
   fsGroupPolicy: None
   volumeLifecycleModes: [Persistent]

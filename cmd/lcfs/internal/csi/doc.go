@@ -25,6 +25,8 @@
 //   - The driver dies during a copy: the draft stays, with an unlocked lock file. The repeated
 //     request or the sweeper removes it.
 //   - A request times out: its job goes on, and the repeated request waits for that job.
+//   - The driver dies while it gives a volume to a pod's group: the volume is not published yet, so
+//     the repeated request does the rest (group.go).
 //   - Two controllers make the same entry: the draft's lock holds on all mounts, so one waits.
 //   - The mount dies as a whole: its bind mounts stay dead until they are published again.
 //

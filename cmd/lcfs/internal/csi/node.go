@@ -27,6 +27,8 @@ type node struct {
 
 	// These keep a mount that hangs from using up maxCalls. Both are by path.
 	opening, reading claims
+
+	walks groupWalks
 }
 
 func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
@@ -37,38 +39,57 @@ func (n *node) NodeGetCapabilities(context.Context,
 	*spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
 	answer := &spec.NodeGetCapabilitiesResponse{}
 	for _, t := range []spec.NodeServiceCapability_RPC_Type{spec.NodeServiceCapability_RPC_GET_VOLUME_STATS,
-		spec.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER} {
+		spec.NodeServiceCapability_RPC_SINGLE_NODE_MULTI_WRITER, spec.NodeServiceCapability_RPC_VOLUME_MOUNT_GROUP} {
 		answer.Capabilities = append(answer.Capabilities, &spec.NodeServiceCapability{
 			Type: &spec.NodeServiceCapability_Rpc{Rpc: &spec.NodeServiceCapability_RPC{Type: t}}})
 	}
 	return answer, nil
 }
 
+// publication is a request to publish a volume.
+type publication struct {
+	id, target string
+	attributes uint64 // of the bind mount
+	alone      bool   // the access mode has a single writer
+	group      uint32 // gets the files; may be noGroup
+}
+
+func parsePublication(r *spec.NodePublishVolumeRequest) (p publication, err error) {
+	p.id, p.target = r.VolumeId, r.TargetPath
+	if err := checkTarget(p.id, p.target); err != nil {
+		return p, err
+	}
+	if p.attributes, err = parseCapability(r.VolumeCapability); err != nil {
+		return p, err
+	}
+	if r.Readonly {
+		p.attributes |= unix.MOUNT_ATTR_RDONLY
+	}
+	p.alone = r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
+	if p.group, err = parseGroup(r.VolumeCapability); p.attributes&unix.MOUNT_ATTR_RDONLY != 0 {
+		p.group = noGroup // otherwise a pod that may only read could take the files from their writers
+	}
+	return p, err
+}
+
 func (n *node) NodePublishVolume(ctx context.Context,
 	r *spec.NodePublishVolumeRequest) (*spec.NodePublishVolumeResponse, error) {
-	if err := checkTarget(r.VolumeId, r.TargetPath); err != nil {
-		return nil, err
-	}
-	attributes, err := parseCapability(r.VolumeCapability)
+	p, err := parsePublication(r)
 	if err != nil {
 		return nil, err
 	}
-	if r.Readonly {
-		attributes |= unix.MOUNT_ATTR_RDONLY
-	}
-	data, st, err := n.openVolume(r.VolumeId, r.TargetPath)
+	data, st, err := n.prepareVolume(p)
 	if err != nil {
 		return nil, err
 	}
 	defer data.Close()
-	release, err := n.targets.claim(r.TargetPath)
+	release, err := n.targets.claim(p.target)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
-	alone := r.VolumeCapability.AccessMode.Mode == spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER
-	if alone {
-		release, err := n.writers.claim(r.VolumeId)
+	if p.alone {
+		release, err := n.writers.claim(p.id)
 		if err != nil {
 			return nil, err
 		}
@@ -77,51 +98,56 @@ func (n *node) NodePublishVolume(ctx context.Context,
 	if err := ctx.Err(); err != nil { // the mount was slow, and the caller may have unpublished since
 		return nil, err
 	}
-	return &spec.NodePublishVolumeResponse{}, n.publish(data, &st, r.VolumeId, r.TargetPath, attributes, alone)
+	defer n.walks.forget(p.target)
+	return &spec.NodePublishVolumeResponse{}, n.publish(p, data, &st)
 }
 
-// openVolume makes all those calls of a publication that may wait for the mount. It does not claim
-// the target, which can so be unpublished meanwhile.
-func (n *node) openVolume(id, target string) (data *treecopy.Dir, st unix.Stat_t, err error) {
-	release, err := n.opening.claim(target)
+// prepareVolume opens a volume, and makes all those calls of a publication that may wait for the
+// mount. It does not claim the target, which can so be unpublished meanwhile.
+func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t, err error) {
+	release, err := n.opening.claim(p.target)
 	if err != nil {
 		return nil, st, err
 	}
 	defer release()
-	if _, err := n.store.load(volumes, id); err != nil {
+	if _, err := n.store.load(volumes, p.id); err != nil {
 		return nil, st, err
 	}
-	if data, err = n.store.open(string(volumes), id, dataName); err != nil {
+	if data, err = n.store.open(string(volumes), p.id, dataName); err != nil {
 		return nil, st, err
 	}
-	if st, err = stat(data); err != nil {
+	if st, err = stat(data); err == nil && p.group != noGroup {
+		err = n.giveToGroup(p, data, st.Ino)
+	}
+	if err != nil {
 		data.Close()
 	}
 	return data, st, err
 }
 
-func (n *node) publish(data *treecopy.Dir, st *unix.Stat_t, id, path string, attributes uint64, alone bool) error {
-	t, err := findTarget(path)
+func (n *node) publish(p publication, data *treecopy.Dir, st *unix.Stat_t) error {
+	t, err := findTarget(p.target)
 	if err != nil {
 		return err
 	}
-	if t.mount != nil && showsVolume(t.mount, id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
-		n.log.Warn("the mount or the volume is new, so the volume is published anew; restart its containers", "id", id)
+	if t.mount != nil && showsVolume(t.mount, p.id) && (deviceOf(t.mount) != st.Dev || showsDeleted(t.mount)) {
+		n.log.Warn("the mount or the volume is new, so the volume is published anew; restart its containers", "id", p.id)
 		if err := t.unmount(unix.MNT_DETACH); err != nil {
 			return err
 		}
-		return n.publish(data, st, id, path, attributes, alone)
+		return n.publish(p, data, st)
 	}
 	if t.mount != nil {
-		return checkPublished(t, data, st.Ino, id, attributes)
+		return checkPublished(t, data, st.Ino, p.id, p.attributes)
 	}
-	if other := t.otherTarget(id); alone && other != "" {
-		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", id, other)
+	if other := t.otherTarget(p.id); p.alone && other != "" {
+		return status.Errorf(codes.FailedPrecondition, "the volume %s allows one writer, and is published at %s", p.id,
+			other)
 	}
-	if err := t.bind(data, attributes); err != nil {
+	if err := t.bind(data, p.attributes); err != nil {
 		return err
 	}
-	n.log.Info("volume published", "id", id, "target", path)
+	n.log.Info("volume published", "id", p.id, "target", p.target)
 	return nil
 }
 
@@ -155,6 +181,7 @@ func (n *node) NodeUnpublishVolume(_ context.Context,
 		return nil, err
 	}
 	defer release()
+	n.walks.forget(r.TargetPath)
 	for {
 		switch t, err := findTarget(r.TargetPath); {
 		case errors.Is(err, os.ErrNotExist):

@@ -1,0 +1,85 @@
+package csi
+
+import (
+	"context"
+	"math"
+	"strconv"
+	"sync"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"lcfs/cmd/lcfs/internal/treecopy"
+)
+
+// noGroup stands for a request without volume_mount_group. No file can have this group.
+const noGroup = math.MaxUint32
+
+// parseGroup returns the group that is to use a volume. Kubernetes sends a pod's fsGroup.
+func parseGroup(c *spec.VolumeCapability) (uint32, error) {
+	text := c.GetMount().GetVolumeMountGroup()
+	if text == "" {
+		return noGroup, nil
+	}
+	gid, err := strconv.ParseUint(text, 10, 32)
+	if err != nil || gid == noGroup {
+		return 0, invalid("volume_mount_group is %.40q; want the number of a group", text)
+	}
+	return uint32(gid), nil
+}
+
+// grant says which group gets the files of which volume.
+type grant struct {
+	top uint64 // the inode of the volume's data
+	gid uint32
+}
+
+// groupWalks gives volumes to groups before they are published. A large volume takes longer than
+// Kubernetes waits. So a walk outlasts its request, and the repeated request finds the result. The
+// zero value is ready.
+type groupWalks struct{ byTarget sync.Map }
+
+type groupWalk struct {
+	grant
+	stop context.CancelFunc
+	done bool
+}
+
+// run returns when the group has the files durably. Only one call for a target may run at a time.
+func (g *groupWalks) run(target string, data *treecopy.Dir, to grant, failed func(error)) error {
+	if last, ok := g.byTarget.Load(target); ok && last.(*groupWalk).done && last.(*groupWalk).grant == to {
+		return nil
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+	walk := &groupWalk{grant: to, stop: stop}
+	g.byTarget.Store(target, walk)
+	err := data.GiveToGroup(ctx, to.gid, failed)
+	if err == nil {
+		err = data.Sync()
+	}
+	walk.done = err == nil
+	return err
+}
+
+// forget ends the walk for a target, without waiting for it.
+func (g *groupWalks) forget(target string) {
+	if walk, ok := g.byTarget.LoadAndDelete(target); ok {
+		walk.(*groupWalk).stop()
+	}
+}
+
+// giveToGroup prepares a volume for a publication that will make a new mount. It does nothing for
+// the requests that the kubelet repeats while the pod runs, nor for one that will be refused.
+func (n *node) giveToGroup(p publication, data *treecopy.Dir, top uint64) error {
+	t, err := findTarget(p.target)
+	if err != nil || t.mount != nil || p.alone && t.otherTarget(p.id) != "" {
+		return err
+	}
+	const mostLogged = 10
+	failures := 0
+	return n.walks.run(p.target, data, grant{top, p.group}, func(err error) {
+		if failures++; failures <= mostLogged {
+			n.log.Warn("a file does not get the pod's group", "id", p.id, "err", err)
+		}
+	})
+}

@@ -1,0 +1,87 @@
+package treecopy
+
+import (
+	"context"
+	"errors"
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// GiveToGroup lets a group read and change d and all files below it. Directories get the setgid
+// bit, so that new files have the group, too. A program whose group changes loses its set-ID bits,
+// as after chgrp(1).
+//
+// GiveToGroup leaves out symbolic links and other mounts. It also leaves out damaged files and
+// directories that lie too deep, and passes their errors to failed. Any other error ends it.
+func (d *Dir) GiveToGroup(ctx context.Context, gid uint32, failed func(error)) error {
+	if _, err := giveFile(d.f, gid); err != nil {
+		return d.fail("change the group of", ".", err)
+	}
+	return d.giveEntries(ctx, gid, failed)
+}
+
+func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) error {
+	names, err := d.Names()
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		switch err := d.giveEntry(ctx, name, gid, failed); {
+		case err == nil, vanished(err):
+		case errors.Is(err, unix.EIO), errors.Is(err, errTooDeep):
+			failed(err)
+		default:
+			return err
+		}
+	}
+	return nil
+}
+
+// giveEntry resolves the name only once, because a user may replace it at any time.
+func (d *Dir) giveEntry(ctx context.Context, name string, gid uint32, failed func(error)) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	f, err := d.OpenFile(name, unix.O_PATH, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if isMountRoot(int(f.Fd())) {
+		return nil
+	}
+	isDir, err := giveFile(f, gid)
+	if isDir && err == nil {
+		if d.depth < maxDepth {
+			return d.below(name, f).giveEntries(ctx, gid, failed)
+		}
+		err = errTooDeep
+	}
+	return d.fail("change the group of", name, err)
+}
+
+// giveFile changes an open file only as far as necessary, so a second call changes nothing.
+func giveFile(f *os.File, gid uint32) (isDir bool, err error) {
+	var st unix.Stat_t
+	fd := int(f.Fd())
+	if err := unix.Fstat(fd, &st); err != nil || st.Mode&unix.S_IFMT == unix.S_IFLNK {
+		return false, err
+	}
+	if st.Gid != gid {
+		if err := unix.Fchownat(fd, "", -1, int(gid), unix.AT_EMPTY_PATH); err != nil {
+			return false, err
+		}
+		if err := unix.Fstat(fd, &st); err != nil { // the set-ID bits may have gone
+			return false, err
+		}
+	}
+	want := st.Mode | 0o660
+	if isDir = st.Mode&unix.S_IFMT == unix.S_IFDIR; isDir {
+		want |= unix.S_ISGID | 0o110
+	}
+	if want != st.Mode {
+		err = unix.Chmod(self(f), want&0o7777)
+	}
+	return isDir, err
+}
