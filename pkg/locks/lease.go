@@ -53,6 +53,7 @@ func (t *Table) clear(id File) {
 		t.count(o.SID, id, -1)
 	}
 	clear(f.held)
+	f.index = index{}
 }
 
 // Recall returns the session whose lease on a file must be recalled because requests wait. It

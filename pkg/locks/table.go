@@ -1,7 +1,6 @@
 package locks
 
 import (
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -10,10 +9,10 @@ import (
 	"lcfs/pkg/ranges"
 )
 
-// Limits for one session.
+// Limits for one session. Masters of all releases accept a hello with MaxHeld locks.
 const (
-	MaxHeld  = 1 << 16 // locks
-	MaxWaits = 1 << 13 // requests that wait
+	MaxHeld  = 1 << 17 // locks
+	MaxWaits = 1 << 14 // requests that wait
 )
 
 // End is the offset behind every lock. A lock "to the end of the file" ends here.
@@ -62,8 +61,9 @@ func (v value) Slice(int64, int64) value { return v }
 // file has the locks and the waiting requests of one file.
 type file struct {
 	held  map[Owner]*ranges.Map[value]
-	waits []Request // in their order
-	lease *lease    // nil: the table decides
+	index index      // of all locks in held
+	waits []*Request // in their order
+	lease *lease     // nil: the table decides
 }
 
 // Table holds the locks of any number of sessions. Not safe for concurrent use.
@@ -71,7 +71,7 @@ type Table struct {
 	Closed bool // no request is decided; Open ends this
 	files  map[File]*file
 	held   map[lcfs.SessionID]int
-	waits  map[lcfs.SessionID]int
+	waits  map[lcfs.SessionID]*waiting
 	// For each session and file, the number of owners with locks plus waiting requests. With
 	// thousands of sessions, an operation of one session must not scan all files.
 	in map[lcfs.SessionID]map[File]int
@@ -79,8 +79,8 @@ type Table struct {
 
 // New makes an empty table.
 func New() *Table {
-	return &Table{files: map[File]*file{}, held: map[lcfs.SessionID]int{}, waits: map[lcfs.SessionID]int{},
-		in: map[lcfs.SessionID]map[File]int{}}
+	return &Table{files: map[File]*file{}, held: map[lcfs.SessionID]int{},
+		waits: map[lcfs.SessionID]*waiting{}, in: map[lcfs.SessionID]map[File]int{}}
 }
 
 // count changes a session's number of owners and requests in a file.
@@ -132,103 +132,118 @@ func (t *Table) Ask(r Request) []Answer {
 	}
 	answer := func(k lcfs.Kind) []Answer { return append(others, Answer{r.SID, r.Number, k}) }
 	switch {
-	case t.held[r.SID] >= MaxHeld || t.waits[r.SID] >= MaxWaits:
+	case t.held[r.SID] >= MaxHeld:
 		return answer(lcfs.NoLocks)
-	case decides && len(f.conflicts(&r.Lock)) == 0:
-		t.Put(r.Lock)
-		// a downgrade may unblock waiting requests
-		return append(answer(0), t.grantWaiting(id)...)
+	case decides && f.index.findConflict(&r.Lock) == nil:
+		downgrades := f.downgrades(&r.Lock)
+		if t.Put(r.Lock); downgrades {
+			return append(answer(0), t.grantWaiting(id)...)
+		}
+		return answer(0)
 	case decides && !r.Wait:
 		return answer(lcfs.Locked)
+	case t.countWaits(r.SID) >= MaxWaits:
+		return answer(lcfs.NoLocks)
 	case decides && !r.Flock && t.isDeadlock(&r):
 		return answer(lcfs.Deadlock)
 	}
-	f.waits = append(f.waits, r)
-	t.waits[r.SID]++
-	t.count(r.SID, id, 1)
+	t.beginWait(f, r)
 	return others
 }
 
 // Put records a lock that its owner holds already, without checking for conflicts.
 func (t *Table) Put(l Lock) {
-	f := t.of(l.File())
+	id, f := l.File(), t.of(l.File())
 	m := f.held[l.Owner]
 	if m == nil {
 		m = &ranges.Map[value]{}
 		f.held[l.Owner] = m
-		t.count(l.SID, l.File(), 1)
+		t.count(l.SID, id, 1)
 	}
-	before, v := m.Len(), value{l.Write, l.PID}
-	r := l.Range
+	r, v := l.Range, value{l.Write, l.PID}
 	for _, at := range []int64{r.Off - 1, r.End()} { // merge with adjacent and overlapping locks
 		if side := m.Touching(lcfs.Range{Off: at, Len: 1}); len(side) > 0 && side[0].Value == v {
 			off := min(r.Off, side[0].Off)
 			r = lcfs.Range{Off: off, Len: max(r.End(), side[0].End()) - off}
 		}
 	}
-	m.Put(r, v)
-	t.held[l.SID] += m.Len() - before
+	t.change(id, l.Owner, r, func() { m.Put(r, v) })
 }
 
-// Unlock removes a range from an owner's locks.
+// change calls edit, which changes the locks of an owner within r, and updates the index and the
+// counts. It removes an owner that has no locks left.
+func (t *Table) change(id File, o Owner, r lcfs.Range, edit func()) {
+	f := t.files[id]
+	m := f.held[o]
+	before, off, end := m.Len(), r.Off, r.End()
+	for _, it := range m.Touching(r) {
+		off, end = min(off, it.Off), max(end, it.End())
+		f.index.remove(lockOf(id, o, it))
+	}
+	edit()
+	for _, it := range m.Touching(lcfs.Range{Off: off, Len: end - off}) {
+		f.index.add(lockOf(id, o, it))
+	}
+	if t.held[o.SID] += m.Len() - before; t.held[o.SID] == 0 {
+		delete(t.held, o.SID)
+	}
+	if m.Len() == 0 {
+		delete(f.held, o)
+		t.count(o.SID, id, -1)
+	}
+}
+
+// removeRange removes r from the locks of an owner that has some on the file.
+func (t *Table) removeRange(id File, o Owner, r lcfs.Range) {
+	t.change(id, o, r, func() { t.files[id].held[o].Cut(r) })
+}
+
+// Splits reports whether an Unlock of l would make two locks out of one.
+func (t *Table) Splits(l Lock) bool {
+	own, found := t.Own(l)
+	return found && own.Off < l.Off && own.End() > l.End()
+}
+
+// MayUnlock reports whether an Unlock of l keeps the session within MaxHeld.
+func (t *Table) MayUnlock(l Lock) bool { return t.held[l.SID] < MaxHeld || !t.Splits(l) }
+
+// Count returns how many locks the owner of l has on the file of l.
+func (t *Table) Count(l Lock) int {
+	if f := t.files[l.File()]; f != nil && f.held[l.Owner] != nil {
+		return f.held[l.Owner].Len()
+	}
+	return 0
+}
+
+// Unlock removes a range from an owner's locks. It checks no limit; see MayUnlock.
 func (t *Table) Unlock(l Lock) []Answer {
 	id := l.File()
 	f := t.files[id]
 	if f == nil || f.lease != nil || f.held[l.Owner] == nil {
 		return nil
 	}
-	m := f.held[l.Owner]
-	before := m.Len()
-	m.Cut(l.Range)
-	if t.held[l.SID] += m.Len() - before; t.held[l.SID] == 0 {
-		delete(t.held, l.SID)
-	}
-	if m.Len() == 0 {
-		delete(f.held, l.Owner)
-		t.count(l.SID, id, -1)
-	}
+	t.removeRange(id, l.Owner, l.Range)
 	defer t.tidy(id)
 	return t.grantWaiting(id)
-}
-
-// Cancel removes a waiting request. If the request no longer waits, an earlier call has returned
-// its answer.
-func (t *Table) Cancel(sid lcfs.SessionID, number uint64) []Answer {
-	for id := range t.in[sid] {
-		f := t.files[id]
-		for i := range f.waits {
-			if w := &f.waits[i]; w.SID == sid && w.Number == number {
-				f.waits = slices.Delete(f.waits, i, i+1)
-				t.waited(sid, id)
-				t.tidy(id)
-				return []Answer{{sid, number, lcfs.Interrupted}}
-			}
-		}
-	}
-	return nil
-}
-
-func (t *Table) waited(sid lcfs.SessionID, id File) {
-	t.count(sid, id, -1)
-	if t.waits[sid]--; t.waits[sid] == 0 {
-		delete(t.waits, sid)
-	}
 }
 
 // Replace sets all locks of a session, ends its leases, and drops its waiting requests. The mount
 // sends its unanswered requests again.
 func (t *Table) Replace(sid lcfs.SessionID, held []Lock) (answers []Answer) {
-	before, leased := t.in[sid], map[File]bool{}
+	before, leased := maps.Clone(t.in[sid]), map[File]bool{}
 	for id := range before {
 		f := t.files[id]
 		if f.lease != nil && f.lease.sid == sid {
 			f.lease, leased[id] = nil, true
 		}
-		maps.DeleteFunc(f.held, func(o Owner, _ *ranges.Map[value]) bool { return o.SID == sid })
-		f.waits = slices.DeleteFunc(f.waits, func(r Request) bool { return r.SID == sid })
+		for o := range f.held {
+			if o.SID == sid {
+				t.removeRange(id, o, lcfs.Range{Len: End})
+			}
+		}
+		f.waits = slices.DeleteFunc(f.waits, func(r *Request) bool { return r.SID == sid })
 	}
 	delete(t.in, sid)
-	delete(t.held, sid)
 	delete(t.waits, sid)
 	for _, l := range held {
 		t.Put(l)
@@ -252,103 +267,14 @@ func (t *Table) Open() (answers []Answer) {
 	return answers
 }
 
-// askAgain decides the requests that have waited while a file's locks were not known.
-func (t *Table) askAgain(id File) (answers []Answer) {
-	f := t.files[id]
-	early := f.waits
-	f.waits = nil
-	for _, r := range early {
-		t.waited(r.SID, id)
-		answers = append(answers, t.Ask(r)...)
-	}
-	t.tidy(id)
-	return answers
-}
-
-// grantWaiting grants the waiting requests on a file that no longer have a conflict.
-func (t *Table) grantWaiting(id File) (answers []Answer) {
-	f := t.files[id]
-	if t.Closed || f == nil || f.lease != nil {
-		return nil
-	}
-	for i := 0; i < len(f.waits); {
-		r := f.waits[i]
-		if len(f.conflicts(&r.Lock)) > 0 {
-			i++
-			continue
-		}
-		f.waits = slices.Delete(f.waits, i, i+1)
-		t.waited(r.SID, id)
-		t.Put(r.Lock)
-		answers = append(answers, Answer{r.SID, r.Number, 0})
-		i = 0 // a downgrade may unblock earlier requests
-	}
-	return answers
-}
-
-// conflicts returns the locks of other owners that conflict with l.
-func (f *file) conflicts(l *Lock) (list []Lock) {
-	for o, m := range f.held {
-		if o == l.Owner {
-			continue
-		}
-		for _, it := range m.Touching(l.Range) {
-			if l.Write || it.Value.write {
-				list = append(list, Lock{Ino: l.Ino, Flock: l.Flock, Owner: o, PID: it.Value.pid, Range: it.Range,
-					Write: it.Value.write})
-			}
-		}
-	}
-	return list
-}
-
 // Test returns the first lock that conflicts with l.
 func (t *Table) Test(l Lock) (other Lock, found bool) {
-	f := t.files[l.File()]
-	if f == nil {
-		return other, false
-	}
-	list := f.conflicts(&l)
-	if len(list) == 0 {
-		return other, false
-	}
-	return slices.MinFunc(list, func(a, b Lock) int { return cmp.Compare(a.Off, b.Off) }), true
-}
-
-// isDeadlock reports whether the owners of locks that conflict with r wait, directly or not, for
-// its owner.
-func (t *Table) isDeadlock(r *Request) bool {
-	seen := map[Owner]bool{}
-	todo := []*Request{r}
-	for len(todo) > 0 {
-		w := todo[0]
-		todo = todo[1:]
-		for _, l := range t.files[w.File()].conflicts(&w.Lock) {
-			if l.Owner == r.Owner {
-				return true
-			}
-			if !seen[l.Owner] {
-				seen[l.Owner] = true
-				todo = append(todo, t.waitsOf(l.Owner)...)
-			}
+	if f := t.files[l.File()]; f != nil {
+		if first := f.index.findConflict(&l); first != nil {
+			return *first, true
 		}
 	}
-	return false
-}
-
-func (t *Table) waitsOf(o Owner) (list []*Request) {
-	if t.waits[o.SID] == 0 {
-		return nil
-	}
-	for id := range t.in[o.SID] {
-		f := t.files[id]
-		for i := range f.waits {
-			if !id.Flock && f.waits[i].Owner == o {
-				list = append(list, &f.waits[i])
-			}
-		}
-	}
-	return list
+	return other, false
 }
 
 // Held returns all locks, session by session and file by file.
@@ -373,10 +299,13 @@ func (t *Table) HeldBy(sid lcfs.SessionID) (list []Lock) {
 
 func appendLocks(list []Lock, id File, o Owner, m *ranges.Map[value]) []Lock {
 	for _, it := range m.All() {
-		list = append(list, Lock{Ino: id.Ino, Flock: id.Flock, Owner: o, PID: it.Value.pid, Range: it.Range,
-			Write: it.Value.write})
+		list = append(list, lockOf(id, o, it))
 	}
 	return list
+}
+
+func lockOf(id File, o Owner, it ranges.Item[value]) Lock {
+	return Lock{Ino: id.Ino, Flock: id.Flock, Owner: o, PID: it.Value.pid, Range: it.Range, Write: it.Value.write}
 }
 
 // Has reports whether the owner of l has any lock in its range.
@@ -402,28 +331,4 @@ func (t *Table) Own(l Lock) (own Lock, found bool) {
 // Any reports whether an inode has a lock of fcntl(2) or flock(2), or a waiting request.
 func (t *Table) Any(ino lcfs.Ino) bool {
 	return t.files[File{ino, false}] != nil || t.files[File{ino, true}] != nil
-}
-
-// Waiting reports whether any request waits.
-func (t *Table) Waiting() bool { return len(t.waits) > 0 }
-
-// Awaited lists the sessions that hold a lock for which a request waits.
-func (t *Table) Awaited() (list []lcfs.SessionID) {
-	files := map[File]bool{}
-	for sid := range t.waits {
-		for id := range t.in[sid] {
-			files[id] = true
-		}
-	}
-	for id := range files {
-		f := t.files[id]
-		for i := range f.waits {
-			for _, l := range f.conflicts(&f.waits[i].Lock) {
-				if !slices.Contains(list, l.SID) {
-					list = append(list, l.SID)
-				}
-			}
-		}
-	}
-	return list
 }

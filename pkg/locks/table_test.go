@@ -259,6 +259,26 @@ func TestLimits(t *testing.T) {
 	script(t, tab, `
 		try a2 w 5 0-10    -> a2:too many locks
 		try b1 w 99 0-10   -> b1`)
+	wide := Lock{Ino: 100, Owner: owner("a1"), Range: lcfs.Range{Len: 10}}
+	tab.Put(wide)
+	for off, want := range map[int64]bool{0: true, 5: false, 9: true, 20: true} {
+		if wide.Range = (lcfs.Range{Off: off, Len: 1}); tab.MayUnlock(wide) != want {
+			t.Errorf("byte %d of a lock on 10 bytes may be unlocked: %v", off, !want)
+		}
+	}
+}
+
+// TestLimitOfWaits: a session with too many waiting requests still gets locks that are free.
+func TestLimitOfWaits(t *testing.T) {
+	tab := New()
+	script(t, tab, "try b1 wflock 1 -> b1")
+	for i := range uint64(MaxWaits) {
+		tab.Ask(Request{Lock: Lock{Ino: 1, Flock: true, Owner: Owner{owner("a1").SID, 10 + i},
+			Range: lcfs.Range{Len: End}}, Number: 10 + i, Wait: true})
+	}
+	script(t, tab, `
+		wait a1 wflock 1 -> a1:too many locks
+		wait a1 wflock 2 -> a1`)
 }
 
 // TestNothingIsMiscounted compares what is counted of each session with what is there, after each

@@ -35,6 +35,8 @@ func (t *mountStream) setLock(id uint64, s *wire.SetLock) {
 		number := id | tests
 		t.locking[number] = locking{id, &lock}
 		all.tellLocks(all.locks.Ask(locks.Request{Lock: lock, Number: number, Test: true}))
+	case s.What == wire.SetLock_UNLOCK && !all.locks.MayUnlock(lock): // only older mounts get this far
+		t.out.pushLock(&wire.Down{Id: id, Kind: uint32(lcfs.NoLocks)})
 	case s.What == wire.SetLock_UNLOCK:
 		all.tellLocks(all.locks.Unlock(lock))
 		t.out.pushLock(&wire.Down{Id: id})
@@ -144,7 +146,8 @@ func (t *mountStream) cancelLock(id, number uint64) {
 // readLocks parses the locks in a hello or in a returned lease.
 func readLocks(sid lcfs.SessionID, list []*wire.Lock) ([]locks.Lock, error) {
 	if len(list) > 2*locks.MaxHeld {
-		return nil, lcfs.Errorf("open session", lcfs.Limit, "%d locks", len(list))
+		return nil, lcfs.Errorf("open session", lcfs.Limit, "the mount has %d locks, and the limit is %d", len(list),
+			2*locks.MaxHeld)
 	}
 	held := make([]locks.Lock, len(list))
 	for i, w := range list {

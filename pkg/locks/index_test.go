@@ -1,0 +1,105 @@
+package locks
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"lcfs/pkg/lcfs"
+)
+
+// listConflicts compares l with every lock of its file.
+func listConflicts(tab *Table, l Lock) []Lock {
+	return slices.DeleteFunc(tab.HeldOn(l.File()), func(o Lock) bool {
+		return o.Owner == l.Owner || o.Intersect(l.Range).Len <= 0 || !o.Write && !l.Write
+	})
+}
+
+// TestIndexFindsConflicts compares the index with a search through all locks, after each of many
+// random events.
+func TestIndexFindsConflicts(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(3, 4))
+	pick := func() Lock {
+		return Lock{Ino: 1, Write: rnd.IntN(3) == 0, Range: lcfs.Range{Off: rnd.Int64N(300), Len: 1 + rnd.Int64N(12)},
+			Owner: Owner{lcfs.SessionID{byte(rnd.IntN(3))}, uint64(rnd.IntN(3))}}
+	}
+	tab := New()
+	for n := range uint64(10000) {
+		switch l, event := pick(), rnd.IntN(100); {
+		case event < 50:
+			tab.Ask(Request{Lock: l, Number: n, Wait: event < 10})
+		case event < 97:
+			tab.Unlock(l)
+		default:
+			tab.Replace(l.SID, tab.HeldBy(l.SID))
+		}
+		l := pick()
+		want := listConflicts(tab, l)
+		got, found := tab.Test(l)
+		if found != (len(want) > 0) || found && !slices.Contains(want, got) ||
+			slices.ContainsFunc(want, func(o Lock) bool { return o.Off < got.Off }) {
+			t.Fatalf("after event %d: %v conflicts with %v, not with %v", n, l, want, got)
+		}
+		awaited := map[lcfs.SessionID]bool{}
+		for _, f := range tab.files {
+			for _, r := range f.waits {
+				blockers := listConflicts(tab, r.Lock)
+				if len(blockers) == 0 {
+					t.Fatalf("after event %d: %v waits for nothing", n, r)
+				}
+				for _, o := range blockers {
+					awaited[o.SID] = true
+				}
+			}
+		}
+		listed := map[lcfs.SessionID]bool{}
+		for _, sid := range tab.Awaited() {
+			listed[sid] = true
+		}
+		if !maps.Equal(listed, awaited) {
+			t.Fatalf("after event %d: awaited %v, want %v", n, listed, awaited)
+		}
+	}
+}
+
+// TestSearchesSkipCrowds counts the locks that a search examines on a file with very many: of the
+// owner that asks, and of a session that is known already.
+func TestSearchesSkipCrowds(t *testing.T) {
+	const crowd = 20000
+	for name, ownerOf := range map[string]func(int64) uint64{
+		"one owner": func(int64) uint64 { return 0 }, "one session": func(i int64) uint64 { return uint64(i) }} {
+		tab := New()
+		for i := range int64(crowd) {
+			tab.Put(Lock{Ino: 1, Owner: Owner{ID: ownerOf(i)}, Range: lcfs.Range{Off: 2 * i, Len: 1}})
+		}
+		tab.Put(Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Off: crowd + 1, Len: 1}})
+		examined, found := 0, 0
+		tab.files[File{Ino: 1}].index.visitConflicts(&Lock{Write: true, Range: lcfs.Range{Len: End}},
+			func(of *Owner, alone bool) bool {
+				examined++
+				return of.SID != owner("b1").SID && (alone || name == "one session")
+			}, func(*Lock) bool { found++; return true })
+		if found != 1 || examined > crowd/50 {
+			t.Errorf("%s: found %d locks, and examined %d", name, found, examined)
+		}
+	}
+}
+
+// BenchmarkCrowdedFile measures a lock and an unlock on a file with all the locks and waiting
+// requests that one user may have.
+func BenchmarkCrowdedFile(b *testing.B) {
+	tab := New()
+	for i := range int64(MaxHeld / 2) {
+		tab.Put(Lock{Ino: 1, Owner: Owner{ID: uint64(i)}, Range: lcfs.Range{Off: 2 * i, Len: 1}})
+	}
+	for i := range uint64(MaxWaits / 2) {
+		tab.Ask(Request{Lock: Lock{Ino: 1, Owner: Owner{ID: MaxHeld + i}, Write: true, Range: lcfs.Range{Len: End}},
+			Number: i, Wait: true})
+	}
+	l := Lock{Ino: 1, Owner: owner("b1"), Range: lcfs.Range{Off: 1, Len: 1}}
+	for b.Loop() {
+		tab.Ask(Request{Lock: l})
+		tab.Unlock(l)
+	}
+}

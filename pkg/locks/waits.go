@@ -1,0 +1,167 @@
+package locks
+
+import (
+	"maps"
+	"slices"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/ranges"
+)
+
+// maxSearch is how many owners and requests the search for a deadlock examines. Linux gives up
+// after ten.
+const maxSearch = 2048
+
+// waiting has the requests of one session that wait.
+type waiting struct {
+	count    int
+	byNumber map[uint64]*Request
+	byOwner  map[uint64][]*Request // only those of fcntl(2)
+}
+
+// countWaits returns how many requests of a session wait.
+func (t *Table) countWaits(sid lcfs.SessionID) int {
+	if w := t.waits[sid]; w != nil {
+		return w.count
+	}
+	return 0
+}
+
+// beginWait queues a request on its file.
+func (t *Table) beginWait(f *file, r Request) {
+	w := t.waits[r.SID]
+	if w == nil {
+		w = &waiting{byNumber: map[uint64]*Request{}, byOwner: map[uint64][]*Request{}}
+		t.waits[r.SID] = w
+	}
+	f.waits = append(f.waits, &r)
+	w.count++
+	w.byNumber[r.Number] = &r
+	if !r.Flock {
+		w.byOwner[r.ID] = append(w.byOwner[r.ID], &r)
+	}
+	t.count(r.SID, r.File(), 1)
+}
+
+// endWait undoes beginWait, except that the caller takes the request out of its file's queue.
+func (t *Table) endWait(r *Request) {
+	w := t.waits[r.SID]
+	delete(w.byNumber, r.Number)
+	if w.byOwner[r.ID] = removeRequest(w.byOwner[r.ID], r); len(w.byOwner[r.ID]) == 0 {
+		delete(w.byOwner, r.ID)
+	}
+	if w.count--; w.count == 0 {
+		delete(t.waits, r.SID)
+	}
+	t.count(r.SID, r.File(), -1)
+}
+
+func removeRequest(list []*Request, r *Request) []*Request {
+	if i := slices.Index(list, r); i >= 0 {
+		return slices.Delete(list, i, i+1)
+	}
+	return list
+}
+
+// Cancel removes a waiting request. If the request no longer waits, an earlier call has returned
+// its answer.
+func (t *Table) Cancel(sid lcfs.SessionID, number uint64) []Answer {
+	w := t.waits[sid]
+	if w == nil || w.byNumber[number] == nil {
+		return nil
+	}
+	r := w.byNumber[number]
+	f := t.files[r.File()]
+	f.waits = removeRequest(f.waits, r)
+	t.endWait(r)
+	t.tidy(r.File())
+	return []Answer{{sid, number, lcfs.Interrupted}}
+}
+
+// askAgain decides the requests that have waited while a file's locks were not known.
+func (t *Table) askAgain(id File) (answers []Answer) {
+	f := t.files[id]
+	early := f.waits
+	f.waits = nil
+	for _, r := range early {
+		t.endWait(r)
+		answers = append(answers, t.Ask(*r)...)
+	}
+	t.tidy(id)
+	return answers
+}
+
+// grantWaiting grants the waiting requests on a file that no longer have a conflict.
+func (t *Table) grantWaiting(id File) (answers []Answer) {
+	f := t.files[id]
+	if t.Closed || f == nil || f.lease != nil {
+		return nil
+	}
+	for i := 0; i < len(f.waits); {
+		r := f.waits[i]
+		if f.index.findConflict(&r.Lock) != nil {
+			i++
+			continue
+		}
+		f.waits = slices.Delete(f.waits, i, i+1)
+		t.endWait(r)
+		if f.downgrades(&r.Lock) {
+			i = 0 // that may unblock earlier requests
+		}
+		t.Put(r.Lock)
+		answers = append(answers, Answer{r.SID, r.Number, 0})
+	}
+	return answers
+}
+
+// downgrades reports whether l would turn a write lock of its owner into a read lock.
+func (f *file) downgrades(l *Lock) bool {
+	m := f.held[l.Owner]
+	return !l.Write && m != nil &&
+		slices.ContainsFunc(m.Touching(l.Range), func(it ranges.Item[value]) bool { return it.Value.write })
+}
+
+// isDeadlock reports whether the owners of locks that conflict with r wait, directly or not, for
+// its owner.
+func (t *Table) isDeadlock(r *Request) (found bool) {
+	if len(t.waits) == 0 {
+		return false
+	}
+	seen, todo := map[Owner]bool{}, []*Request{r}
+	for i := 0; i < len(todo); i++ {
+		w := todo[i]
+		skip := func(of *Owner, alone bool) bool { return alone && (*of == w.Owner || seen[*of]) }
+		all := t.files[w.File()].index.visitConflicts(&w.Lock, skip, func(l *Lock) bool {
+			found, seen[l.Owner] = l.Owner == r.Owner, true
+			if its := t.waits[l.SID]; its != nil {
+				todo = append(todo, its.byOwner[l.ID]...)
+			}
+			return !found && len(seen)+len(todo) <= maxSearch
+		})
+		if !all {
+			break
+		}
+	}
+	return found
+}
+
+// Waiting reports whether any request waits.
+func (t *Table) Waiting() bool { return len(t.waits) > 0 }
+
+// Awaited lists the sessions that hold a lock for which a request waits.
+func (t *Table) Awaited() []lcfs.SessionID {
+	files := map[*file]bool{}
+	for _, w := range t.waits {
+		for _, r := range w.byNumber {
+			files[t.files[r.File()]] = true
+		}
+	}
+	awaited := map[lcfs.SessionID]bool{}
+	for f := range files {
+		for _, r := range f.waits {
+			skip := func(of *Owner, alone bool) bool { return awaited[of.SID] || alone && *of == r.Owner }
+			f.index.visitConflicts(&r.Lock, skip, func(l *Lock) bool { awaited[l.SID] = true; return true })
+		}
+	}
+	return slices.Collect(maps.Keys(awaited))
+}
