@@ -30,10 +30,11 @@
 //
 // # Memory
 //
-// Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while that half is
-// full. A quarter is for the cache, including prefetched data. An eighth is for free buffers that
-// await reuse. The requests being handled, one or two from the kernel, can exceed each limit.
-// While the segments in use exceed the cache's limit by half, reads wait and nothing is prefetched.
+// Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while its party
+// has its share of that half (budget.go, package shares). A quarter is for the cache, including
+// prefetched data. An eighth is for free buffers that await reuse. The requests being handled, one
+// or two from the kernel, can exceed each limit. While the segments in use exceed the cache's limit
+// by half, reads wait and nothing is prefetched.
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.

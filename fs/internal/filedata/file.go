@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
@@ -32,8 +33,9 @@ type file struct {
 	told     int64             // the mtime that a program last saw
 	// the latest sequential writes that stream has not flushed yet
 	run      lcfs.Range
-	large    bool  // the file fills chunks of its own
-	replicas uint8 // as of the last write: see WithReplicas
+	large    bool         // the file fills chunks of its own
+	replicas uint8        // as of the last write: see WithReplicas
+	party    shares.Party // of the last write
 	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
 	// see mapped.go
@@ -57,9 +59,10 @@ type piece struct {
 func (p piece) Slice(off, _ int64) piece { return piece{p.buf, p.off + int(off)} }
 
 type buffer struct {
-	b    []byte // all bytes written so far, live or not
-	size int    // the length to which b may grow
-	live int64  // bytes that belong to pieces
+	b     []byte       // all bytes written so far, live or not
+	size  int          // the length to which b may grow
+	live  int64        // bytes that belong to pieces
+	party shares.Party // whose share of the budget has the buffer
 
 	record handover.Record // whose body b is; see inherit.go
 	cuts   []handover.Record
@@ -108,6 +111,7 @@ func (f *file) add(off int64, p []byte) (took int64) {
 			want = max(want, int(min(2*before.Len, streamBuffer)))
 		}
 		b := f.newBuffer(off, want)
+		b.party = f.party
 		n := min(want, len(p))
 		took += int64(cap(b.b))
 		b.append(p[:n])
@@ -117,20 +121,18 @@ func (f *file) add(off int64, p []byte) (took int64) {
 	return took
 }
 
-// release frees the buffers that only the removed pieces still used, and returns the memory freed.
-// The caller holds mu.
-func (f *file) release(gone []ranges.Item[piece]) (freed int64) {
+// release frees the buffers that only the removed pieces still used. The caller holds mu.
+func (f *file) release(gone []ranges.Item[piece]) {
 	for _, it := range gone {
 		b := it.Value.buf
 		b.live -= it.Len
 		if b.live == 0 {
-			freed += int64(cap(b.b))
+			f.d.mem.add(b.party, -int64(cap(b.b)))
 			f.d.free(b)
 		} else {
 			b.cut(f.d.cfg.Shared, it.Range)
 		}
 	}
-	return freed
 }
 
 // drop forgets dirty bytes. The caller holds mu.
@@ -139,7 +141,7 @@ func (f *file) drop(r lcfs.Range) {
 	for _, it := range gone {
 		f.d.dirty.Add(-it.Len)
 	}
-	f.d.mem.add(-f.release(gone))
+	f.release(gone)
 	f.lowerWaiting()
 	if f.dirty.Len() == 0 {
 		f.run, f.waitsSince = lcfs.Range{}, 0

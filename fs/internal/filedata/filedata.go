@@ -9,6 +9,7 @@ import (
 
 	"lcfs/fs/internal/chunkio"
 	"lcfs/fs/internal/losses"
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/buf"
 	"lcfs/pkg/lcfs"
 )
@@ -77,7 +78,7 @@ func New(cfg Config) *Data {
 		pool:   buf.New(cfg.MemoryLimit / 8),
 		writer: chunkio.NewWriter(cfg.Chunks),
 		reader: chunkio.NewReader(cfg.Chunks),
-		mem:    budget{limit: cfg.MemoryLimit / 2},
+		mem:    budget{Pool: shares.NewBuffer(cfg.MemoryLimit / 2)},
 		piece:  maxPiece,
 		block:  int64(cfg.Chunks.BlockSize),
 		kick:   make(chan struct{}, 1),
@@ -138,7 +139,7 @@ func (d *Data) pressure() {
 // Memory returns the bytes used by dirty data and data in flight, by the cache, and by free
 // buffers.
 func (d *Data) Memory() (writes, cache, unused int64) {
-	return d.mem.now(), d.cache.size(), d.pool.Held()
+	return d.mem.Used(), d.cache.size(), d.pool.Held()
 }
 
 // get pins and returns a file's state, or returns nil if there is none and create is not set. The
@@ -174,54 +175,4 @@ func (d *Data) put(f *file) {
 		f.record.Drop()
 		f.setWaiting(0)
 	}
-}
-
-// budget counts bytes against a limit.
-type budget struct {
-	limit int64
-
-	mu    sync.Mutex
-	used  int64         // guarded by mu
-	freed chan struct{} // closed when there is room again; nil without waiters; guarded by mu
-}
-
-// wait blocks until there is room, and calls pressure while there is none. The caller may then
-// exceed the limit by one write.
-func (b *budget) wait(ctx context.Context, pressure func()) error {
-	for {
-		b.mu.Lock()
-		if b.used < b.limit {
-			b.mu.Unlock()
-			return nil
-		}
-		if b.freed == nil {
-			b.freed = make(chan struct{})
-		}
-		freed := b.freed
-		b.mu.Unlock()
-		pressure()
-		select {
-		case <-freed:
-		case <-ctx.Done():
-			return lcfs.E("write", lcfs.Interrupted, ctx.Err())
-		}
-	}
-}
-
-// add counts n more bytes; n may be negative. It reports whether a goroutine still waits for room.
-func (b *budget) add(n int64) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.used += n
-	if b.freed != nil && b.used < b.limit {
-		close(b.freed)
-		b.freed = nil
-	}
-	return b.freed != nil
-}
-
-func (b *budget) now() int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.used
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/ranges"
@@ -262,19 +263,20 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 	if err := d.WriteOut(ctx, ino); err != nil {
 		return err
 	}
-	if err := d.mem.wait(ctx, d.pressure); err != nil {
+	who := shares.PartyOf(ctx)
+	if err := d.mem.wait(ctx, who, d.pressure); err != nil {
 		return err
 	}
 	b := d.pool.Get(len(p))
 	copy(b, p)
-	d.mem.add(int64(cap(b)))
+	d.mem.add(who, int64(cap(b)))
 	done := make(chan error, 1)
 	started = true
 	d.writer.Write(&chunkio.Job{
 		Ino: ino, FID: fid, Mtime: mtime, Append: true, Note: handover.NoteOf(ctx), Wait: true, Attend: true,
 		Runs: []chunkio.Run{{Parts: [][]byte{b}}}, Replicas: replicasOf(ctx),
 		Done: func(err error) {
-			d.mem.add(-int64(cap(b)))
+			d.mem.add(who, -int64(cap(b)))
 			d.pool.Put(b)
 			over()
 			done <- err

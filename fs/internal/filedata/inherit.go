@@ -175,7 +175,7 @@ func (f *file) inherit(b *buffer) {
 		return
 	}
 	f.d.dirty.Add(b.live)
-	f.d.mem.add(int64(cap(b.b)))
+	f.d.mem.add(b.party, int64(cap(b.b)))
 }
 
 // The words of a handover.Lost. Its body is the FID. A handover.LostPart has the words of a Buffer,

@@ -77,7 +77,7 @@ func (f *file) keep(why error) {
 	if len(l.Parts) == 0 {
 		return
 	}
-	if l.Over = f.d.kept.Add(l.Size) > f.d.mem.limit; l.Over {
+	if l.Over = f.d.kept.Add(l.Size) > f.d.mem.Limit(); l.Over {
 		f.d.kept.Add(-l.Size)
 		l.Parts = nil
 	}

@@ -49,7 +49,7 @@ func (f *file) mayWait(j *job, why error) bool {
 	if !f.mapped || j.reported || lcfs.KindOf(why) != lcfs.NoSpace {
 		return false
 	}
-	if f.setWaiting(f.memory()) > f.d.mem.limit/4*3 {
+	if f.setWaiting(f.memory()) > f.d.mem.Limit()/4*3 {
 		f.setWaiting(0)
 		return false
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -19,9 +20,9 @@ func (d *Data) Reseal(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 	r := extents[0].Range()
 	r.Len = extents[len(extents)-1].Range().End() - r.Off
 	b := d.pool.Get(int(r.Len))
-	d.mem.add(int64(cap(b)))
+	d.mem.add(shares.Party{}, int64(cap(b)))
 	over := func() {
-		d.mem.add(-int64(cap(b)))
+		d.mem.add(shares.Party{}, -int64(cap(b)))
 		d.pool.Put(b)
 	}
 	if err := d.gather(ctx, ino, fid, extents, []lcfs.Range{r}, nil, r.Off, b); err != nil {

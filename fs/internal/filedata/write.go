@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/chunkio"
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
@@ -33,7 +34,7 @@ func replicasOf(ctx context.Context) uint8 {
 }
 
 // Write copies p into the file's dirty data at offset off. mtime is the time of the write, in
-// nanoseconds since 1970. Write blocks while there is too much dirty data.
+// nanoseconds since 1970. Write blocks while the party of ctx has its share of the memory.
 func (d *Data) Write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
 	return d.write(ctx, ino, fid, off, p, mtime, nil)
 }
@@ -52,7 +53,8 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	if off < 0 || off > lcfs.MaxFileSize-int64(len(p)) {
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: ino}
 	}
-	if err := d.mem.wait(ctx, d.pressure); err != nil {
+	who := shares.PartyOf(ctx)
+	if err := d.mem.wait(ctx, who, d.pressure); err != nil {
 		return err
 	}
 	f := d.get(ino, true)
@@ -60,9 +62,10 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.wrote(fid, mtime, replicasOf(ctx))
-	waiting := d.mem.add(f.writeOnce(note, off, p))
+	f.party = who
+	waiting := d.mem.add(who, f.writeOnce(note, off, p))
 	f.stream(off, int64(len(p)))
-	if waiting || d.dirty.Load() > d.mem.limit/2 {
+	if waiting || d.dirty.Load() > d.mem.Limit()/2 {
 		d.pressure()
 	}
 	return nil
@@ -211,14 +214,13 @@ func (f *file) done(j *job, err error) {
 	if j.waits {
 		over = f.putBack(j, over)
 	}
-	freed := f.release(over)
+	f.release(over)
 	f.lowerWaiting()
 	delete(f.jobs, j)
 	if f.mapped {
 		f.recordWaiting()
 	}
 	f.mu.Unlock()
-	f.d.mem.add(-freed)
 	close(j.done)
 	f.d.put(f)
 }

@@ -25,7 +25,7 @@ func TestRefresh(t *testing.T) {
 	if _, ok := notified(); ok {
 		t.Error("the kernel has no pages of a file that was never open")
 	}
-	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	for _, c := range []struct {
 		what string
 		is   *ops.Attr
@@ -51,9 +51,9 @@ func TestRefresh(t *testing.T) {
 func TestForgetClosed(t *testing.T) {
 	h := newHandles("", nil)
 	var out fuse.OpenOut
-	h.add(0, ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
+	h.add(new(call), ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
 	for ino := range lcfs.Ino(maxContent + 10) {
-		h.add(0, ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
+		h.add(new(call), ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
 		h.remove(out.Fh)
 	}
 	if n := len(h.content); n > maxContent+1 || h.content[1] == nil {
@@ -65,7 +65,7 @@ func TestForgetClosed(t *testing.T) {
 func TestBypass(t *testing.T) {
 	f := &files{handles: newHandles("", nil)}
 	begin, notified := playKernel(t)
-	f.handles.add(0, ops.File{Ino: 7, Content: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	f.handles.add(new(call), ops.File{Ino: 7, Content: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	appendAt := func(what string, off, want int64) {
 		_ = f.bypass(begin(1), 7, off, func() error { return nil })
 		if out, _ := notified(); out.Ino != 7 || out.Off != want {
@@ -84,7 +84,7 @@ func TestBypass(t *testing.T) {
 func TestInheritedSize(t *testing.T) {
 	memory := handovertest.New(t)
 	h := newHandles("", memory.Memory)
-	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
 	for size, want := range map[int64]int{50: 0, 100: 1, 150: 2} { // to drop the pages; to raise the size
 		next := newHandles("", memory.Heir(t).Memory)
 		next.inheritPages(map[lcfs.Ino]bool{7: true})

@@ -27,6 +27,7 @@ func (fs *filesystem) copyPast(r *request) error {
 func (f *files) copyFrom(r *request, from ops.Source) error {
 	in := args[fuse.CopyFileRangeIn](r)
 	to := f.handles.open(in.FhOut)
+	r.party = to.party
 	if err := f.dropPrivileges(r, to.Ino, !f.keepsSetID(r, to.Ino), true); err != nil {
 		return err
 	}

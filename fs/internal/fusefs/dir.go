@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -29,7 +31,9 @@ type dirHandle struct {
 	ops.File
 	mu   sync.Mutex
 	read metadata.DirCursor // the page read last; for a small directory, all names as of the first read
+	kept atomic.Int64       // the names of read that handles.names has
 
+	party  shares.Party
 	keeps  bool // the kernel caches the names; guarded by handles.mu
 	record handover.Record
 }
@@ -38,6 +42,9 @@ type dirHandle struct {
 // cached names as long as the directory's mtime stays the same, and asks for the mtime when the
 // attributes have expired. The mtime can be set back, though: see dropOld.
 func (d *dirs) opendir(r *request) error {
+	if err := d.handles.admit(r, ops.FindProject(r.call, d.vol, r.ino())); err != nil {
+		return err
+	}
 	out := result[fuse.OpenOut](r)
 	dir, now := d.vol.OpenDir(r.ino()), listing{content: d.vol.Listing(r.ino())}
 	if now.content != 0 { // a lease covers the directory, and the kernel has just checked its rights
@@ -45,7 +52,7 @@ func (d *dirs) opendir(r *request) error {
 			now.rights = rightsOf(&a)
 		}
 	}
-	out.Fh, out.OpenFlags = d.handles.addDir(r.unique, dir, now)
+	out.Fh, out.OpenFlags = d.handles.addDir(r.call, dir, now)
 	return nil
 }
 
@@ -112,6 +119,7 @@ func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, err
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	defer d.keepPage(h)
 	w := &h.read
 	if cookie == 0 || !w.Has(cookie) {
 		*w = metadata.DirCursor{}
@@ -134,6 +142,16 @@ func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, err
 					Off: lastDot}}, w.Page...)
 		}
 	}
+}
+
+// keepPage counts the page of a handle against its party's share. If the page does not fit, the
+// handle's next request must read it again. The caller holds h.mu.
+func (d *dirs) keepPage(h *dirHandle) {
+	n := int64(len(h.read.Page))
+	if more := n - h.kept.Load(); more > 0 && !d.handles.names.Fits(h.party, more) {
+		h.read, n = metadata.DirCursor{}, 0
+	}
+	d.handles.names.Add(h.party, n-h.kept.Swap(n))
 }
 
 func (d *dirs) readdir(r *request) error {

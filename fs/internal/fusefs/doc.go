@@ -39,10 +39,10 @@
 // its file, only writes and leaves close nothing to commit. When a program asks for a lock on a
 // file with such a handle, the mount records the program's descriptors of the file. It then checks
 // in /proc that the program still has them: before each answer about locks on the file, and every
-// second for the sake of waiters on any mount (owner.go). Two kinds of handle always have FLUSH:
-// handles of programs that the mount may not inspect in /proc, and handles of files that were
-// locked before. The reason for the latter is that /proc does not show a descriptor which comes and
-// goes between two checks.
+// second for the sake of waiters on any mount (owner.go, inspect.go). Only requests about that file
+// wait for a check. Two kinds of handle always have FLUSH: handles of programs that the mount may
+// not inspect in /proc, and handles of files that were locked before. The reason for the latter is
+// that /proc does not show a descriptor which comes and goes between two checks.
 //
 // # Memory mappings
 //
@@ -71,6 +71,9 @@
 //
 // Other users of the mount reach this process only through the mount. For them, ioctl.go offers one
 // request that no file operation covers: to sync the whole mount.
+//
+// Each handle belongs to a party: the user who opened it, in the file's project (party.go).
+// Requests through the handle work on that party's shares; see package shares.
 //
 // A mount that lets other users in also allows idmapped mounts, where the kernel offers them. The
 // kernel maps the owners itself, but no longer says who sends a request. So no code reads a

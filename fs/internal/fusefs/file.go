@@ -1,7 +1,6 @@
 package fusefs
 
 import (
-	"errors"
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -21,6 +20,9 @@ type files struct {
 }
 
 func (f *files) create(r *request) error {
+	if err := f.admitNew(r); err != nil {
+		return err
+	}
 	in := args[fuse.CreateIn](r)
 	a, file, err := f.vol.CreateFile(r.call, r.ino(), name[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
 		r.caller(in.Umask), in.Flags&unix.O_APPEND != 0)
@@ -36,9 +38,21 @@ func (f *files) tmpfile(r *request) error {
 	if in.Uid == noID || in.Gid == noID {
 		return unix.EOVERFLOW // the idmapping lacks the program's user; the kernel checks that for other files
 	}
+	if err := f.admitNew(r); err != nil {
+		return err
+	}
 	a, file, err := f.vol.Tmpfile(ops.ForKernel(r.call), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
 		in.Flags&unix.O_APPEND != 0)
 	return f.created(r, &a, file, err)
+}
+
+// admitNew refuses a request to create and open a file, if its party has its share of the handles.
+// A request that the previous process may have carried out goes on.
+func (f *files) admitNew(r *request) error {
+	if r.firm || !f.handles.scarce() {
+		return nil
+	}
+	return f.handles.admit(r, ops.FindProject(r.call, f.vol, r.ino()))
 }
 
 // created answers with a new file that is open.
@@ -47,7 +61,8 @@ func (f *files) created(r *request, a *ops.Attr, file ops.File, err error) error
 		out := result[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
 		in := args[fuse.CreateIn](r)
-		f.handles.add(r.unique, file, in.Flags, f.handles.sight.of(r.sentUser(), r.thread), &out.OpenOut)
+		_ = f.handles.admit(r, file.Project()) // admitNew has decided
+		f.handles.add(r.call, file, in.Flags, f.handles.sight.of(r.sentUser(), r.thread), &out.OpenOut)
 	}
 	return err
 }
@@ -56,6 +71,10 @@ func (f *files) open(r *request) error {
 	in := args[fuse.OpenIn](r)
 	file, err := f.vol.Open(r.call, r.ino(), in.Flags&unix.O_APPEND != 0)
 	if err != nil {
+		return err
+	}
+	if err := f.handles.admit(r, file.Project()); err != nil {
+		f.vol.Release(r.ino())
 		return err
 	}
 	if in.Flags&unix.O_TRUNC != 0 {
@@ -73,10 +92,10 @@ func (f *files) open(r *request) error {
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
 	if locked {
 		// do it now, before the new descriptor takes the number of one that the program has closed
-		f.locks.dropClosed(r.call, r.ino())
+		f.locks.owners.checkFile(r.call, r.ino(), r.thread)
 	}
 	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(r.sentUser(), r.thread) && !locked
-	f.handles.add(r.unique, file, in.Flags, seen, out)
+	f.handles.add(r.call, file, in.Flags, seen, out)
 	f.handles.reader(file.Ino, r.thread)
 	if !keep {
 		out.OpenFlags &^= fuse.FOPEN_KEEP_CACHE
@@ -117,7 +136,9 @@ func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	if uint64(in.Size)+uint64(unsafe.Sizeof(*in)) > uint64(r.length()) {
 		return 0, unix.EINVAL
 	}
-	file := f.handles.file(in.Fh)
+	h := f.handles.open(in.Fh)
+	file := h.File
+	r.party = h.party
 	// the write-back of a mapped page, for which the kernel uses any handle of the file
 	mapped := in.WriteFlags&fuse.WRITE_CACHE != 0
 	// the write bypasses the kernel's pages, and the kernel leaves more work to the mount
@@ -208,16 +229,12 @@ func (f *files) release(r *request) error {
 }
 
 func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
-	var err error
 	h, found := f.handles.remove(fh)
 	if !found { // the previous process has released it
 		return nil
 	}
 	f.handles.resizes.release(ino, fh)
-	for _, owner := range h.owners {
-		err = errors.Join(err, f.vol.DropLocks(r.call, ino, owner.id))
-		owner.forget()
-	}
+	err := f.locks.owners.removeAll(r.call, fh)
 	f.vol.Mapped(r.call, ino)
 	h.record.Drop()
 	f.vol.Release(ino)

@@ -7,6 +7,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/tally"
@@ -119,7 +120,7 @@ func isOperation(opcode uint32) bool {
 
 // handle runs a request and returns its status.
 func (fs *filesystem) handle(r *request) fuse.Status {
-	r.n = 0
+	r.n, r.party = 0, shares.Party{}
 	h := args[fuse.InHeader](r)
 	switch h.Opcode {
 	case opForget, opBatchForget:

@@ -9,12 +9,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
 
 // handles is the table of open files and directories. mu guards all fields except sight, dev,
-// shared and mapsDirect, which never change, and resizes.
+// shared and mapsDirect, which never change, and resizes, senders and the pools.
 type handles struct {
 	mu    sync.RWMutex
 	files map[uint64]openFile
@@ -23,11 +24,10 @@ type handles struct {
 	// the directories whose names the kernel caches for a handle; see addDir
 	listed map[lcfs.Ino]listing
 	// for each file, the number of handles that allow writable mappings
-	maps    map[lcfs.Ino]int
-	sight   sight               // the programs that this process can inspect
-	silent  map[lcfs.Ino]silent // files that have handles without FLUSH
-	dev     string              // the mount's device number
-	watched map[uint64]lcfs.Ino // handles whose lock owners must be checked in /proc
+	maps   map[lcfs.Ino]int
+	sight  sight               // the programs that this process can inspect
+	silent map[lcfs.Ino]silent // files that have handles without FLUSH
+	dev    string              // the mount's device number
 	// Files on which programs have asked for fcntl locks. Later handles of these files have FLUSH,
 	// because only FLUSH reports the close of a descriptor that was duplicated after the lock.
 	locked  map[lcfs.Ino]bool
@@ -38,22 +38,27 @@ type handles struct {
 	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
 	shared     *handover.Memory // has a record of each handle and owner; see records.go
+
+	senders senders
+	pool    *shares.Pool // has the handles and their lock owners
+	names   *shares.Pool // has the names in dirHandle.read
 }
 
 type openFile struct {
 	ops.File
-	reads  bool    // the handle is read-only
-	silent bool    // no FLUSH reports a close
-	maps   bool    // the handle allows writable mappings
-	syncs  bool    // each write must be durable when it returns
-	owners []owner // the owners that have asked for locks through this handle
+	reads  bool         // the handle is read-only
+	silent bool         // no FLUSH reports a close
+	maps   bool         // the handle allows writable mappings
+	syncs  bool         // each write must be durable when it returns
+	party  shares.Party // of the program that opened the file; it pays for locks and dirty bytes
 	record handover.Record
 }
 
 func newHandles(dev string, shared *handover.Memory) *handles {
 	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]listing{},
 		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizes{last: map[lcfs.Ino]resize{}},
-		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{}, watched: map[uint64]lcfs.Ino{},
+		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{},
+		pool: shares.NewPool(maxHandles), names: shares.NewPool(maxListed),
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
 }
 
@@ -61,7 +66,7 @@ func newHandles(dev string, shared *handover.Memory) *handles {
 // reports which program closes the handle, and such a close ends locks. But programs that read or
 // create many files should not wait for FLUSH. So their handles do without it if the mount can
 // inspect the program (seen); see owner.
-func (h *handles) add(request uint64, file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
+func (h *handles) add(c *call, file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
 	reads := flags&unix.O_ACCMODE == unix.O_RDONLY
 	if reads {
 		file.Heard.Reads()
@@ -81,8 +86,8 @@ func (h *handles) add(request uint64, file ops.File, flags uint32, seen bool, ou
 	h.last++
 	out.Fh = h.last
 	f := openFile{File: file, reads: reads, silent: quiet, maps: flags&unix.O_ACCMODE == unix.O_RDWR,
-		syncs: flags&unix.O_DSYNC != 0}
-	f.record = h.recordFile(out.Fh, request, &f)
+		syncs: flags&unix.O_DSYNC != 0, party: c.party}
+	f.record = h.recordFile(out.Fh, c.unique, &f)
 	h.insert(out.Fh, f)
 	if file.Append {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO // only the commit finds out where the file ends
@@ -98,10 +103,46 @@ func (h *handles) add(request uint64, file ops.File, flags uint32, seen bool, ou
 // insert puts a file's handle into the table. mu is held.
 func (h *handles) insert(fh uint64, f openFile) {
 	h.files[fh] = f
+	h.pool.Add(f.party, 1)
 	h.counts(f, 1)
 	if f.silent {
 		h.silent[f.Ino] = silent{h.silent[f.Ino].count + 1, fh}
 	}
+}
+
+// remove deletes a handle and returns it. The caller drops its record, and removes its owners.
+func (h *handles) remove(fh uint64) (f openFile, found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f, found = h.files[fh]; !found {
+		return f, false
+	}
+	if f.silent {
+		if s := h.silent[f.Ino]; s.count > 1 {
+			h.silent[f.Ino] = silent{s.count - 1, s.latest}
+		} else {
+			delete(h.silent, f.Ino)
+		}
+	}
+	delete(h.files, fh)
+	h.pool.Add(f.party, -1)
+	h.counts(f, -1)
+	return f, true
+}
+
+// noteLock records that a program asks for a lock through a handle. It returns the handle, and the
+// latest silent handle of its file, or 0.
+func (h *handles) noteLock(fh uint64, flock bool) (f openFile, latest uint64, found bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f, found = h.files[fh]
+	if found && !flock && !h.locked[f.Ino] {
+		if len(h.locked) >= maxContent {
+			clear(h.locked)
+		}
+		h.locked[f.Ino] = true
+	}
+	return f, h.silent[f.Ino].latest, found
 }
 
 func (h *handles) file(fh uint64) ops.File { return h.open(fh).File }
@@ -126,7 +167,7 @@ func rightsOf(a *ops.Attr) rights { return rights{a.Mode, a.UID, a.GID} }
 // addDir creates a directory handle. If the content of the listing is not 0, the kernel caches the
 // names that it reads, but only for one handle of a directory at a time. With two handles reading,
 // the kernel could cache names that one handle got before a change under the mtime of that change.
-func (h *handles) addDir(request uint64, dir ops.File, now listing) (fh uint64, flags uint32) {
+func (h *handles) addDir(c *call, dir ops.File, now listing) (fh uint64, flags uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, busy := h.listed[dir.Ino]
@@ -139,8 +180,9 @@ func (h *handles) addDir(request uint64, dir ops.File, now listing) (fh uint64, 
 		flags |= fuse.FOPEN_KEEP_CACHE
 	}
 	h.last++
-	d := &dirHandle{File: dir, keeps: keeps}
-	h.dirs[h.last], d.record = d, h.recordDir(h.last, request, d)
+	d := &dirHandle{File: dir, keeps: keeps, party: c.party}
+	h.pool.Add(d.party, 1)
+	h.dirs[h.last], d.record = d, h.recordDir(h.last, c.unique, d)
 	return h.last, flags
 }
 
@@ -190,6 +232,8 @@ func (h *handles) removeDir(fh uint64) (found bool) {
 		delete(h.listed, d.Ino)
 	}
 	d.record.Drop()
+	h.pool.Add(d.party, -1)
+	h.names.Add(d.party, -d.kept.Load())
 	delete(h.dirs, fh)
 	return true
 }

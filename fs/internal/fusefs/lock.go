@@ -14,13 +14,11 @@ import (
 type fileLocks struct {
 	vol     *ops.Volume
 	handles *handles
-	// holds a token until dropClosed has finished, because the same program may ask for the lock
-	// again
-	dropping chan struct{}
+	owners  *owners
 }
 
 func newFileLocks(vol *ops.Volume, h *handles) *fileLocks {
-	return &fileLocks{vol: vol, handles: h, dropping: make(chan struct{}, 1)}
+	return &fileLocks{vol: vol, handles: h, owners: newOwners(h, vol.DropLocks)}
 }
 
 // lock returns the lock that the request describes.
@@ -35,7 +33,8 @@ func (r *request) lock() locks.Lock {
 // test returns the lock that answers a getlk, or nil. With F_UNLCK, which only F_OFD_GETLK accepts,
 // a program asks for its own lock.
 func (f *fileLocks) test(r *request) (*locks.Lock, error) {
-	f.dropClosed(r.call, r.ino())
+	r.party = f.handles.open(args[fuse.LkIn](r).Fh).party
+	f.owners.checkFile(r.call, r.ino(), 0)
 	l := r.lock()
 	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
 		return f.vol.FindLock(l), nil
@@ -69,10 +68,12 @@ func (f *fileLocks) getlk(r *request) error {
 func (f *fileLocks) setlk(r *request) error {
 	in, l := args[fuse.LkIn](r), r.lock()
 	if in.Lk.Typ == unix.F_UNLCK {
+		r.party = f.handles.open(in.Fh).party
 		return f.vol.Unlock(r.call, l)
 	}
-	f.dropClosed(r.call, l.Ino)
-	f.handles.locks(in.Fh, l, in.Pid)
+	if err := f.prepareLock(r, l); err != nil {
+		return err
+	}
 	if _, found := f.vol.OwnLock(l); found {
 		r.heardCloses()
 	}
@@ -89,8 +90,19 @@ func (f *fileLocks) setlkw(r *request) error {
 			r.eager = false
 		}
 	}()
-	in, l := args[fuse.LkIn](r), r.lock()
-	f.dropClosed(r.call, l.Ino)
-	f.handles.locks(in.Fh, l, in.Pid)
+	l := r.lock()
+	if err := f.prepareLock(r, l); err != nil {
+		return err
+	}
 	return f.vol.Lock(r.call, l, true)
+}
+
+// prepareLock releases the locks that have ended on a file, and notes who asks for l.
+func (f *fileLocks) prepareLock(r *request, l locks.Lock) error {
+	fh := args[fuse.LkIn](r).Fh
+	r.party = f.handles.open(fh).party
+	if f.owners.checkFile(r.call, l.Ino, 0); r.Err() != nil {
+		return unix.EINTR // a release may still be under way, and would take the new lock with it
+	}
+	return f.owners.noteRequest(r.call, fh, l, r.thread)
 }

@@ -194,6 +194,13 @@ func (fs *filesystem) lseekPast(r *request) error {
 }
 
 func (fs *filesystem) opendirPast(r *request) error {
+	var project lcfs.ProjectID
+	if a, err := fs.past.GetAttr(r.call, r.ino()); err == nil {
+		project = a.Project()
+	}
+	if err := fs.dirs.handles.admit(r, project); err != nil {
+		return err
+	}
 	if err := fs.past.OpenDir(r.call, r.ino()); err != nil {
 		return err
 	}
@@ -201,7 +208,7 @@ func (fs *filesystem) opendirPast(r *request) error {
 		return err
 	}
 	out := result[fuse.OpenOut](r)
-	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(r.unique, ops.File{Ino: r.ino()}, listing{})
+	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(r.call, ops.File{Ino: r.ino()}, listing{})
 	return nil
 }
 

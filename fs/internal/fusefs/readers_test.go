@@ -44,7 +44,7 @@ func TestReaderWithoutProcessor(t *testing.T) {
 	file := func(size int64) *ops.Attr {
 		return &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size}, Read: uint64(size)}
 	}
-	h.add(0, ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	h.reader(7, uint32(reader.Process.Pid))
 	grown, early := make(chan struct{}), false
 	go func() {

@@ -2,14 +2,10 @@ package fusefs
 
 import (
 	"encoding/binary"
-	"fmt"
-	"path"
-	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lcfs/fs/internal/ops"
+	"lcfs/fs/internal/shares"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -21,6 +17,8 @@ const (
 	handleIno
 	handleRequest // that has opened the handle
 	handleFlags
+	handleProject // of the party
+	handleUser
 )
 
 // The bits of handleFlags.
@@ -40,11 +38,12 @@ func bit(flag uint64, set bool) uint64 { return flag * handover.Flag(set) }
 func (h *handles) recordFile(fh, request uint64, f *openFile) handover.Record {
 	return h.shared.Put(handover.Handle, f.FID[:], fh, uint64(f.Ino), request,
 		bit(isAppend, f.Append)|bit(isAlone, f.Alone)|bit(isReads, f.reads)|bit(isSilent, f.silent)|
-			bit(isMaps, f.maps)|bit(isSyncs, f.syncs))
+			bit(isMaps, f.maps)|bit(isSyncs, f.syncs), uint64(f.party.Project), uint64(f.party.User))
 }
 
 func (h *handles) recordDir(fh, request uint64, d *dirHandle) handover.Record {
-	return h.shared.Put(handover.Handle, nil, fh, uint64(d.Ino), request, isDir|bit(isKeeping, d.keeps))
+	return h.shared.Put(handover.Handle, nil, fh, uint64(d.Ino), request, isDir|bit(isKeeping, d.keeps),
+		uint64(d.party.Project), uint64(d.party.User))
 }
 
 // unknown is a state that no inode has. The kernel's cache from the previous process is in it.
@@ -56,6 +55,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 	opened := map[lcfs.Ino]bool{}
 	for _, r := range h.shared.Inherited(handover.Handle) {
 		fh, ino, flags := r.Word(handleNumber), lcfs.Ino(r.Word(handleIno)), r.Word(handleFlags)
+		party := shares.Party{Project: lcfs.ProjectID(r.Word(handleProject)), User: shares.User(r.Word(handleUser))}
 		h.last = max(h.last, fh)
 		switch {
 		case isOpen(r.Word(handleRequest)):
@@ -63,7 +63,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 		case flags&isDir == 0:
 			f := openFile{File: ops.File{Ino: ino, Append: flags&isAppend != 0, Alone: flags&isAlone != 0,
 				Quiet: flags&isSilent != 0}, reads: flags&isReads != 0, silent: flags&isSilent != 0,
-				maps: flags&isMaps != 0, syncs: flags&isSyncs != 0, record: r}
+				maps: flags&isMaps != 0, syncs: flags&isSyncs != 0, party: party, record: r}
 			copy(f.FID[:], r.Body())
 			if ops.Reopen(vol, &f.File); f.reads {
 				f.Heard.Reads()
@@ -71,15 +71,17 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			h.insert(fh, f)
 			opened[ino] = true
 		case snapshotfs.Is(ino):
-			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, record: r}
+			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, party: party, record: r}
+			h.pool.Add(party, 1)
 		default:
-			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, record: r}
+			h.dirs[fh] = &dirHandle{File: ops.ReopenDir(vol, ino), keeps: flags&isKeeping != 0, party: party,
+				record: r}
+			h.pool.Add(party, 1)
 			if h.dirs[fh].keeps {
 				h.listed[ino] = listing{content: unknown}
 			}
 		}
 	}
-	h.inheritOwners()
 	h.inheritPages(opened)
 }
 
@@ -105,38 +107,35 @@ const (
 	ownerFlock
 )
 
-// maxDescriptors is how many of an owner's descriptors of one file the next process checks.
-const maxDescriptors = 1 << 16
-
-func (h *handles) recordOwner(fh uint64, o *owner, flock bool) handover.Record {
+func (h *handles) recordOwner(o *owner, flock bool) handover.Record {
 	var body []byte
-	if o.process > 0 {
-		for _, file := range o.files[:min(len(o.files), maxDescriptors)] {
-			fd, _ := strconv.ParseUint(path.Base(file), 10, 32) // the kernel has named the file
-			body = binary.BigEndian.AppendUint32(body, uint32(fd))
-		}
+	for _, fd := range o.files.numbers {
+		body = binary.BigEndian.AppendUint32(body, fd)
 	}
-	return h.shared.Put(handover.LockOwner, body, fh, o.id, o.seen, uint64(o.pid), handover.Flag(flock))
+	return h.shared.Put(handover.LockOwner, body, o.fh, o.id, o.seen.Load(), uint64(o.files.pid), handover.Flag(flock))
 }
 
-func (h *handles) inheritOwners() {
+// inherit adds the owners of the previous process. Call it after handles.inherit.
+func (t *owners) inherit() {
+	h := t.handles
 	for _, r := range h.shared.Inherited(handover.LockOwner) {
 		fh := r.Word(ownerHandle)
-		if _, ok := h.files[fh]; !ok {
+		f, _, ok := h.noteLock(fh, r.Word(ownerFlock) != 0)
+		if !ok {
 			r.Drop()
 			continue
 		}
-		o := owner{id: r.Word(ownerID), seen: r.Word(ownerSeen), dev: h.dev, pid: uint32(r.Word(ownerPID)), record: r}
-		h.last = max(h.last, o.seen)
-		for b := r.Body(); len(b) >= 4; b = b[4:] {
-			o.files = append(o.files, fmt.Sprintf("/proc/%d/fd/%d", o.pid, binary.BigEndian.Uint32(b)))
+		files := descriptors{pid: uint32(r.Word(ownerPID)), file: f.Ino, dev: h.dev}
+		for b := r.Body(); len(b) >= 4 && len(files.numbers) < maxDescriptors; b = b[4:] {
+			files.numbers = append(files.numbers, binary.BigEndian.Uint32(b))
 		}
-		if len(o.files) > 0 {
-			var err error
-			o.process, err = unix.PidfdOpen(int(o.pid), 0)
-			o.ended = err == unix.ESRCH
+		o, isNew := t.findOrAdd(fh, &f, r.Word(ownerID), true)
+		t.watch(o, files)
+		o.record.Replace(r)
+		o.seen.Store(r.Word(ownerSeen))
+		if h.last = max(h.last, o.seen.Load()); isNew {
+			o.give()
 		}
-		h.setOwner(fh, o, r.Word(ownerFlock) != 0)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/tally"
 )
@@ -123,6 +124,8 @@ type call struct {
 	brief  bool   // the request does not wait for unreachable masters; see cutOff
 	firm   bool   // the previous process may have made the change, so no interrupt ends the request
 
+	party shares.Party // set by the handlers whose operations need a share
+
 	cost     int64  // the bytes of memory that the request keeps if it waits
 	oldPages []byte // the part of request.out that earlier answers have filled, without the first page
 
@@ -143,10 +146,13 @@ var _ context.Context = (*call)(nil)
 // Deadline is never set.
 func (c *call) Deadline() (t time.Time, ok bool) { return t, false }
 
-// Value has only the request's note.
+// Value has only the request's note and its party.
 func (c *call) Value(key any) any {
-	if _, ok := key.(handover.NoteKey); ok {
+	switch key.(type) {
+	case handover.NoteKey:
 		return c.note
+	case shares.Key:
+		return &c.party
 	}
 	return nil
 }

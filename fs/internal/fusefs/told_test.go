@@ -86,20 +86,20 @@ func TestTold(t *testing.T) {
 // them.
 func TestListedOnce(t *testing.T) {
 	h := newHandles("", nil)
-	first, flags := h.addDir(0, ops.File{Ino: 7}, listing{content: 1})
+	first, flags := h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
 	if flags != fuse.FOPEN_CACHE_DIR {
 		t.Errorf("the first handle has flags %#x", flags)
 	}
-	second, flags := h.addDir(0, ops.File{Ino: 7}, listing{content: 1})
+	second, flags := h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
 	if flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the second handle has flags %#x, want those that leave the first alone", flags)
 	}
 	h.removeDir(second)
-	if _, flags = h.addDir(0, ops.File{Ino: 7}, listing{content: 1}); flags != fuse.FOPEN_KEEP_CACHE {
+	if _, flags = h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1}); flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the third handle has flags %#x", flags)
 	}
 	h.removeDir(first)
-	_, flags = h.addDir(0, ops.File{Ino: 7}, listing{content: 1})
+	_, flags = h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
 	if flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("a handle after the first has flags %#x", flags)
 	}

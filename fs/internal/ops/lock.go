@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
@@ -36,27 +37,32 @@ type heldLocks struct {
 	mu    sync.Mutex // guards the fields below; not held during a request to the masters
 	table lockTable
 	// unanswered requests; the answer to an interrupted request may come late, or never
-	asked map[*request]struct{}
+	asked map[holding][]*request
+	waits *shares.Pool // has the unanswered requests that may wait
 	// each channel is closed once the locks of a closed file have been released
 	dropping  map[lcfs.Ino][]<-chan struct{}
 	uses      map[locks.File]*lockUse
+	leases    *shares.Pool       // has uses
 	unlocking map[locks.File]int // unlock requests in flight to the masters
 }
 
 // request is a lock that a program wants.
 type request struct {
 	locks.Lock
-	ctx context.Context // ends when the program is interrupted
+	ctx   context.Context // ends when the program is interrupted
+	party shares.Party
+	waits int64 // 1 if the request may wait
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
-	return &heldLocks{master: m, files: files, table: lockTable{Table: locks.New()}, asked: map[*request]struct{}{},
-		dropping: map[lcfs.Ino][]<-chan struct{}{}, uses: map[locks.File]*lockUse{},
-		unlocking: map[locks.File]int{}}
+	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*request{},
+		waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
+		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }
 
 // Lock acquires an fcntl(2) or flock(2) lock, which holds across all mounts. When Lock returns, the
-// writes of earlier holders are visible. Kinds Locked, Deadlock, NoLocks, Interrupted.
+// writes of earlier holders are visible. Kinds Locked, Deadlock, Interrupted, and NoLocks if the
+// party of ctx has its share of locks or of waiting requests.
 //
 // If wait is false and a program of this mount holds a conflicting lock, Lock fails without asking
 // the masters. A program that has closed a file holds no lock on it, but the masters may not know
@@ -108,27 +114,65 @@ func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 	h.mu.Lock()
 	if h.leased(ctx, &l, wait) {
 		defer h.mu.Unlock()
-		return h.decide(l)
+		return h.decide(l, shares.PartyOf(ctx))
 	}
-	r := &request{l, ctx}
-	h.asked[r] = struct{}{}
+	r := h.addRequest(ctx, l, wait)
 	h.mu.Unlock()
+	if r == nil {
+		return lcfs.E("lock", lcfs.NoLocks, nil)
+	}
 	return h.master.Lock(ctx, l, wait, func(err error) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		_, wanted := h.asked[r]
-		delete(h.asked, r)
-		switch {
+		switch wanted := h.removeRequests(&l, func(other *request) bool { return other == r }); {
 		case !wanted: // DropLocks has released it meanwhile
 		case err == nil:
-			h.table.Put(l)
+			h.table.Put(l, r.party)
 		case l.Flock: // a failed flock(2) drops the owner's earlier lock, if any
 			h.table.Unlock(l)
 		}
 	})
 }
 
-// Unlock releases locks. The next holder sees the data that was written under them.
+// addRequest notes a request for the masters, or returns nil if its party has no room for it. The
+// request holds the room for its lock, so that the mount never has more locks than a hello may
+// list. mu is held.
+func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *request {
+	r := &request{Lock: l, ctx: ctx, party: h.table.findPayer(&l, shares.PartyOf(ctx))}
+	if wait {
+		r.waits = 1
+	}
+	if wait && !h.waits.Fits(r.party, r.waits) || !h.table.pool.Take(r.party, mostGrowth) {
+		return nil
+	}
+	h.waits.Add(r.party, r.waits)
+	h.asked[holdingOf(&l)] = append(h.asked[holdingOf(&l)], r)
+	return r
+}
+
+// removeRequests forgets some requests of the owner of l, frees their room, and reports whether
+// there were any. mu is held.
+func (h *heldLocks) removeRequests(l *locks.Lock, which func(*request) bool) (found bool) {
+	key := holdingOf(l)
+	before := h.asked[key]
+	left := slices.DeleteFunc(before, func(r *request) bool {
+		if !which(r) {
+			return false
+		}
+		h.table.pool.Add(r.party, -mostGrowth)
+		h.waits.Add(r.party, -r.waits)
+		return true
+	})
+	if len(left) == 0 {
+		delete(h.asked, key)
+	} else {
+		h.asked[key] = left
+	}
+	return len(left) < len(before)
+}
+
+// Unlock releases locks. The next holder sees the data that was written under them. Kind NoLocks:
+// the call would split a lock of a party that has its share, and has released nothing.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	err := h.files.commit(ctx, l.Ino)
 	if waitsForRoom(err) {
@@ -137,6 +181,9 @@ func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	leased := h.leased(ctx, &l, false)
+	if !h.table.MayUnlock(l) {
+		return lcfs.E("unlock", lcfs.NoLocks, nil)
+	}
 	if h.table.Unlock(l); leased {
 		return err
 	}
@@ -188,13 +235,7 @@ func (h *heldLocks) drop(ino lcfs.Ino) (end func()) {
 func (h *heldLocks) abandoned(l locks.Lock) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for r := range h.asked {
-		if r.Ino == l.Ino && r.Flock == l.Flock && r.Owner.ID == l.Owner.ID && r.ctx.Err() != nil {
-			delete(h.asked, r)
-			found = true
-		}
-	}
-	return found
+	return h.removeRequests(&l, func(r *request) bool { return r.ctx.Err() != nil })
 }
 
 // DropLocks releases all locks that an owner has on a file.

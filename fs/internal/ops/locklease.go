@@ -3,17 +3,19 @@ package ops
 import (
 	"context"
 
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/locks"
 )
 
 const (
 	leaseAt   = 8    // lock requests on a file within a second, at which the mount asks for a lease
-	maxLeases = 1024 // files whose requests are counted
+	maxLeases = 2048 // files whose requests are counted
 )
 
 // lockUse records how programs have used the locks of a file since the last returnIdle.
 type lockUse struct {
+	party    shares.Party // of the first request
 	requests int
 	leased   bool          // this mount decides about the file's locks; see package locks
 	asked    chan struct{} // closed when the masters answer the request for a lease; nil: no request
@@ -28,11 +30,11 @@ type lockUse struct {
 func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 	file := l.File()
 	use := h.uses[file]
-	if use == nil && len(h.uses) >= maxLeases {
-		return false
-	}
 	if use == nil {
-		use = &lockUse{}
+		use = &lockUse{party: shares.PartyOf(ctx)}
+		if !h.leases.Take(use.party, 1) {
+			return false
+		}
 		h.uses[file] = use
 	}
 	if use.requests++; use.requests == leaseAt && !use.leased {
@@ -61,8 +63,8 @@ func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 }
 
 // decide answers a request under a lease. mu is held.
-func (h *heldLocks) decide(l locks.Lock) error {
-	if kind := h.table.Ask(l); kind != 0 {
+func (h *heldLocks) decide(l locks.Lock, who shares.Party) error {
+	if kind := h.table.Ask(l, who); kind != 0 {
 		return lcfs.E("lock", kind, nil)
 	}
 	return nil
@@ -102,6 +104,7 @@ func (h *heldLocks) returnIdle() {
 			use.requests = 0
 		default:
 			h.returnLease(file)
+			h.leases.Add(use.party, -1)
 			delete(h.uses, file)
 		}
 	}

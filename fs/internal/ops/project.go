@@ -24,3 +24,13 @@ func CreateTop(ctx context.Context, v *Volume, parent lcfs.Ino, name string, mod
 		return err
 	})
 }
+
+// Project returns the project that the file was in at the open, or 0 after Reopen.
+func (f *File) Project() lcfs.ProjectID { return f.project }
+
+// FindProject returns the project of an inode that the kernel has just looked up, or 0 if the inode
+// cannot be read.
+func FindProject(ctx context.Context, v *Volume, ino lcfs.Ino) lcfs.ProjectID {
+	rec, _ := ReadRecord(ctx, v.names.Peek, ino)
+	return rec.Project()
+}

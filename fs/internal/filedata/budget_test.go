@@ -1,0 +1,41 @@
+package filedata
+
+import (
+	"context"
+	"testing"
+
+	"lcfs/fs/internal/shares"
+	"lcfs/pkg/lcfs"
+)
+
+// TestSharesOfDirtyBytes lets one project write, without a flush, until it has to wait. Another
+// project can still write.
+func TestSharesOfDirtyBytes(t *testing.T) {
+	_, c := start(t, 0)
+	d := New(config(c, 64<<20)) // without Run
+	defer d.Close()
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	ino, p := lcfs.Ino(1), make([]byte, 256<<10)
+	write := func(project lcfs.ProjectID) error {
+		ino++
+		return d.Write(context.WithValue(impatient, shares.Key{}, &shares.Party{Project: project}), ino,
+			lcfs.FID{byte(ino)}, 0, p, 1)
+	}
+	for write(1) == nil {
+	}
+	if got := d.mem.Used() >> 20; got != 28 {
+		t.Errorf("one project has %d MiB of 32", got)
+	}
+	for range 8 {
+		if err := write(2); err != nil {
+			t.Fatal("the other project: ", err)
+		}
+	}
+	for i := range ino {
+		d.Forget(i + 1)
+	}
+	if n := d.mem.Used() | d.mem.Held(shares.Party{Project: 1}); n != 0 {
+		t.Errorf("%d bytes are left", n)
+	}
+}

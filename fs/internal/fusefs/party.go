@@ -1,0 +1,48 @@
+package fusefs
+
+import (
+	"sync/atomic"
+
+	"golang.org/x/sys/unix"
+
+	"lcfs/fs/internal/shares"
+	"lcfs/pkg/lcfs"
+)
+
+const (
+	// maxHandles limits the open files and directories, and their lock owners. A hello lists the
+	// open inodes, and has room for so many.
+	maxHandles = 1 << 20
+	maxListed  = 1 << 21 // names that open directories keep between two reads
+)
+
+// senders remembers the users of threads for up to a second, so that a program which opens many
+// files pays for one question to the kernel. That is exact enough for shares, but not for rights.
+type senders [256]atomic.Uint64 // the thread in 22 bits, the second in 10 bits, the user
+
+// findUser returns the user of a request's program.
+func (s *senders) findUser(r *request) shares.User {
+	if uid := r.sentUser(); uid != noID || r.thread == 0 {
+		return shares.UserOf(uid)
+	}
+	slot, key := &s[r.thread%uint32(len(s))], uint64(r.thread)<<10|uint64(r.came.Unix())%(1<<10)
+	if known := slot.Load(); known>>32 == key {
+		return shares.User(known)
+	}
+	uid, _ := r.user()
+	slot.Store(key<<32 | uint64(shares.UserOf(uid)))
+	return shares.UserOf(uid)
+}
+
+// admit sets the party of a request that opens something in a project. It returns ENFILE if that
+// party has its share of the handles.
+func (h *handles) admit(r *request, project lcfs.ProjectID) error {
+	r.party = shares.Party{Project: project, User: h.senders.findUser(r)}
+	if !h.pool.Fits(r.party, 1) {
+		return unix.ENFILE
+	}
+	return nil
+}
+
+// scarce reports whether admit may refuse any party.
+func (h *handles) scarce() bool { return h.pool.Used() >= maxHandles/2 }
