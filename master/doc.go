@@ -13,6 +13,7 @@
 // All other work is in packages below internal:
 //
 //	access        who belongs to the cluster: connections, tokens, certificates
+//	footprint     the memory that one certificate can make this master keep
 //	admin         the operator's commands: settings, drain, remove, backup
 //	backups       this master's automatic backups
 //	report        status, health, metrics, and the data of events and dashboard

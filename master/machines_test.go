@@ -48,6 +48,14 @@ func (j *joinedMachine) drain(t *testing.T, m *Master) {
 	}
 }
 
+func awaitLastMount(t *testing.T, m *Master, f *fakeMount) {
+	t.Helper()
+	waitFor(t, "the masters to record the mount", func() (recorded bool) {
+		m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, f.identity.ID) })
+		return recorded
+	})
+}
+
 func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClient {
 	t.Helper()
 	conn, err := client.Network{}.DialMaster(m.Addr(), identity)
@@ -72,10 +80,7 @@ func TestDrainTakesRights(t *testing.T) {
 	mounting := joinMachine(t, m, lcfs.RoleChunkserver, lcfs.RoleClient)
 	for _, f := range []*fakeMount{mounting.fakeMount, newMount(t, m)} { // the member's last mount is elsewhere
 		f.as(owner)
-		waitFor(t, "the masters to record the mount", func() (recorded bool) {
-			m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, f.identity.ID) })
-			return recorded
-		})
+		awaitLastMount(t, m, f)
 	}
 	mounting.drain(t, m)
 	if err := m.gate.CheckMember(lcfs.RoleClient, mounting.identity.ID); err != nil {
@@ -133,20 +138,24 @@ func TestSeatOfClientThatMounted(t *testing.T) {
 	t.Parallel()
 	m, _, owner := volume(t)
 	j := joinMachine(t, m, lcfs.RoleClient, lcfs.RoleClient) // the first answer was lost
-	repeat := func(when string) {
-		_, _, err := client.Network{}.Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")
-		if !errors.Is(err, lcfs.Exist) {
-			t.Errorf("another certificate %s: %v", when, err)
-		}
+	plain := newMount(t, m)                                  // a session that names no member leaves no other record
+	token := sharedToken(t, m, lcfs.RoleClient, 2)
+	token.Seat = [16]byte{1}
+	var err error
+	if plain.identity, _, err = (client.Network{}).Enrol(t.Context(), token, lcfs.RoleClient, "", "", ""); err != nil {
+		t.Fatal(err)
+	}
+	plain.connect(&wire.Hello{})
+	if name, err := enrolSeat(t, token, 1, lcfs.RoleClient); !errors.Is(err, lcfs.Exist) {
+		t.Errorf("another certificate during a session: %q, %v", name, err)
 	}
 	j.as(owner)
-	repeat("during a mount")
-	waitFor(t, "the masters to record the mount", func() (recorded bool) {
-		m.self.State.View(func(v *state.View) { recorded = access.MountedLast(v, j.identity.ID) })
-		return recorded
-	})
+	awaitLastMount(t, m, j.fakeMount)
 	j.do(&wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}})
-	repeat("after a mount")
+	_, _, err = client.Network{}.Enrol(t.Context(), j.token, lcfs.RoleClient, "", "", "")
+	if !errors.Is(err, lcfs.Exist) {
+		t.Errorf("another certificate after a mount: %v", err)
+	}
 }
 
 func TestNamesOfClientsAreReserved(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/consensus"
 	"lcfs/master/internal/datadir"
+	"lcfs/master/internal/footprint"
 	"lcfs/master/internal/local"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
@@ -33,6 +34,7 @@ type Master struct {
 	log         *slog.Logger
 	self        *local.Master
 	gate        *access.Gate
+	footprints  *footprint.Table
 	authority   *access.Authority
 	metrics     *report.Metrics
 	web         *report.Web

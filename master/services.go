@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/backups"
+	"lcfs/master/internal/footprint"
 	"lcfs/master/internal/report"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/inside"
@@ -25,8 +27,9 @@ import (
 )
 
 const (
-	maxMessage  = 16 << 20 // bytes of one message from or to a client
-	stopTimeout = 2 * time.Second
+	maxMessage   = 16 << 20 // bytes of one message from or to a client
+	streamWindow = 8 << 20  // bytes that a client may send on a stream before the master reads them
+	stopTimeout  = 2 * time.Second
 )
 
 // serve runs the services and follows the lead until ctx ends.
@@ -61,6 +64,7 @@ func (m *Master) serve(ctx context.Context, listener, forEnrol, forLanes net.Lis
 	running.Go(func() { m.register(ctx) })
 	running.Go(func() { m.self.SearchLeader(ctx) })
 	running.Go(func() { m.gate.Watch(ctx) })
+	running.Go(func() { m.footprints.Watch(ctx) })
 	running.Go(func() { m.authority.KeepRenewed(ctx) })
 	running.Go(func() { m.parting.watch(ctx, cancel) })
 	running.Go(func() { m.duplication.watch(ctx) })
@@ -96,9 +100,15 @@ func (m *Master) newServers(addr net.Addr) *grpc.Server {
 			return remote.InterceptStream(service, s, info, h)
 		})
 	}
-	server := grpc.NewServer(append(serverOptions(), grpc.Creds(wire.ServerCreds()),
+	m.footprints = &footprint.Table{PerCall: maxMessage + streamWindow, Log: m.log,
+		ShutOut: func(client string) bool { return m.gate.CheckMember(lcfs.RoleClient, client) != nil },
+		HasKey: func(client string) (has bool) {
+			m.self.State.View(func(v *state.View) { has = access.MountedLast(v, client) })
+			return has
+		}}
+	server := grpc.NewServer(append(slices.Concat(serverOptions(), m.footprints.ServerOptions()),
 		grpc.ChainUnaryInterceptor(m.gate.InterceptCall, remote.InterceptCall),
-		grpc.StreamInterceptor(interceptStream))...)
+		grpc.ChainStreamInterceptor(interceptStream))...)
 	m.inside = inside.NewServer(inside.Config{TLS: m.self.Dir.Identity.ServerTLS(), Addr: addr,
 		MaxMessage: maxMessage, Interceptor: interceptStream})
 	for _, r := range []grpc.ServiceRegistrar{server, m.inside} {
@@ -133,7 +143,7 @@ func serverOptions() []grpc.ServerOption {
 		grpc.WaitForHandlers(true),
 		grpc.MaxRecvMsgSize(maxMessage), grpc.MaxSendMsgSize(maxMessage),
 		// A mount must never wait for room in the window while it holds a lock.
-		grpc.InitialWindowSize(8 << 20), grpc.InitialConnWindowSize(16 << 20),
+		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(16 << 20),
 		// TLS has its own buffer, and each of thousands of mounts gets one more here.
 		grpc.ReadBufferSize(4 << 10),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),
@@ -260,6 +270,11 @@ func (m *Master) serveLane(conn *tls.Conn) error {
 	if role != lcfs.RoleClient {
 		return lcfs.Errorf("open lane", lcfs.Unauthenticated, "%s %s is no client", role, member)
 	}
+	charged, err := m.footprints.Open(conn)
+	if err != nil {
+		return err
+	}
+	defer charged.Close()
 	greeting, err := lane.ReadGreeting(conn)
 	if err != nil {
 		return err

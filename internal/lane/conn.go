@@ -18,6 +18,9 @@ import (
 const (
 	maxMessage = 16 << 20  // bytes, as on the stream
 	keptBuffer = 128 << 10 // bytes; a larger buffer is dropped after its message
+	// A larger message begins with this buffer, and each keptBuffer bytes of it must arrive in time.
+	firstBuffer = 1 << 20
+	pieceWithin = 15 * time.Second
 	// for the handshake and the greeting
 	openWithin = 5 * time.Second
 	// a goroutine waits this long for the next message in a system call; see conn.await
@@ -97,15 +100,39 @@ func (c *conn) read(m proto.Message) error {
 	if n > maxMessage {
 		return lcfs.Errorf(op, lcfs.Limit, "a message of %d bytes, of at most %d", n, maxMessage)
 	}
-	b := slices.Grow(c.in[:0], int(n))[:n]
-	if cap(b) <= keptBuffer {
-		c.in = b
+	var b []byte
+	var err error
+	if n <= keptBuffer {
+		c.in = slices.Grow(c.in[:0], int(n))[:n]
+		b = c.in
+		_, err = io.ReadFull(c, b)
+	} else {
+		b, err = c.readLarge(int(n))
 	}
-	if _, err := io.ReadFull(c, b); err != nil {
+	if err != nil {
 		return lcfs.E(op, lcfs.Unavailable, err)
 	}
 	if err := proto.Unmarshal(b, m); err != nil {
 		return lcfs.E(op, lcfs.Corrupt, err)
 	}
 	return nil
+}
+
+// readLarge reads a message piece by piece. So a peer that only announces one gets little memory,
+// and a peer that stops in the middle gets it for a short time.
+func (c *conn) readLarge(n int) (b []byte, err error) {
+	for len(b) < n {
+		have, end := len(b), min(n, len(b)+keptBuffer)
+		if end > cap(b) {
+			b = slices.Grow(b, min(n, max(4*have, firstBuffer))-have)
+		}
+		if err = c.SetReadDeadline(time.Now().Add(pieceWithin)); err == nil {
+			b = b[:end]
+			_, err = io.ReadFull(c, b[have:])
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return b, c.SetReadDeadline(time.Time{})
 }

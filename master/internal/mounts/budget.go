@@ -4,6 +4,9 @@ import (
 	"sync"
 
 	"google.golang.org/protobuf/proto"
+
+	"lcfs/master/internal/footprint"
+	"lcfs/pkg/wire"
 )
 
 // MaxKept bounds the bytes of each kind of message that one mount can make a master keep. At the
@@ -15,14 +18,20 @@ const MaxKept = 32 << 20
 
 // kept estimates the bytes that a message takes in memory.
 func kept(m proto.Message) int {
-	const around = 256
-	return around + proto.Size(m)
+	const around, element = 256, 96
+	g, _ := m.(*wire.Get)
+	if up, ok := m.(*wire.Up); ok {
+		g = up.GetGet()
+	}
+	// an empty element has 2 bytes on the wire
+	return around + proto.Size(m) + element*(len(g.GetNames())+len(g.GetWindows())+len(g.GetWindowLists()))
 }
 
 // budget is a counting semaphore for bytes. A reservation above the limit succeeds when nothing
 // else is reserved.
 type budget struct {
 	most int
+	conn *footprint.Conn // is charged, too, and ends the stream if it cannot pay; may be nil
 
 	mu   sync.Mutex
 	used int           // guarded by mu
@@ -31,6 +40,7 @@ type budget struct {
 
 // reserve waits until there is room for n, and takes it.
 func (b *budget) reserve(n int) {
+	_ = b.conn.Charge(n) // the caller holds the bytes while it waits
 	for {
 		b.mu.Lock()
 		if b.used == 0 || b.used+n <= b.most {
@@ -50,15 +60,19 @@ func (b *budget) reserve(n int) {
 // tryReserve takes n if there is room.
 func (b *budget) tryReserve(n int) bool {
 	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.used > 0 && b.used+n > b.most {
-		return false
+	fits := b.used == 0 || b.used+n <= b.most
+	if fits {
+		b.used += n
 	}
-	b.used += n
-	return true
+	b.mu.Unlock()
+	if fits {
+		_ = b.conn.Charge(n)
+	}
+	return fits
 }
 
 func (b *budget) release(n int) {
+	b.conn.Release(n)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.used -= n

@@ -51,7 +51,8 @@
 // almost nothing. Each MakeRoom has a goroutine for a second at most, and those under one quota
 // share a goroutine that frees orphans. One goroutine answers a stream's requests about temporary
 // snapshots. Only its own stream waits for a slow mount. The stream's queues are bounded
-// (budget.go): a mount that exceeds them waits or loses the stream.
+// (budget.go): a mount that exceeds them waits or loses the stream. A machine that has shown no key
+// has one limit for all its streams, and few sessions (keyless.go).
 //
 // Mounts.mu guards the tables of sessions, opens and locks, and the map of streams. It is held for
 // a few map operations, never while sending, reading the state or calling an interface. The lock

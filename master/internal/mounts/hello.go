@@ -66,10 +66,16 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	for _, sid := range h.Dead[:min(len(h.Dead), maxDead)] {
 		t.endDead(sid)
 	}
+	if err := t.admitKeyless(); err != nil {
+		return nil, nil, err
+	}
 	claim := h.Lease
 	if !known {
 		claim = 0
 		if err := t.begin(h); err != nil {
+			all.mu.Lock()
+			delete(all.keyless, t.sid)
+			all.mu.Unlock()
 			return nil, nil, err
 		}
 	}
@@ -81,6 +87,9 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	if err != nil {
 		all.End(t.sid, removedKey)
 		return w, nil, err
+	}
+	if k != nil && t.memberKey != nil {
+		t.conn.Exempt()
 	}
 	t.recordLastMount()
 	w.Now = time.Now().UnixNano()

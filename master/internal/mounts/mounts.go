@@ -103,6 +103,7 @@ type Mounts struct {
 	locks   *locks.Table
 	recalls map[locks.File]lockRecall
 	byID    map[lcfs.SessionID]*mountStream
+	keyless map[lcfs.SessionID]string // the machine of each session that names no member
 	tallies tallies
 	events  status.MountEvents
 	// the last takeover of each session that has reported one; a value never changes
@@ -123,8 +124,8 @@ func New(c Config) (*Mounts, error) {
 			LostPages: map[string]int64{}},
 		recalls: map[locks.File]lockRecall{}, takeovers: map[lcfs.SessionID]*status.Takeover{},
 		decoders: map[lcfs.SessionID]bool{}, roomRecalls: map[state.Reservation]time.Time{},
-		rounds: map[lcfs.ProjectID]*freeRound{},
-		gate:   make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
+		rounds: map[lcfs.ProjectID]*freeRound{}, keyless: map[lcfs.SessionID]string{},
+		gate: make(chan struct{}), turns: changeQueues{of: map[lcfs.Ino]*inodeQueue{}}, hellos: make(chan func())}
 	all.beats.run, all.beats.work = all.term.Go, all.answerAlive
 	all.begun.run, all.begun.work = all.term.Go, all.endReplaced
 	if err := all.readKeyring(); err != nil {
@@ -242,6 +243,7 @@ func (all *Mounts) ForgetSession(sid lcfs.SessionID) {
 	delete(all.tallies.of, sid)
 	delete(all.takeovers, sid)
 	delete(all.decoders, sid)
+	delete(all.keyless, sid)
 	all.mu.Unlock()
 	if t != nil {
 		t.tellEnded()

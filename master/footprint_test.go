@@ -1,0 +1,226 @@
+package master
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+
+	"lcfs/master/internal/footprint"
+	"lcfs/master/internal/mounts"
+	"lcfs/master/internal/state"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/pki"
+	"lcfs/pkg/wire"
+)
+
+// rawCaller speaks gRPC frame by frame.
+type rawCaller struct {
+	*http2.Framer
+	calls uint32
+}
+
+func dialRaw(t *testing.T, m *Master, identity *pki.Identity) *rawCaller {
+	t.Helper()
+	conn, err := tls.Dial("tcp", m.Addr(), identity.ClientTLS(lcfs.RoleMaster, ""))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	_, _ = conn.Write([]byte(http2.ClientPreface)) // if a write fails, so does the next read
+	c := &rawCaller{Framer: http2.NewFramer(conn, conn)}
+	_ = c.WriteSettings()
+	return c
+}
+
+// begin begins a call, and sends size bytes of a longer message.
+func (c *rawCaller) begin(method string, size int) {
+	var header bytes.Buffer
+	e := hpack.NewEncoder(&header)
+	for _, h := range [][2]string{{":method", "POST"}, {":scheme", "https"}, {":path", method}, {":authority", "x"},
+		{"content-type", "application/grpc"}, {"te", "trailers"}} {
+		_ = e.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]})
+	}
+	c.calls++
+	id, piece := 2*c.calls-1, make([]byte, 16<<10)
+	err := errors.Join(
+		c.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: header.Bytes(), EndHeaders: true}),
+		c.WriteData(id, false, binary.BigEndian.AppendUint32([]byte{0}, maxMessage)))
+	for sent := 0; sent < size && err == nil; sent += len(piece) {
+		err = c.WriteData(id, false, piece)
+	}
+}
+
+// lives reports whether the master has read all that was sent, and keeps the connection.
+func (c *rawCaller) lives(t *testing.T) bool {
+	t.Helper()
+	_ = c.WritePing(false, [8]byte{})
+	for {
+		f, err := c.ReadFrame()
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatal(err)
+		}
+		if ping, ok := f.(*http2.PingFrame); err != nil || ok && ping.IsAck() {
+			return err == nil
+		}
+	}
+}
+
+// Unfinished messages share one limit, on all connections and in all kinds of calls.
+func TestUnfinishedMessages(t *testing.T) {
+	t.Parallel()
+	const size, fit = 7 << 20, footprint.Limit / (7 << 20)
+	m, _ := startNew(t, testConfig(t))
+	for role, method := range map[lcfs.Role]string{lcfs.RoleClient: wire.Session_Stream_FullMethodName,
+		lcfs.RoleChunkserver: wire.Admin_Status_FullMethodName} {
+		identity, kept := join(t, m, role, ""), 0
+		for range fit + 1 {
+			c := dialRaw(t, m, identity)
+			if c.begin(method, size); c.lives(t) {
+				kept++
+			}
+		}
+		if kept > fit || kept < fit-2 {
+			t.Errorf("the master keeps %d messages of a %s, and %d fit", kept, role, fit)
+		}
+		if d := newMount(t, m).connect(&wire.Hello{}); d.Kind != 0 {
+			t.Errorf("another client: %v", d)
+		}
+	}
+}
+
+// Calls count although they send nothing, unless the machine has a key: the nodes of a Kubernetes
+// cluster share a certificate.
+func TestCallsOfOneCertificate(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	member := newMount(t, m)
+	flood := func(identity *pki.Identity) (cut bool) {
+		for range 40 {
+			c := dialRaw(t, m, identity)
+			for range 64 {
+				c.begin(wire.Admin_Status_FullMethodName, 0)
+			}
+			if !c.lives(t) {
+				return true
+			}
+		}
+		return false
+	}
+	if !flood(join(t, m, lcfs.RoleClient, "")) {
+		t.Error("a client without a key has no limit")
+	}
+	last := newMount(t, m)
+	for _, f := range []*fakeMount{member, last} {
+		f.as(owner)
+		awaitLastMount(t, m, f)
+	}
+	if flood(member.identity) {
+		t.Error("a machine with a mount is cut off")
+	}
+	// A master that does not lead gets no hello, and knows the machine only from the state.
+	away := join(t, m, lcfs.RoleClient, "")
+	mounted := &state.LastMount{MemberKey: [32]byte{1}, Client: away.ID, At: 1}
+	if _, err := m.leading.Load().term.Propose(mounted); err != nil {
+		t.Fatal(err)
+	}
+	if flood(away) {
+		t.Error("a machine that has mounted is cut off")
+	}
+	m.leading.Load().admin.RefuseMachine(last.identity.ID)
+	if m.footprints.EndExemptions(); !flood(last.identity) {
+		t.Error("a machine that is shut out has no limit")
+	}
+}
+
+// A message counts with its size in memory, and only until the master has dealt with it.
+func TestSizeOfDecodedMessages(t *testing.T) {
+	t.Parallel()
+	m, _, _ := volume(t)
+	f := newMount(t, m)
+	f.connect(&wire.Hello{})
+	get := func(names int) (answered bool) {
+		f.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Names: make([]*wire.Name, names)}}})
+		_, answered = <-f.answers
+		return answered
+	}
+	for range 4 {
+		if !get(footprint.Limit / 500) {
+			t.Fatal("messages add up")
+		}
+	}
+	if get(footprint.Limit / 100) {
+		t.Error("the master decodes more than the limit")
+	}
+}
+
+// The queues of all sessions of a client without a key share the limit.
+func TestQueuesOfOneCertificate(t *testing.T) {
+	t.Parallel()
+	const size, each = 4 << 20, mounts.MaxKept/(4<<20) - 1
+	m, _ := startNew(t, testConfig(t))
+	holder := newMount(t, m)
+	holder.connect(&wire.Hello{})
+	if holder.hear().GetGrant() == nil { // all requests of other mounts wait for this lease
+		t.Fatal("a lone mount got no lease")
+	}
+	identity := join(t, m, lcfs.RoleClient, "")
+	for range footprint.Limit/(size*each) + 1 {
+		f := &fakeMount{t: t, identity: identity, addr: m.Addr(), sid: lcfs.NewSessionID()}
+		f.connect(&wire.Hello{})
+		for range each {
+			f.say(&wire.Up{Body: &wire.Up_Get{Get: &wire.Get{Names: []*wire.Name{{Name: make([]byte, size)}}}}})
+		}
+		f.say(&wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{}}}) // never waits
+		if _, answered := <-f.answers; !answered {
+			return
+		}
+	}
+	t.Error("the master keeps all requests")
+}
+
+func TestSessionsWithoutKey(t *testing.T) {
+	t.Parallel()
+	m, _, owner := volume(t)
+	identity := join(t, m, lcfs.RoleClient, "")
+	mount := func() *fakeMount {
+		return &fakeMount{t: t, identity: identity, addr: m.Addr(), sid: lcfs.NewSessionID()}
+	}
+	var f *fakeMount
+	for range mounts.MaxKeyless {
+		f = mount()
+		if d := f.connect(&wire.Hello{}); d.Kind != 0 {
+			t.Fatal(d)
+		}
+	}
+	if d := mount().connect(&wire.Hello{}); d.Kind != uint32(lcfs.Limit) {
+		t.Errorf("one more: %v", d)
+	}
+	if d := f.connect(&wire.Hello{}); d.Kind != 0 {
+		t.Fatalf("a session cannot go on: %v", d)
+	}
+	lane, err := tls.Dial("tcp", m.Addr(), identity.ClientTLS(lcfs.RoleMaster, "", pki.ProtoLane))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lane.Close()
+	_, _ = lane.Write(append(f.sid[:], f.welcome.Lane...)) // the read shows a failure
+	if _, err := io.ReadFull(lane, make([]byte, 1)); err == nil {
+		t.Error("a session without a key has a lane")
+	}
+	if d := mount().as(owner); d.Kind != 0 {
+		t.Errorf("one more with a key: %v", d)
+	}
+	m.leading.Load().mounts.End(f.sid, "the test says so")
+	if d := mount().connect(&wire.Hello{}); d.Kind != 0 {
+		t.Errorf("after the end of a session: %v", d)
+	}
+}
