@@ -268,6 +268,12 @@ func s3Service(t *testing.T, g s3Gateway) {
 	m.Run(t, `. /etc/lcfs/s3.env; cd /proc/$(systemctl show -P MainPID lcfs-s3); touch /mnt/lcfs-s3/beside
 test "$(ls root/mnt/lcfs-s3)" = s3; test "$(grep -c "$ROOT_SECRET_KEY" cmdline)" = 0
 test "$(runuser -u lcfs-s3 -- find /etc/lcfs -type f -readable 2>/dev/null)" = /etc/lcfs/lcfs.toml`)
+	// Other mounts of the volume, from before the gateway's start and after it, also among its programs.
+	m.Run(t, `mount_at() { for dir; do mkdir $dir; mount --bind /mnt/lcfs-s3 $dir; done; }
+mount_at /srv/early /usr/share/early; systemctl restart lcfs-s3; mount_at /srv/late /usr/share/late
+cd /proc/$(systemctl show -P MainPID lcfs-s3); ls root/mnt/lcfs-s3/s3/buckets >/dev/null
+for dir in /{srv,usr/share}/{early,late}; do test -e $dir/beside; test ! -e root$dir/beside; umount -i $dir; done`)
+	g.await(t)
 	g.makeBucket(t, "service")
 
 	// The bare directory is a trap: it has all that a gateway needs.
