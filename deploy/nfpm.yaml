@@ -10,7 +10,8 @@ description: |
   Encrypted distributed filesystem
   Mounts an encrypted, replicated directory. Files are encrypted before they leave
   the machine; the servers keep replicas of ciphertext and never have a key.
-license: Apache-2.0
+# Of lcfs and of the modules in the program. scripts/licences checks the list, and the image has it as a label.
+license: Apache-2.0 AND BSD-3-Clause AND MIT AND MPL-2.0
 umask: 0o022
 recommends: [fuse3]
 contents:
@@ -26,7 +27,7 @@ contents:
   - {src: bin/package/lcfs.fish, dst: /usr/share/fish/vendor_completions.d/lcfs.fish}
   - {src: bin/package/lcfs.zsh, dst: /usr/share/zsh/vendor-completions/_lcfs, packager: deb}
   - {src: bin/package/lcfs.zsh, dst: /usr/share/zsh/site-functions/_lcfs, packager: rpm}
-  - {src: LICENSE, dst: /usr/share/doc/lcfs/copyright}
+  - {src: bin/package/copyright, dst: /usr/share/doc/lcfs/copyright}
   - {src: README.md, dst: /usr/share/doc/lcfs/README.md}
   - {src: CONTRIBUTING.md, dst: /usr/share/doc/lcfs/CONTRIBUTING.md}
   - {src: docs, dst: /usr/share/doc/lcfs/docs, type: tree}
@@ -36,6 +37,11 @@ contents:
   - {src: deploy/lcfs.toml, dst: /etc/lcfs/lcfs.toml, type: config|noreplace}
   - {src: deploy/needrestart.conf, dst: /etc/needrestart/conf.d/lcfs.conf, type: config|noreplace, packager: deb}
   - {dst: /var/lib/lcfs, type: dir}
+overrides: # deploy/installed calls useradd
+  deb: {depends: [passwd]}
+  rpm: {depends: [/usr/sbin/useradd]}
+deb:
+  triggers: {interest_noawait: [/etc/updatedb.conf]} # for a locate that is installed later
 rpm:
   buildhost: lcfs # not the real host, so that the same commit gives the same bytes
 scripts:

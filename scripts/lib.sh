@@ -109,6 +109,40 @@ need_lcfs() {
   fi
 }
 
+# build_release FILE builds the program for packages and images, for $GOARCH.
+build_release() {
+  local release=go1.26.11 # its standard library has no known vulnerabilities; that of an installed Go may have some
+  GOTOOLCHAIN=$release go version >/dev/null 2>&1 ||
+    die "Go $release cannot be had: packages and images are built with it; see 'go help toolchain'"
+  GOTOOLCHAIN=$release CGO_ENABLED=0 go build -C "$root" -ldflags "-s -w -X main.version=$(version)" -o "$1" ./cmd/lcfs
+  check_vulnerabilities "$1"
+}
+
+# check_vulnerabilities PROGRAM ends the script if the program has a known vulnerability. The module golang.org/x/vulndb has
+# the data of vuln.go.dev, for machines that reach only a proxy of Go modules.
+check_vulnerabilities() {
+  local tool dir known=${GOVULNDB:-https://vuln.go.dev}
+  if ! curl --silent --fail --max-time 10 --output /dev/null "$known/index/db.json"; then
+    if ! dir=$(module_dir golang.org/x/vulndb@latest); then
+      echo "not checked for known vulnerabilities: neither $known nor the module golang.org/x/vulndb can be reached" >&2
+      return
+    fi
+    echo "$known cannot be reached; the known vulnerabilities are those of ${dir##*/}" >&2
+    known=file://$dir/data/osv
+  fi
+  tool=$(govulncheck_tool)
+  "$tool" -db "$known" -mode binary "$1" >&2 ||
+    die "the program has known vulnerabilities: choose a later release of Go in scripts/lib.sh, or update what go.mod names"
+}
+
+govulncheck_tool() { GOARCH='' go_tool govulncheck v1.11.0 golang.org/x/vuln/cmd/govulncheck; }
+
+# module_dir MODULE@VERSION downloads a module, and prints where it is. Inside the tree, the download would rewrite go.mod.
+module_dir() { (cd / && go mod download -json "$1") | sed -n 's/^\t"Dir": "\(.*\)",$/\1/p' | grep .; }
+
+# licences prints the SPDX expression for the licences of all code in the program.
+licences() { sed -n 's/^license: //p' "$root/deploy/nfpm.yaml"; }
+
 # running PID tells whether this process of lcfs is there; a zombie is not. While one turns into another program it has no arguments.
 running() {
   local args
