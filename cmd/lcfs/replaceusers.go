@@ -74,7 +74,7 @@ func runWithoutKeys(run *exec.Cmd) error {
 	go func() {
 		runtime.LockOSThread() // for good, so that no other goroutine gets the changed thread
 		err := leaveSessionKeyring()
-		// Without keyrings in the kernel, or behind a container's filter, the process has none either.
+		// If the kernel or a container's filter allows no keyrings, the process has none either.
 		if err == nil || errors.Is(err, unix.ENOSYS) || errors.Is(err, unix.EPERM) {
 			err = run.Run()
 		}

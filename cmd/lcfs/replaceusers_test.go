@@ -21,7 +21,8 @@ func TestKeyringOfRoot(t *testing.T) {
 	possesses := func(run func(*exec.Cmd) error) bool {
 		var keys strings.Builder
 		list := exec.Command("cat", "/proc/keys")
-		list.Stdout, list.SysProcAttr = &keys, &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 5001, Gid: 5001}}
+		list.Stdout = &keys
+		list.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 5001, Gid: 5001}}
 		if err := run(list); err != nil {
 			t.Fatal(err)
 		}

@@ -50,6 +50,7 @@ func TestS3(t *testing.T) {
 		a.Run(t, `mkdir tree; cp -r /etc/samba /etc/apt tree; head -c 11M /dev/urandom >"tree/odd ä+%.bin"
 rclone sync --s3-upload-cutoff 5M tree lcfs:first/tree; rclone check --download tree lcfs:first/tree`)
 	})
+	t.Run("long keys", func(t *testing.T) { s3LongKeys(t, one) })
 	t.Run("snapshots", func(t *testing.T) { s3Snapshots(t, one) })
 	t.Run("races", func(t *testing.T) { s3Races(t, one, two) })
 	t.Run("users", func(t *testing.T) { s3Users(t, one, two) })
@@ -217,6 +218,19 @@ mv %[1]s %[1]s.$(printf "$(sed 's/../\\x&/g' <<<%[2]s)" | md5sum | cut -c -32)-1
 	g.want(t, "interrupted", "object", "NoSuchKey")
 }
 
+// s3LongKeys finds the longest last part of a key whose object can be replaced.
+func s3LongKeys(t *testing.T, g s3Gateway) {
+	g.makeBucket(t, "long")
+	for length, replaced := range map[int]bool{227: true, 228: false} {
+		key := strings.Repeat("k", length)
+		g.put(t, "long", key, "old")
+		_, err := g.PutObject(t.Context(), "long", key, strings.NewReader("new"), 3, minio.PutObjectOptions{})
+		if (err == nil) != replaced {
+			t.Errorf("a key of %d bytes is written again: %v", length, err)
+		}
+	}
+}
+
 // s3Snapshots asks for a deleted object. A versitygw on the ordinary mount shows that these
 // requests would find it.
 func s3Snapshots(t *testing.T, g s3Gateway) {
@@ -268,7 +282,7 @@ func s3Service(t *testing.T, g s3Gateway) {
 	m.Run(t, `. /etc/lcfs/s3.env; cd /proc/$(systemctl show -P MainPID lcfs-s3); touch /mnt/lcfs-s3/beside
 test "$(ls root/mnt/lcfs-s3)" = s3; test "$(grep -c "$ROOT_SECRET_KEY" cmdline)" = 0
 test "$(runuser -u lcfs-s3 -- find /etc/lcfs -type f -readable 2>/dev/null)" = /etc/lcfs/lcfs.toml`)
-	// Other mounts of the volume, from before the gateway's start and after it, also among its programs.
+	// The gateway sees no other mount of the volume: neither an earlier one nor a later one.
 	m.Run(t, `mount_at() { for dir; do mkdir $dir; mount --bind /mnt/lcfs-s3 $dir; done; }
 mount_at /srv/early /usr/share/early; systemctl restart lcfs-s3; mount_at /srv/late /usr/share/late
 cd /proc/$(systemctl show -P MainPID lcfs-s3); ls root/mnt/lcfs-s3/s3/buckets >/dev/null

@@ -119,7 +119,9 @@ func smbRefusesWrites(t *testing.T, s smb, version string) {
 // smbForMacs changes the configuration as the page says, and uses a stream and a version.
 func smbForMacs(t *testing.T, s smb) {
 	s.WriteFile(t, "/tmp/macs", []byte(codeBlocks(t, "SMB.md", "Macs", "ini")[0]))
-	s.Run(t, `sed -i -e '/vfs objects = shadow/{r /tmp/macs' -e 'd}' /etc/samba/smb.conf
+	s.WriteFile(t, "/tmp/global", []byte(codeBlocks(t, "SMB.md", "Macs", "ini")[1]))
+	s.Run(t, `sed -i -e '/vfs objects = shadow/{r /tmp/macs' -e 'd}' -e '/^.global/r /tmp/global' /etc/samba/smb.conf
+		testparm -s --section-name homes --parameter-name 'vfs objects' | grep fruit
 		grep fruit /etc/samba/smb.conf; systemctl restart smbd`)
 	s.says(t, "put old dir/file:AFP_Resource; get dir/file:AFP_Resource -", "old-text")
 	version := s.Run(t, "cd /mnt/team; lcfs snapshot create mac >&2; ls .snapshots/.utc | tail -1")

@@ -22,13 +22,17 @@ test "$(stat -c %a /etc/lcfs /var/lib/lcfs | xargs)" = '750 755'; dpkg-statoverr
 	t.Run("services", func(t *testing.T) { keepServices(t, m) })
 }
 
-// pruneUpdatedb installs a package with updatedb's settings after lcfs, and then tries other forms
-// of that file.
+// pruneUpdatedb installs a package with updatedb's settings after lcfs, which must have the index
+// made again. Then it tries other forms of that file.
 func pruneUpdatedb(t *testing.T, m *machine.Machine) {
 	m.Run(t, `test ! -e /etc/updatedb.conf; mkdir -p locate/{DEBIAN,etc}; cd locate
+printf '[Service]\nExecStart=cp /etc/updatedb.conf /root/used\n' >/run/systemd/system/plocate-updatedb.service
 printf 'Package: locate\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: none\n' >DEBIAN/control
 echo /etc/updatedb.conf >DEBIAN/conffiles; echo 'PRUNEFS="NFS afs"' >etc/updatedb.conf
-dpkg-deb --build . ../locate.deb; dpkg -i ../locate.deb; grep -x 'PRUNEFS="fuse.lcfs NFS afs"' /etc/updatedb.conf`)
+dpkg-deb --build . ../locate.deb; dpkg -i ../locate.deb; grep -x 'PRUNEFS="fuse.lcfs NFS afs"' /etc/updatedb.conf
+timeout 120 sh -c 'until grep -s lcfs /root/used; do sleep 0.1; done'
+echo 'PRUNEFS="newer"' >etc/updatedb.conf; dpkg-deb --build . ../locate.deb; dpkg --force-confnew -i ../locate.deb
+grep -x 'PRUNEFS="fuse.lcfs newer"' /etc/updatedb.conf`)
 	for before, want := range map[string]string{
 		`PRUNEFS = "9p fuse.lcfs2"`: `PRUNEFS = "fuse.lcfs 9p fuse.lcfs2"`,
 		`PRUNEFS="9p FUSE.lcfs"`:    `PRUNEFS="9p FUSE.lcfs"`,

@@ -220,8 +220,8 @@ func (c *Copier) moved(from, to string) {
 	}
 }
 
-// link gives a copy another name. The copy's directory may be closed by now, so link opens the path,
-// and first checks that it still leads to the copy.
+// link gives a copy another name. The copy's directory may be closed by now, so link opens the
+// path, and first checks that it still leads to the copy.
 func (c *Copier) link(f *first, to *Dir, as string) error {
 	dir, name := unix.AT_FDCWD, f.path
 	if f.deep != nil {

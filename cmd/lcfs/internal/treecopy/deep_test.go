@@ -74,8 +74,8 @@ func TestDeepNames(t *testing.T) {
 	}
 }
 
-// TestTooDeep: a container's user can nest directories without end. A copy and a survey stop with an
-// error, all need little memory, and the removal needs few descriptors.
+// TestTooDeep: a container's user can nest directories without end. A copy and a survey stop with
+// an error, all need little memory, and the removal needs few descriptors.
 func TestTooDeep(t *testing.T) {
 	var limit unix.Rlimit
 	if must(t, unix.Getrlimit(unix.RLIMIT_NOFILE, &limit)); limit.Cur < 3*maxDepth {

@@ -47,6 +47,9 @@ func TestSourceExchanged(t *testing.T) {
 				_ = (&Restorer{Copier: c, Told: func(Outcome, string) {}}).permit(mine, target, is)
 				must(t, os.Rename(to+"/mine", to+"/copy"))
 			default:
+				must(t, c.Copy(t.Context(), source, "closed", target, "closed"))
+				_, err := unix.Lgetxattr(to+"/closed", secret, nil) // a file's own attribute is copied
+				must(t, err)
 				exchange(nil)
 				_ = c.copy(t.Context(), mine, target, "copy", true)
 			}
