@@ -70,7 +70,9 @@ func dialAdminAs(t *testing.T, m *Master, identity *pki.Identity) wire.AdminClie
 func TestDrainTakesRights(t *testing.T) {
 	t.Parallel()
 	m, _, owner := volume(t)
-	for _, roles := range [][]lcfs.Role{{lcfs.RoleChunkserver, lcfs.RoleClient}, {lcfs.RoleClient, lcfs.RoleChunkserver}} {
+	for _, roles := range [][]lcfs.Role{
+		{lcfs.RoleChunkserver, lcfs.RoleClient}, {lcfs.RoleClient, lcfs.RoleChunkserver},
+	} {
 		j := joinMachine(t, m, roles...)
 		j.drain(t, m)
 		if err := m.gate.CheckMember(lcfs.RoleClient, j.identity.ID); !errors.Is(err, lcfs.Unauthenticated) {

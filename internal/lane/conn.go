@@ -18,7 +18,7 @@ import (
 const (
 	maxMessage = 16 << 20  // bytes, as on the stream
 	keptBuffer = 128 << 10 // bytes; a larger buffer is dropped after its message
-	// A larger message begins with this buffer, and each keptBuffer bytes of it must arrive in time.
+	// A larger message begins with this buffer, and each keptBuffer bytes must arrive in time.
 	firstBuffer = 1 << 20
 	pieceWithin = 15 * time.Second
 	// for the handshake and the greeting

@@ -4,7 +4,8 @@
 // A call passes three steps:
 //
 //  1. The interceptors check the caller's right (rights.go). The control socket and other masters
-//     may make every call. Other members may make only the calls in openToMembers.
+//     may make every call. Other members may make only the calls in openToMembers, and a
+//     server's machine takes snapshots only with a key.
 //  2. Service (service.go) answers from this master's state, or finds the leader. A master that
 //     does not lead forwards the call, at most once (forward.go).
 //  3. Leader does the work during one term: settings.go (with age.go), drain.go, remove.go. Package

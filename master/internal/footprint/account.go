@@ -30,8 +30,8 @@ const (
 type Table struct {
 	// PerCall is the most bytes that gRPC receives for one call before the handler takes them.
 	PerCall int
-	// HasKey reports whether a client is known to have a key of the volume. The table asks before it
-	// closes a connection.
+	// HasKey reports whether a client is known to have a key of the volume. The table asks before
+	// it closes a connection.
 	HasKey func(client string) bool
 	// ShutOut reports whether the cluster refuses a client.
 	ShutOut func(client string) bool

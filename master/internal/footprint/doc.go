@@ -2,9 +2,9 @@
 //
 // All connections of a certificate share one account of Limit bytes (account.go). It pays for the
 // connections and their calls, for the messages that gRPC has received and not handed over, for
-// the message that a handler works on, and for the answers that gRPC has not sent (grpc.go). Package
-// mounts charges the queues of a session to it. A connection whose charge exceeds the limit is
-// closed. Nothing waits for room: a peer that never finishes a message would stall the others.
+// the message that a handler works on, and for the answers that gRPC has not sent (grpc.go).
+// Package mounts charges the queues of a session to it. A connection whose charge exceeds the limit
+// is closed. Nothing waits for room: a peer that never finishes a message would stall the others.
 //
 // gRPC does not tell how much it holds, so a Conn counts the bytes that pass it, with frame headers
 // and pings. The count of unsent bytes is therefore too low; maxCalls bounds those, too. The count
@@ -13,7 +13,7 @@
 //
 // Masters have no limit, and neither has a machine with a key of the volume: they can destroy the
 // volume anyway, and all nodes of a Kubernetes cluster may share one certificate. Their
-// connections count nothing, and lose no time here. The exemption ends when the machine is shut out.
+// connections count nothing. The exemption ends when the machine is shut out.
 //
 // # Goroutines and locks
 //

@@ -28,8 +28,8 @@ const (
 	sliceBytes   = 24
 )
 
-// ServerOptions returns the options of a gRPC server that charges its connections to t. They include
-// wire.ServerCreds, and must precede other chains of interceptors.
+// ServerOptions returns the options of a gRPC server that charges its connections to t. They
+// include wire.ServerCreds, and must precede other chains of interceptors.
 func (t *Table) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.Creds(creds{wire.ServerCreds(), t}), grpc.MaxHeaderListSize(maxHeaders),
 		grpc.MaxConcurrentStreams(maxCalls), grpc.InTapHandle(chargeCall),

@@ -66,16 +66,10 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	for _, sid := range h.Dead[:min(len(h.Dead), maxDead)] {
 		t.endDead(sid)
 	}
-	if err := t.admitKeyless(); err != nil {
-		return nil, nil, err
-	}
 	claim := h.Lease
 	if !known {
 		claim = 0
 		if err := t.begin(h); err != nil {
-			all.mu.Lock()
-			delete(all.keyless, t.sid)
-			all.mu.Unlock()
 			return nil, nil, err
 		}
 	}
@@ -87,9 +81,6 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 	if err != nil {
 		all.End(t.sid, removedKey)
 		return w, nil, err
-	}
-	if k != nil && t.memberKey != nil {
-		t.conn.Exempt()
 	}
 	t.recordLastMount()
 	w.Now = time.Now().UnixNano()
@@ -107,6 +98,9 @@ func servedBefore(h *wire.Hello) bool {
 // welcome whether the claim holds and whether the read leases have ended.
 func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w *wire.Welcome) error {
 	const op = "open session"
+	if err := t.admitKeyless(); err != nil { // the session may be of an earlier term
+		return err
+	}
 	all := t.all
 	t.place = status.CleanHost(h.Host) + ":" + state.Text(h.Mount)
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
@@ -158,10 +152,16 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 
 // begin records a new session in the log.
 func (t *mountStream) begin(h *wire.Hello) error {
+	if err := t.admitKeyless(); err != nil {
+		return err
+	}
 	own := state.Session{SID: t.sid, Client: t.client, Host: state.Text(h.Host), MountPoint: state.Text(h.Mount),
 		Began: time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
 	if err != nil && lcfs.KindOf(err) != lcfs.Exist {
+		t.all.mu.Lock()
+		defer t.all.mu.Unlock()
+		delete(t.all.keyless, t.sid)
 		return err
 	}
 	t.all.began(own)
