@@ -71,6 +71,7 @@ func (m *Master) lead(ctx context.Context, number uint64) (*leader, error) {
 	}
 	l.term.Go(l.work)
 	l.term.Go(l.sweep)
+	l.term.Go(l.countMetadata)
 	l.term.Go(l.reconcileMembers)
 	l.term.Go(l.term.RaiseVersion)
 	l.term.NoteHost(m.self.ID, status.ThisHost())

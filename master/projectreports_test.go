@@ -74,7 +74,8 @@ func TestProjectReports(t *testing.T) {
 	}
 
 	want := map[string]float64{"lcfs_cluster_project_used_bytes films": 0, "lcfs_cluster_project_limit_bytes films": 7,
-		"lcfs_cluster_project_used_files films": 1, "lcfs_cluster_project_limit_files films": 1}
+		"lcfs_cluster_project_used_files films": 1, "lcfs_cluster_project_limit_files films": 1,
+		"lcfs_cluster_project_metadata_used_bytes films": 256, "lcfs_cluster_project_metadata_limit_bytes films": 4<<20 + 7 + 1024}
 	waitFor(t, "the metrics", func() bool { return maps.Equal(metricsOfProject(t, m, last), want) })
 	want = map[string]float64{"lcfs_cluster_project_used_bytes ": 0, "lcfs_cluster_project_used_files ": 1}
 	if got := metricsOfProject(t, m, ids[0]); !maps.Equal(got, want) {

@@ -140,7 +140,8 @@ func TestProjectCommands(t *testing.T) {
 		}
 	}
 	want := status.Project{ID: lcfs.ProjectID(id), Label: "films", Inode: top, Bytes: status.Quota{Limit: 500},
-		Files: status.Quota{Used: 1, Limit: 10}, Replicas: 3}
+		Files: status.Quota{Used: 1, Limit: 10}, Replicas: 3,
+		Metadata: status.Quota{Used: 256, Limit: 4<<20 + 500 + 10<<10}}
 	if got := f.list(); len(got) != 1 || got[0] != want {
 		t.Errorf("listed: %+v, want %+v", got, want)
 	}

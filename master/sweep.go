@@ -11,9 +11,16 @@ const sweepEvery = 250 * time.Millisecond
 
 // sweep drives the changes that concern too many rows for one command, until the term ends. After
 // each step it leaves the log to other commands for as long as the step took.
-func (l *leader) sweep() {
+func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, state.Sweeping) }
+
+// countMetadata is like sweep, for the metadata that projects had before an upgrade.
+func (l *leader) countMetadata() {
+	l.repeatStep(&state.CountMetadata{}, state.Release7, state.CountingMetadata)
+}
+
+func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasWork func(*state.View) bool) {
 	due := func() (yes bool) {
-		l.term.View(func(v *state.View) { yes = state.Sweeping(v) })
+		l.term.View(func(v *state.View) { yes = hasWork(v) })
 		return yes && !l.term.Over()
 	}
 	for wait := sweepEvery; ; {
@@ -26,14 +33,14 @@ func (l *leader) sweep() {
 		if !due() {
 			continue
 		}
-		if !l.term.ClusterAtLeast(state.Release2) { // an older master may stay for long
+		if !l.term.ClusterAtLeast(needs) { // an older master may stay for long
 			wait = local.AskTimeout
 			continue
 		}
 		for due() {
 			began := time.Now()
-			if _, err := l.term.Propose(&state.Sweep{}); err != nil {
-				l.log.Warn("the sweep of the chunks failed", "err", err)
+			if _, err := l.term.Propose(step); err != nil {
+				l.log.Warn("a sweep of the state failed", "err", err)
 				break
 			}
 			time.Sleep(time.Since(began))

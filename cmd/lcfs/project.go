@@ -161,6 +161,10 @@ func (o *projectOptions) show(dir *projectDir, p fs.Project, path string) error 
 	if c.Files != nil && p.Files.Limit > 0 && p.Files.Used > p.Files.Limit {
 		warn("the project holds %d files and directories, more than its limit; "+full+"--files", p.Files.Used)
 	}
+	if (c.Bytes != nil || c.Files != nil) && p.Metadata.Limit > 0 && p.Metadata.Used > p.Metadata.Limit {
+		warn("the project holds %s of metadata, more than its quota allows; "+full+"--quota or --files",
+			size(uint64(p.Metadata.Used)))
+	}
 	if c.Replicas != nil && *c.Replicas > dir.list.Chunkservers {
 		warn("%d replicas need as many chunkservers, and the cluster has %d; add chunkservers, or lower --replicas",
 			*c.Replicas, dir.list.Chunkservers)

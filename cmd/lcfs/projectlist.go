@@ -124,7 +124,7 @@ func (d *projectDir) related() (around, inside []listedProject) {
 
 func printProjects(out io.Writer, list []listedProject) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "PATH\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tID\tLABEL")
+	fmt.Fprintln(w, "PATH\tUSED\tQUOTA\tFILES\tMAX FILES\tREPLICAS\tSNAPSHOTS\tMETADATA\tID\tLABEL")
 	for _, p := range list {
 		quota, files, snapshots := "none", "none", "off"
 		if p.Bytes.Limit > 0 {
@@ -136,8 +136,15 @@ func printProjects(out io.Writer, list []listedProject) error {
 		if p.Snapshots {
 			snapshots = "on"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\n", cmp.Or(plain(p.Path), "(removed)"),
-			size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, p.ID,
+		metadata := "-"
+		if p.Metadata.Used > 0 {
+			metadata = size(uint64(p.Metadata.Used))
+		}
+		if p.Metadata.Limit > 0 {
+			metadata = size(uint64(p.Metadata.Used)) + " of " + size(uint64(p.Metadata.Limit))
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", cmp.Or(plain(p.Path), "(removed)"),
+			size(uint64(p.Bytes.Used)), quota, p.Files.Used, files, p.Replicas, snapshots, metadata, p.ID,
 			cmp.Or(plain(p.Label), "-"))
 	}
 	return w.Flush()

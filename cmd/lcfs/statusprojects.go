@@ -21,7 +21,9 @@ func (s *statusReport) printProjects(w io.Writer) {
 	short := 0
 	for ; short < len(s.Projects) && s.Projects[short].Percent() >= status.Filling; short++ {
 		if p, of := &s.Projects[short], "bytes"; short < namedProjects {
-			if p.Files.Percent() > p.Bytes.Percent() {
+			if p.Metadata.Percent() > max(p.Bytes.Percent(), p.Files.Percent()) {
+				of = "metadata"
+			} else if p.Files.Percent() > p.Bytes.Percent() {
 				of = "files"
 			}
 			named = append(named, fmt.Sprintf("%s (%.0f %% of its %s)", p.Name(), math.Floor(p.Percent()), of))

@@ -127,6 +127,9 @@ groups:
       - record: lcfs:project_fill:ratio
         expr: max by (project, label) (lcfs_cluster_project_used_files / lcfs_cluster_project_limit_files)
         labels: { quota: files }
+      - record: lcfs:project_fill:ratio
+        expr: max by (project, label) (lcfs_cluster_project_metadata_used_bytes / lcfs_cluster_project_metadata_limit_bytes)
+        labels: { quota: metadata }
 
       - alert: LcfsProjectFilling
         expr: lcfs:project_fill:ratio >= 0.8 < 0.95

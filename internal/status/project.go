@@ -23,12 +23,16 @@ type Project struct {
 	Inode lcfs.Ino       `json:"inode"`          // of the top directory
 	Bytes Quota          `json:"bytes"`
 	Files Quota          `json:"files"`
+	// Metadata is in bytes. Its limit follows from the other two. It is zero while a master of an
+	// earlier release runs.
+	Metadata Quota `json:"metadata,omitzero"`
 	// Replicas and Snapshots are the rules that hold, wherever they are set.
 	Replicas  int  `json:"replicas"`
 	Snapshots bool `json:"snapshots"`
 }
 
-// Quota is a project's use of bytes or of files, with its limit. Both include the inner projects.
+// Quota is a project's use of bytes, files or metadata, with its limit. Both include the inner
+// projects.
 type Quota struct {
 	Used  int64 `json:"used"`
 	Limit int64 `json:"limit,omitempty"` // 0: none
@@ -47,8 +51,10 @@ func (q Quota) Percent() float64 {
 	return max(percent, Full)
 }
 
-// Percent returns the Percent of the fuller quota.
-func (p *Project) Percent() float64 { return max(p.Bytes.Percent(), p.Files.Percent()) }
+// Percent returns the Percent of the fullest quota.
+func (p *Project) Percent() float64 {
+	return max(p.Bytes.Percent(), p.Files.Percent(), p.Metadata.Percent())
+}
 
 // Name returns the id, and the label in quotes. It is safe to print on a terminal.
 func (p *Project) Name() string {

@@ -3720,9 +3720,10 @@ func (x *ReserveRoom) GetOverdraw() bool {
 type Reservation struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Held          *Amount                `protobuf:"bytes,1,opt,name=held,proto3" json:"held,omitempty"`
-	Others        bool                   `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`       // held is less than need, and other reservations are in the way
-	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"` // the number stands for the volume, for ever: it needs no reservation
-	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`   // for OpenChunk
+	Others        bool                   `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`                                       // held is less than need, and other reservations are in the way
+	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"`                                 // the number stands for the volume, for ever: it needs no reservation
+	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`                                   // for OpenChunk
+	MetadataLeft  *int64                 `protobuf:"varint,5,opt,name=metadata_left,json=metadataLeft,proto3,oneof" json:"metadata_left,omitempty"` // bytes of the allowances, after all earlier commits; missing: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3781,6 +3782,13 @@ func (x *Reservation) GetUnlimited() bool {
 func (x *Reservation) GetReplicas() uint32 {
 	if x != nil {
 		return x.Replicas
+	}
+	return 0
+}
+
+func (x *Reservation) GetMetadataLeft() int64 {
+	if x != nil && x.MetadataLeft != nil {
+		return *x.MetadataLeft
 	}
 	return 0
 }
@@ -10180,12 +10188,14 @@ const file_pkg_wire_control_proto_rawDesc = "" +
 	"\x04keep\x18\x02 \x01(\v2\x0f.lcfs.v1.AmountR\x04keep\x12#\n" +
 	"\x04need\x18\x03 \x01(\v2\x0f.lcfs.v1.AmountR\x04need\x12#\n" +
 	"\x04want\x18\x04 \x01(\v2\x0f.lcfs.v1.AmountR\x04want\x12\x1a\n" +
-	"\boverdraw\x18\x05 \x01(\bR\boverdraw\"\x84\x01\n" +
+	"\boverdraw\x18\x05 \x01(\bR\boverdraw\"\xc0\x01\n" +
 	"\vReservation\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.lcfs.v1.AmountR\x04held\x12\x16\n" +
 	"\x06others\x18\x02 \x01(\bR\x06others\x12\x1c\n" +
 	"\tunlimited\x18\x03 \x01(\bR\tunlimited\x12\x1a\n" +
-	"\breplicas\x18\x04 \x01(\rR\breplicas\"<\n" +
+	"\breplicas\x18\x04 \x01(\rR\breplicas\x12(\n" +
+	"\rmetadata_left\x18\x05 \x01(\x03H\x00R\fmetadataLeft\x88\x01\x01B\x10\n" +
+	"\x0e_metadata_left\"<\n" +
 	"\bMakeRoom\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\x04R\aproject\x12\x16\n" +
 	"\x06waited\x18\x02 \x01(\rR\x06waited\" \n" +
@@ -11043,6 +11053,7 @@ func file_pkg_wire_control_proto_init() {
 		(*Command_ReserveRoom)(nil),
 	}
 	file_pkg_wire_control_proto_msgTypes[32].OneofWrappers = []any{}
+	file_pkg_wire_control_proto_msgTypes[36].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[47].OneofWrappers = []any{}
 	file_pkg_wire_control_proto_msgTypes[74].OneofWrappers = []any{
 		(*Report_Attach)(nil),

@@ -31,7 +31,8 @@ var layers = []struct {
 	{folders: []string{"pkg/wire", "pkg/inside", "pkg/member", "pkg/pki"}},
 	{folders: []string{"pkg/keys", "internal/status"}},
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
-	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure"}, sealed: true},
+	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
+		"internal/allowance"}, sealed: true},
 	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp"}, sealed: true},
 }
 

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 
 	"lcfs/fs/internal/rooms"
@@ -14,6 +15,9 @@ type projectWork struct {
 	// the last two projects that the leader was asked about, and its answer
 	asked  [2]lcfs.ProjectID
 	joined bool
+	// the allowance that the operation has spent, and in which project
+	spent   int64
+	spentIn lcfs.ProjectID
 }
 
 // ClaimRoom claims room for the growth of an operation in the project of n. It returns less than
@@ -53,6 +57,32 @@ func NeedRoom(tx *Tx, n *Node, need lcfs.Amount) error {
 // Full returns the error of an operation that finds no room in a project.
 func Full(id lcfs.ProjectID) error {
 	return lcfs.Errorf("reserve room", lcfs.Quota, "project %s is full", id)
+}
+
+// SpendAllowance takes the cost of the metadata that an operation adds from the allowance of the
+// project of n. Kind Quota. Call it once, before the first write, and after ClaimRoom: the answer
+// to that request renews the mount's credit.
+func SpendAllowance(tx *Tx, n *Node, bytes int64) error {
+	id, all, w, cost := n.Rec.Project(), tx.v.rooms, &tx.projects, rooms.Cost{Bytes: bytes}
+	if id == 0 || all == nil || w.spentIn == id && w.spent >= bytes {
+		return nil
+	}
+	if all.TrySpend(id, cost) {
+		w.spent, w.spentIn = bytes, id
+		return nil
+	}
+	return tx.fetch(func(ctx context.Context) error {
+		if ok, err := all.Spend(ctx, id, cost); !ok {
+			return cmp.Or(err, NoAllowance(id))
+		}
+		w.spent, w.spentIn = bytes, id
+		return nil
+	})
+}
+
+// NoAllowance returns the error of an operation whose metadata does not fit into a project.
+func NoAllowance(id lcfs.ProjectID) error {
+	return lcfs.Errorf("add metadata", lcfs.Quota, "project %s has as much metadata as its quota allows", id)
 }
 
 // CheckBorder fails with Kind CrossDomain if the border of a project lies between two inodes. Call

@@ -158,7 +158,11 @@ func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err 
 		if f.replace {
 			holes = []lcfs.Range{part}
 		}
-		if err := tx.PutExtents(n, f.cover(holes)); err != nil {
+		zeros := f.cover(holes)
+		if err := metadata.SpendAllowance(tx, n, int64(len(zeros))*extentCost); err != nil {
+			return err
+		}
+		if err := tx.PutExtents(n, zeros); err != nil {
 			return err
 		}
 		now, rec := tx.Now(n), tx.Edit(n)

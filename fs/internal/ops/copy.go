@@ -174,6 +174,9 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		to.Len = r.Len
 		list, stored = c.moved(extents, r)
 	}
+	if err := metadata.SpendAllowance(tx, n, int64(max(1, len(list)))*extentCost); err != nil {
+		return 0, err
+	}
 	if len(old) > 0 && len(list) > 0 {
 		list[0] = joined(old[0], list[0])
 	}

@@ -23,7 +23,7 @@ func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode,
 	if ino, ok := made(ctx); ok {
 		return v.GetAttr(ctx, ino)
 	}
-	err = v.create(ctx, parent, name, mode, rdev, who, func(tx *metadata.Tx, n *metadata.Node) error {
+	err = v.create(ctx, parent, name, mode, rdev, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		a = v.attr(tx, n)
 		return nil
 	})
@@ -37,7 +37,7 @@ func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, m
 	if ino, ok := made(ctx); ok {
 		return v.openMade(ctx, ino, appends)
 	}
-	err = v.create(ctx, parent, name, mode, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
+	err = v.create(ctx, parent, name, mode, 0, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Hold(n)
 		a = v.attr(tx, n)
 		return nil
@@ -56,7 +56,9 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 	if ino, ok := made(ctx); ok {
 		return v.GetAttr(ctx, ino)
 	}
-	err = v.create(ctx, parent, name, meta.TypeSymlink|0o777, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
+	const mode = meta.TypeSymlink | 0o777
+	cost := xattrCost("", []byte(target))
+	err = v.create(ctx, parent, name, mode, 0, cost, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Edit(n).Size = int64(len(target))
 		a = v.attr(tx, n)
 		return tx.SetXattr(n, "", seal.ValueSymlink, []byte(target))
@@ -64,10 +66,11 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 	return a, err
 }
 
-func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller,
+// create creates an inode with a name. finish adds metadata with this cost.
+func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, cost int64, who Caller,
 	finish func(*metadata.Tx, *metadata.Node) error) error {
 	return v.names.Change(ctx, func(tx *metadata.Tx) error {
-		n, err := newNamed(tx, parent, name, mode, rdev, who)
+		n, err := newNamed(tx, parent, name, mode, rdev, cost, who)
 		if err != nil {
 			return err
 		}
@@ -76,8 +79,9 @@ func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode,
 	})
 }
 
-// newNamed creates an inode under a name that is free.
-func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (*metadata.Node, error) {
+// newNamed creates an inode under a name that is free. cost is as in newInode, without the name.
+func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, cost int64,
+	who Caller) (*metadata.Node, error) {
 	dir, n, err := tx.Resolve(parent, name)
 	if err != nil {
 		return nil, err
@@ -88,7 +92,7 @@ func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, 
 	if err := vacant(dir, name); err != nil {
 		return nil, err
 	}
-	if n, err = newInode(tx, dir, mode, rdev, who); err != nil {
+	if n, err = newInode(tx, dir, mode, rdev, cost+nameCost(name), who); err != nil {
 		return nil, err
 	}
 	if err := tx.Link(dir, name, n); err != nil {
@@ -99,8 +103,8 @@ func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, 
 }
 
 // newInode creates an inode without a name. It applies the set-group-ID bit and the default access
-// control list of dir.
-func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller) (*metadata.Node, error) {
+// control list of dir. cost is that of the operation's other metadata.
+func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, cost int64, who Caller) (*metadata.Node, error) {
 	inherited, err := list(tx, dir, aclDefault)
 	if err != nil {
 		return nil, err
@@ -109,6 +113,9 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, who Caller
 		return nil, err
 	}
 	if err := metadata.NeedRoom(tx, dir, lcfs.Amount{Files: 1}); err != nil {
+		return nil, err
+	}
+	if err := metadata.SpendAllowance(tx, dir, cost+inodeCost(mode, inherited)); err != nil {
 		return nil, err
 	}
 	now := tx.Now(dir)
@@ -151,7 +158,7 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 		if dir.Rec.Nlink == 0 {
 			return &lcfs.Error{Op: "create", Kind: lcfs.NotPermitted, Ino: parent} // as on ext4
 		}
-		n, err := newInode(tx, dir, mode, 0, who)
+		n, err := newInode(tx, dir, mode, 0, 0, who)
 		if err != nil {
 			return err
 		}

@@ -184,6 +184,9 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
 	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))}, false)
 	defer claim.EndWrite(f.Ino)
+	if err == nil && fits >= int64(least) {
+		err = o.quotas.spend(ctx, claim.Project, f, lcfs.Range{Off: off, Len: fits})
+	}
 	ctx = o.quotas.withReplicas(ctx, claim.Project)
 	switch {
 	case err != nil:

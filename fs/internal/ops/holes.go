@@ -22,6 +22,9 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if size < 0 || size > lcfs.MaxFileSize {
 		return &lcfs.Error{Op: "truncate", Kind: lcfs.TooLarge, Ino: ino}
 	}
+	if err := v.spendOnSize(ctx, ino, size); err != nil {
+		return err
+	}
 	// a promised name must get the file as it was before the cut
 	if err := metadata.Settled(ctx, v.names, ino); err != nil {
 		return err
@@ -136,6 +139,11 @@ func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, 
 			if !zeroes && off == r.Off { // behind the end of the file, the room stays unused
 				growth := lcfs.Amount{Bytes: min(r.Len, max(0, end-n.Rec.Size))}
 				if err := metadata.NeedRoom(tx, n, growth); err != nil {
+					return err
+				}
+			}
+			if off == r.Off && (zeroes || mode&AllocateKeepSize == 0 && end > n.Rec.Size) {
+				if err := metadata.SpendAllowance(tx, n, extentCost); err != nil {
 					return err
 				}
 			}

@@ -32,6 +32,9 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 		if err != nil {
 			return err
 		}
+		if err := metadata.SpendAllowance(tx, dir, nameCost(name)); err != nil {
+			return err
+		}
 		now := max(tx.Now(dir), tx.Now(n))
 		Touch(tx, dir, now)
 		if err := addName(tx, dir, name, n, now); err != nil {
@@ -90,6 +93,9 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, n, err := linkable(tx, ino, parent, name)
 		if err != nil {
+			return err
+		}
+		if err := metadata.SpendAllowance(tx, dir, nameCost(name)); err != nil {
 			return err
 		}
 		if p = metadata.NewPromise(tx, dir, name, n); p == nil {

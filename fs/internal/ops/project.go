@@ -17,7 +17,7 @@ func CreateTop(ctx context.Context, v *Volume, parent lcfs.Ino, name string, mod
 		if tx.Session() != session {
 			return lcfs.Errorf("create project", lcfs.Fenced, "the mount's session has ended meanwhile")
 		}
-		n, err := newNamed(tx, parent, name, meta.TypeDir|mode&modeBits, 0, who)
+		n, err := newNamed(tx, parent, name, meta.TypeDir|mode&modeBits, 0, 0, who)
 		if err == nil {
 			tx.Edit(n).Quota = lcfs.Ino(id)
 		}

@@ -199,7 +199,7 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	left, err := successor(tx, src, old, r.flags)
+	left, err := r.successor(tx, src, dst, old)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -232,15 +232,18 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 }
 
 // successor returns the inode that takes over the old name in dir after a rename, or nil. A
-// whiteout is a character device with number 0, and has the owner of the directory.
-func successor(tx *metadata.Tx, dir, old *metadata.Node, flags uint32) (*metadata.Node, error) {
+// whiteout is a character device with number 0, and has the owner of the directory. successor also
+// spends the cost of the rename, unless the masters weigh it at a border.
+func (r *renaming) successor(tx *metadata.Tx, dir, dst, old *metadata.Node) (*metadata.Node, error) {
 	switch {
-	case flags == RenameExchange:
+	case r.flags == RenameExchange:
 		return old, nil
-	case flags&RenameWhiteout != 0:
-		return newInode(tx, dir, meta.TypeChar, 0, Caller{UID: dir.Rec.UID, GID: dir.Rec.GID})
+	case r.flags&RenameWhiteout != 0:
+		return newInode(tx, dir, meta.TypeChar, 0, nameCost(r.newName), Caller{UID: dir.Rec.UID, GID: dir.Rec.GID})
+	case old != nil || r.across:
+		return nil, nil
 	}
-	return nil, nil
+	return nil, metadata.SpendAllowance(tx, dst, nameCost(r.newName)-nameCost(r.name))
 }
 
 // flushBeforeRename commits the data of a file that is about to replace another file. Programs

@@ -110,6 +110,9 @@ func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byt
 		case len(value) > n.XattrRoom(name):
 			return fail(lcfs.NoSpace)
 		}
+		if err := spendOnXattr(tx, n, name, xattrCost(name, value)); err != nil {
+			return err
+		}
 		now := tx.Now(n)
 		if err := tx.SetXattr(n, name, seal.ValueXattr, value); err != nil {
 			return err
@@ -144,6 +147,11 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 		}
 		if _, err := tx.Xattrs(n); err != nil {
 			return err
+		}
+		if name != aclAccess || !a.plain() { // otherwise only the mode changes
+			if err := spendOnXattr(tx, n, name, listCost(name, a)); err != nil {
+				return err
+			}
 		}
 		now := tx.Now(n)
 		rec := tx.Edit(n)

@@ -20,6 +20,12 @@
 // The masters may take a reservation away 10 s after the last request, so the spare room expires
 // after 8 s. A mount returns its room after 5 s without a claim, or when the leader recalls it.
 //
+// # Metadata
+//
+// Nothing is reserved for metadata, and the masters refuse no commit for it. Each answer to a
+// request says how much of the allowance is left, and the mount spends a part of that before it
+// asks again (allowance.go). Its estimates lead to a flush, but never to a refusal.
+//
 // # Goroutines and locks
 //
 // Run returns room, with at most one goroutine for each project. Rooms.mu guards all fields, is

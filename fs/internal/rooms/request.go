@@ -21,6 +21,7 @@ type request struct {
 	freed    bool        // the leader has freed the removed files, so less than need may be all there is
 	overdraw bool        // as in Need
 	last     bool        // the operation takes less than its need in any case
+	cost     Cost        // if not zero, the operation waits for this instead of need
 }
 
 // request replaces the reservation, and claims room for q. ok says that the claim is final.
@@ -35,6 +36,9 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 		if c, ok := rs.Try(r.id, q.need); ok { // the previous holder of the turn has reserved enough
 			return c, true, nil
 		}
+	}
+	if q.cost.Bytes > 0 && rs.TrySpend(r.id, q.cost) {
+		return c, true, nil
 	}
 	for tries := 1; ; tries++ {
 		c, ok, err = rs.reserve(ctx, r, q)
@@ -58,6 +62,7 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	r.holds = true
 	rs.mu.Unlock()
 	pending.Bytes += rs.uncommitted(r)
+	settled := rs.settledCosts(r)
 	rs.sendJournal()
 	keep := pending.Add(spare)
 	need := keep.Add(q.need)
@@ -87,6 +92,9 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	if q.need.Bytes > 0 {
 		r.scarce = held.Bytes < want.Bytes || q.exact
 	}
+	if r.allowance.renew(answer, settled); q.cost.Bytes > 0 {
+		return Claim{}, r.allowance.spendLeft(q.cost), nil
+	}
 	if c, ok := rs.try(r.id, q.need); ok {
 		return c, true, nil
 	}
@@ -106,7 +114,7 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 
 // nextStep returns how much spare room a request asks for. mu is held.
 func (r *room) nextStep(q request) lcfs.Amount {
-	if q.exact {
+	if q.exact || q.cost.Bytes > 0 {
 		return lcfs.Amount{}
 	}
 	step := r.step

@@ -67,6 +67,8 @@ type room struct {
 	step    lcfs.Amount
 	written map[lcfs.Ino]*growth
 
+	allowance allowance // lasts as long as the spare room
+
 	// the calls of ExpectRoom so far, and how many of their files are released
 	expected, released int
 
@@ -103,7 +105,7 @@ func (rs *Rooms) Reset() {
 	rs.session++
 	clear(rs.rulings) // the masters may have gone back to a backup
 	for _, r := range rs.of {
-		r.spare = lcfs.Amount{}
+		r.spare, r.allowance.credit = lcfs.Amount{}, 0
 	}
 }
 
@@ -111,7 +113,8 @@ func (rs *Rooms) Reset() {
 func (rs *Rooms) find(id lcfs.ProjectID) *room {
 	r := rs.of[id]
 	if r == nil {
-		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]*growth{}}
+		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]*growth{},
+			allowance: allowance{unseen: map[lcfs.Ino]int64{}}}
 		rs.of[id] = r
 	}
 	return r

@@ -166,7 +166,7 @@ function quota({ used, limit }, unit) {
 
 const project = p => el("tr",
   el("td", el("div", p.label ?? p.id), el("div.soft", [p.label && p.id, p.outer && `in ${p.outer}`].filter(x => x).join(" · "))),
-  quota(p.bytes, bytes), quota(p.files, number),
+  quota(p.bytes, bytes), quota(p.files, number), quota(p.metadata ?? { used: 0 }, bytes),
   el("td.soft", p.replicas === 1 ? "one copy" : `${p.replicas} copies`, !p.snapshots && ", no snapshots"));
 
 function facts(s, mounts) {

@@ -12,10 +12,11 @@ import (
 
 // The subjects of a project are these words and its id.
 const (
-	projectSubject = "project "       // level: the limits of bytes and of files; next line: the label
-	bytesSubject   = "project-bytes " // level: the mark that the use has reached; no value below all
-	filesSubject   = "project-files "
-	offSubject     = "project-snapshots " // has a value while the project's snapshots are off
+	projectSubject  = "project "       // level: the limits of bytes and of files; next line: the label
+	bytesSubject    = "project-bytes " // level: the mark that the use has reached; no value below all
+	filesSubject    = "project-files "
+	metadataSubject = "project-metadata "
+	offSubject      = "project-snapshots " // has a value while the project's snapshots are off
 )
 
 // marks are the percentages of a quota that are events, the highest first.
@@ -39,10 +40,11 @@ func (f *facts) projects() {
 		f.projectSnapshots(p, id)
 		f.quota(p, bytesSubject+id, p.Bytes, describeBytes)
 		f.quota(p, filesSubject+id, p.Files, describeFiles)
+		f.quota(p, metadataSubject+id, p.Metadata, describeMetadata)
 	}
 	var gone []string
 	for subject := range f.known {
-		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject, offSubject} {
+		for _, kind := range [...]string{projectSubject, bytesSubject, filesSubject, metadataSubject, offSubject} {
 			if id, is := strings.CutPrefix(subject, kind); is && !there[id] {
 				gone = append(gone, subject)
 			}
@@ -93,7 +95,7 @@ func (f *facts) projectSnapshots(p *status.Project, id string) {
 	}
 }
 
-// quota adds the highest mark that a project's bytes or files have reached.
+// quota adds the highest mark that a project's bytes, files or metadata have reached.
 func (f *facts) quota(p *status.Project, subject string, q status.Quota, describe func(int64) string) {
 	before := 0
 	if known := f.known[subject]; known != "" {
@@ -131,6 +133,8 @@ func (f *facts) quota(p *status.Project, subject string, q status.Quota, describ
 
 func describeBytes(n int64) string { return status.Size(uint64(n)) }
 func describeFiles(n int64) string { return some(uint64(n), "file") }
+
+func describeMetadata(n int64) string { return describeBytes(n) + " for metadata" }
 
 func describeQuota(limit lcfs.Amount) string {
 	var parts []string

@@ -336,7 +336,7 @@ func (q *commands) answer(p *proposal, r *state.Result) *wire.Down {
 	switch {
 	case p.command.GetReserveRoom() != nil:
 		if result.First, result.Reservation = 0, reservationOf(r); result.Reservation != nil {
-			result.Reservation.Replicas = q.t.all.askedReplicas(p.command.GetReserveRoom().Project)
+			q.t.all.addRules(result.Reservation, lcfs.ProjectID(p.command.GetReserveRoom().Project))
 			d.Kind, d.Error = 0, ""
 		}
 	case r.Kind == 0 && p.commit != nil:

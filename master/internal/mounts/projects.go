@@ -141,9 +141,12 @@ func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 	return &wire.Projects{Json: text, Next: uint64(next)}
 }
 
-func (all *Mounts) askedReplicas(project uint64) (n uint32) {
-	all.term.View(func(v *state.View) { n = uint32(state.AskedReplicas(v, lcfs.ProjectID(project))) })
-	return n
+// addRules completes the answer to a ReserveRoom.
+func (all *Mounts) addRules(answer *wire.Reservation, id lcfs.ProjectID) {
+	all.term.View(func(v *state.View) {
+		left := state.MetadataLeft(v, id)
+		answer.Replicas, answer.MetadataLeft = uint32(state.AskedReplicas(v, id)), &left
+	})
 }
 
 func (t *mountStream) answerRuling(id uint64, numbers []uint64) {

@@ -23,7 +23,7 @@ func (r *Reporter) listProjects() []status.Project {
 }
 
 // projectMetrics show the use and the quotas of projects.
-type projectMetrics struct{ bytes, files quotaMetrics }
+type projectMetrics struct{ bytes, files, metadata quotaMetrics }
 
 type quotaMetrics struct{ used, limit emitter }
 
@@ -36,6 +36,9 @@ func (c *clusterMetrics) describeProjects() {
 		files: quotaMetrics{
 			gauge("lcfs_cluster_project_used_files", "Files, directories and others in a project and its inner projects."),
 			gauge("lcfs_cluster_project_limit_files", "A project's quota of files; missing if it has none.")},
+		metadata: quotaMetrics{
+			gauge("lcfs_cluster_project_metadata_used_bytes", "Metadata of a project with a quota, and of its inner projects."),
+			gauge("lcfs_cluster_project_metadata_limit_bytes", "A project's allowance for metadata; missing if it has no quota.")},
 	}
 }
 
@@ -45,6 +48,9 @@ func (m *projectMetrics) collect(ch chan<- prometheus.Metric, all []status.Proje
 		id := p.ID.String()
 		m.bytes.collect(ch, p.Bytes, id, p.Label)
 		m.files.collect(ch, p.Files, id, p.Label)
+		if p.Metadata.Limit > 0 {
+			m.metadata.collect(ch, p.Metadata, id, p.Label)
+		}
 	}
 }
 

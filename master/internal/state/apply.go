@@ -105,6 +105,8 @@ func (t *tx) command(cmd Command) *Result {
 		return t.putSecrets(k.Secrets)
 	case *ExpireReservation:
 		return ledger{&t.history}.expire(k)
+	case *CountMetadata:
+		return ledger{&t.history}.countMetadata(t.page)
 	}
 	return t.replicaCommand(cmd)
 }

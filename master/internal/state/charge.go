@@ -22,8 +22,10 @@ type charger struct {
 }
 
 // chargeCommit gives the new inodes their projects, checks the borders, charges the growth, and
-// moves the crossers that the Commit renames (move.go). It returns nil unless it refuses.
-func chargeCommit(v volume, c *meta.Commit, changes []meta.Change, crossers map[lcfs.Ino]bool) *Result {
+// moves the crossers that the Commit renames (move.go). It returns nil unless it refuses. grown is
+// as in meter.
+func chargeCommit(v volume, c *meta.Commit, changes []meta.Change, crossers map[lcfs.Ino]bool,
+	grown map[lcfs.Ino]int64) *Result {
 	k := &charger{ledger: ledger{v.history}, volume: v, at: make(map[lcfs.Ino]*meta.Change, len(changes)),
 		unchecked: map[lcfs.Ino]lcfs.Ino{}, rulings: map[lcfs.ProjectID]lcfs.ProjectID{},
 		tops: map[lcfs.Ino]lcfs.ProjectID{}}
@@ -55,6 +57,7 @@ func chargeCommit(v volume, c *meta.Commit, changes []meta.Change, crossers map[
 	if r := k.chargeGrowth(changes); r != nil {
 		return r
 	}
+	k.chargeMetadata(changes, grown)
 	stakes{&k.chunkSet}.addExtents(c.Extents)
 	return applyMoves(v, moves)
 }

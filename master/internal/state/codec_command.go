@@ -84,6 +84,7 @@ var commands = [...]func() Command{
 	kindBeginBackup:         empty[BeginBackup],
 	kindEndBackup:           empty[EndBackup],
 	kindReleaseChunks:       empty[ReleaseChunks],
+	kindCountMetadata:       empty[CountMetadata],
 }
 
 func empty[T any, P interface {

@@ -62,6 +62,7 @@ const (
 	kindBeginBackup
 	kindEndBackup
 	kindReleaseChunks
+	kindCountMetadata
 )
 
 // Init creates the cluster. The state refuses every other command before Init. Exist: the cluster

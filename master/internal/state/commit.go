@@ -30,12 +30,17 @@ func (t *tx) commit(k *SessionCommand, b *Commit) *Result {
 	return t.applyOrUndo(func() *Result {
 		v := volume{&t.history, k.SID}
 		crossers := t.findCrossers(c)
-		changes, r := c.Apply(v, v)
+		rows, grown := meta.Rows(v), map[lcfs.Ino]int64(nil)
+		if t.m.sys.Projects > 0 {
+			grown = map[lcfs.Ino]int64{}
+			rows = meter{v, grown}
+		}
+		changes, r := c.Apply(rows, v)
 		if r != nil {
 			return refusal(r)
 		}
 		if t.m.sys.Projects > 0 {
-			if r := chargeCommit(v, c, changes, crossers); r != nil {
+			if r := chargeCommit(v, c, changes, crossers, grown); r != nil {
 				return r
 			}
 		}

@@ -60,6 +60,12 @@
 // since (backup.go). The leader decides when a backup's hold ends, and then has the chunks
 // released.
 //
+// # Metadata of projects
+//
+// A project's row sums the costs of its rows (metadata.go). After an upgrade, CountMetadata passes
+// over the volume in the order of the keys, and a change counts only if that pass has reached its
+// row. So the sum is exact at every moment for the rows up to there.
+//
 // # Replicas of projects
 //
 // A stake (stake.go) counts one project's bytes in one chunk, old extents included, under the

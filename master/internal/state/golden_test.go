@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -66,7 +67,7 @@ func TestGolden(t *testing.T) {
 		&entry{Time: 1, Cmd: &TrimReplica{Chunk: 1, Server: "cs1", Epoch: 2, Proven: []Proof{{"cs2", 3}}}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2, Shard: 3, Code: code}},
 		&entry{Time: 1, Cmd: &AdoptReplica{Chunk: 1, Server: "cs1", Epoch: 2}},
-	}, append(projectRecords(), backupRecords()...)...) {
+	}, slices.Concat(projectRecords(), backupRecords(), metadataRecords())...) {
 		fmt.Fprintf(&out, "%T %x\n", r, encode(nil, r))
 	}
 	path := filepath.Join("testdata", "rows.golden")
@@ -123,5 +124,14 @@ func backupRecords() []record {
 		&entry{Time: 1, Cmd: &BeginBackup{Master: "m1", Automatic: true}},
 		&entry{Time: 1, Cmd: &EndBackup{Number: 2, Saved: true}},
 		&entry{Time: 1, Cmd: &ReleaseChunks{Chunks: []lcfs.ChunkID{2, 3}}},
+	}
+}
+
+// metadataRecords returns the rows and the command that count the metadata of projects.
+func metadataRecords() []record {
+	return []record{
+		&sys{Applied: 1, format: metadataSys, Projects: 2, Counted: "d"},
+		&Project{ID: 1, Metadata: 2},
+		&entry{Time: 1, Cmd: &CountMetadata{}},
 	}
 }

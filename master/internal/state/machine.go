@@ -63,6 +63,9 @@ type sys struct {
 
 	// From format projectSys on.
 	Projects uint64 // rows in tProject
+
+	// From format metadataSys on.
+	Counted string // the metadata of projects includes the volume's rows up to this key
 }
 
 // StateChecksum is the sum over all changes of rows up to a log entry. The state stores one every
@@ -99,6 +102,9 @@ func (s *sys) fields(c *codec) {
 	if s.format >= projectSys {
 		u64(c, &s.Projects)
 	}
+	if s.format >= metadataSys {
+		str(c, &s.Counted)
+	}
 }
 
 // Formats of the row tSys after the first. An older master would leave rows that it does not know
@@ -111,6 +117,7 @@ const (
 	codedSys     = 5 // a chunk has or has had a shard
 	projectSys   = 6 // a project exists or has existed
 	backupSys    = 7 // a backup has had a row, or a chunk has been ForMoves
+	metadataSys  = 8 // the metadata of projects is counted, or is being counted
 )
 
 func (s *sys) encode() []byte {
@@ -120,7 +127,7 @@ func (s *sys) encode() []byte {
 }
 
 func parseSys(b []byte) (s sys, err error) {
-	if len(b) > 0 && b[0] > version && b[0] <= backupSys {
+	if len(b) > 0 && b[0] > version && b[0] <= metadataSys {
 		s.format = b[0]
 		b = append([]byte{version}, b[1:]...)
 	}

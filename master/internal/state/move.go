@@ -8,7 +8,8 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// maxMovedExtents bounds the extents, old ones included, that one Commit takes across borders.
+// maxMovedExtents bounds the extents, old ones included, that one Commit takes across borders. It
+// also bounds the windows and attributes.
 const maxMovedExtents = 1 << 14
 
 // move is a rename that takes a file, or a whole project, into the project of a directory.
@@ -70,7 +71,10 @@ type mover struct {
 	ledger
 	volume volume
 	left   int                            // of maxMovedExtents
+	others int                            // like left, for windows and attributes
 	gains  map[lcfs.ProjectID]lcfs.Amount // of use and reserved room, by all moves together
+
+	metadataGains map[lcfs.ProjectID]int64
 }
 
 // applyMoves returns nil unless it refuses. Only the sum of the moves has to fit, and only in the
@@ -79,7 +83,8 @@ func applyMoves(v volume, moves []move) *Result {
 	if len(moves) == 0 {
 		return nil
 	}
-	m := &mover{ledger: ledger{v.history}, volume: v, left: maxMovedExtents, gains: map[lcfs.ProjectID]lcfs.Amount{}}
+	m := &mover{ledger: ledger{v.history}, volume: v, left: maxMovedExtents, others: maxMovedExtents,
+		gains: map[lcfs.ProjectID]lcfs.Amount{}, metadataGains: map[lcfs.ProjectID]int64{}}
 	for _, k := range moves {
 		apply, to := m.moveFile, k.dir.Project()
 		if p, _ := m.project(to); p.Top == 0 {
@@ -103,7 +108,8 @@ func (m *mover) moveFile(n *meta.Change, to lcfs.ProjectID) *Result {
 	}
 	prefix := meta.Extents.Key(n.Ino)
 	keys := m.keys(prefix, m.left+1)
-	if m.left -= len(keys); m.left < 0 || !m.spendOnOldRows(prefix) {
+	cost, ok := m.weighFile(n.Ino, keys)
+	if m.left -= len(keys); m.left < 0 || !m.spendOnOldRows(prefix) || !ok {
 		return &Result{Kind: lcfs.CrossDomain, Text: "the file has too many extents", Inodes: []lcfs.Ino{n.Ino}}
 	}
 	s, used := stakes{&m.chunkSet}, lcfs.Amount{Files: 1}
@@ -118,6 +124,7 @@ func (m *mover) moveFile(n *meta.Change, to lcfs.ProjectID) *Result {
 	m.noteMove(n.Ino, from, to)
 	n.Quota = lcfs.Ino(to)
 	m.volume.Put(meta.Inodes.Key(n.Ino), n.Inode)
+	m.transferMetadata(from, to, cost)
 	m.transfer(from, to, used, lcfs.Amount{})
 	return nil
 }
@@ -150,6 +157,7 @@ func (m *mover) moveProject(top *meta.Change, to lcfs.ProjectID) *Result {
 	if p.Own.Replicas == 0 {
 		stakes{&m.chunkSet}.beginChange(&p)
 	}
+	m.transferMetadata(from, to, p.Metadata)
 	m.transfer(from, to, p.Used, p.Reserved)
 	return nil
 }
@@ -190,7 +198,8 @@ func (m *mover) checkGains() (refusal *Result) {
 	for _, id := range slices.Sorted(maps.Keys(m.gains)) {
 		p, _ := m.project(id)
 		gain := m.gains[id].Max(lcfs.Amount{})
-		if gain.Min(p.excess(p.Used)) != (lcfs.Amount{}) {
+		exhausted := m.metadataGains[id] > 0 && p.allowance() > 0 && p.Metadata > p.allowance()
+		if gain.Min(p.excess(p.Used)) != (lcfs.Amount{}) || exhausted {
 			return &Result{Kind: lcfs.Quota, Text: "project " + id.String() + " is full", Full: id}
 		}
 		if gain.Min(p.excess(p.Used.Add(p.Reserved))) != (lcfs.Amount{}) {

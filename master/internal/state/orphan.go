@@ -12,9 +12,13 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 		return &Result{}
 	}
 	var freed lcfs.Amount
+	var cost int64
 	if t.m.sys.Projects > 0 {
 		n, _ := row(&t.reader, meta.Inodes.Key(ino), meta.ParseInode)
-		defer func() { ledger{&t.history}.free(n.Project(), freed) }()
+		defer func() {
+			ledger{&t.history}.addMetadata(map[lcfs.ProjectID]int64{n.Project(): -cost})
+			ledger{&t.history}.free(n.Project(), freed)
+		}()
 	}
 	left := FreeStep - 2 // for the inode itself
 	for _, table := range []table{meta.Extents, meta.Xattrs, meta.Windows} {
@@ -27,12 +31,14 @@ func (t *tx) freeOrphan(ino lcfs.Ino) *Result {
 				t.noteUse(k, e.Chunk, -1)
 				freed.Bytes += int64(e.Len)
 			}
+			cost += t.costOf(k)
 			t.replace(k, gone)
 		}
 		if left -= len(keys); left == 0 {
 			return &Result{More: true}
 		}
 	}
+	cost += t.costOf(meta.Inodes.Key(ino))
 	t.replace(meta.Inodes.Key(ino), gone)
 	t.del(orphan)
 	freed.Files = 1

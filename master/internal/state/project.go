@@ -23,8 +23,9 @@ type Project struct {
 	Deleted bool
 	Quota   lcfs.Amount // 0: no limit
 	Own     Rules       // see View.Rules for the rules that hold
-	// Used and Reserved include the inner projects.
+	// These totals include the inner projects.
 	Used, Reserved lcfs.Amount
+	Metadata       int64 // see metadata.go
 }
 
 // Rules are the rules of a project besides its quota.
@@ -56,6 +57,9 @@ func (p *Project) fields(c *codec) {
 	p.Own.fields(c)
 	amount(c, &p.Used)
 	amount(c, &p.Reserved)
+	if c.more(p.Metadata != 0) {
+		u64(c, &p.Metadata)
+	}
 }
 
 // CreateProject stores a project without rules and without a directory; Result.First is its number.
@@ -185,6 +189,9 @@ func (l ledger) create(sid lcfs.SessionID, k *CreateProject) *Result {
 		return refuse(lcfs.Exist, "another project has this number")
 	}
 	sys.format = max(sys.format, projectSys)
+	if sys.Projects == 0 && l.clusterVersion() >= Release7 { // no row lies in a project
+		sys.countUpTo(allRowsCounted)
+	}
 	sys.Projects++
 	l.putProject(&Project{ID: k.ID, Created: l.now, Creator: k.Creator})
 	// the empty reservation says which session may claim the number

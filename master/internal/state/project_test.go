@@ -450,8 +450,10 @@ func (w *tenants) step() {
 	switch s, n := oneOf(w, w.sessions), w.rnd.IntN(100); {
 	case n < 16:
 		w.create(s)
-	case n < 28:
+	case n < 24:
 		w.write(s)
+	case n < 28:
+		w.annotate(s)
 	case n < 30:
 		w.exchange(s)
 	case n < 41:
@@ -496,7 +498,8 @@ func TestProjects(t *testing.T) {
 			w.do(&RaiseClusterVersion{Release5})
 			var crash string
 			for i := range 1000 {
-				if w.step(); i == 500 {
+				w.step()
+				if w.upgrade(i, 300*int(seed%3)); i == 500 {
 					if err := w.m.flush(); err != nil {
 						t.Fatal(err)
 					}

@@ -25,7 +25,7 @@ func TestProjectFormat(t *testing.T) {
 	if row[0] != projectSys || !reflect.DeepEqual(takeCensus(m), w.now) {
 		t.Errorf("after a restart, row S has version %d, or the rows differ", row[0])
 	}
-	if _, err := parseSys(append([]byte{backupSys + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
+	if _, err := parseSys(append([]byte{metadataSys + 1}, row[1:]...)); lcfs.KindOf(err) != lcfs.VersionMismatch {
 		t.Errorf("a later version: %v", err)
 	}
 }

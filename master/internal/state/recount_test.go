@@ -16,7 +16,8 @@ type census struct {
 	inodes       map[lcfs.Ino]meta.Inode
 	extents      map[lcfs.Ino][]meta.Extent
 	names        []meta.Dentry
-	rows         uint64 // sys.Projects
+	rows         uint64             // sys.Projects
+	metadata     map[lcfs.Ino]int64 // the costs of the rows up to sys.Counted
 }
 
 func takeCensus(m *Machine) *census {
@@ -38,6 +39,7 @@ func takeCensus(m *Machine) *census {
 			c.extents[inodeIn(key)] = append(c.extents[inodeIn(key)], parsed(key, val, meta.ParseExtent))
 			return true
 		})
+		c.metadata = weighRows(v.r, m.sys.Counted)
 	})
 	return c
 }
@@ -96,6 +98,7 @@ func (c *census) check(t testing.TB) {
 			used[p.ID] = used[p.ID].Add(own)
 		}
 	}
+	c.checkMetadata(t)
 	reserved, claimants := c.countReservations(t)
 	for id, p := range c.projects {
 		if p.Used != used[id] || p.Reserved != reserved[id] {

@@ -36,10 +36,15 @@ func TestReleasedStores(t *testing.T) {
 			checkState(t, opened)
 			applyNext(t, opened, &RaiseClusterVersion{NewestVersion})
 			sweepAll(t, opened)
+			for applyNext(t, opened, &CountMetadata{}).More {
+			}
 			checkState(t, opened)
 			opened.View(func(v *View) {
 				if !Indexed(v) {
 					t.Error("the indexes are incomplete")
+				}
+				if CountingMetadata(v) {
+					t.Error("the metadata is not counted")
 				}
 			})
 		})

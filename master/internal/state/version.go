@@ -27,9 +27,11 @@ const (
 	Release5 = ClusterVersion(kindOverdrawRoom)
 	// Release6 adds the holds of backups.
 	Release6 = ClusterVersion(kindReleaseChunks)
+	// Release7 counts the metadata of projects.
+	Release7 = ClusterVersion(kindCountMetadata)
 
 	// NewestVersion is the highest version that this master supports.
-	NewestVersion = Release6
+	NewestVersion = Release7
 )
 
 // ClusterVersion returns the version that the log has recorded. Unlike term.Term.ClusterAtLeast, it

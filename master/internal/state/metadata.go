@@ -1,0 +1,183 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"lcfs/internal/allowance"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
+)
+
+// Each row of the volume counts as metadata of the project of the inode in its key, so a name
+// belongs to its directory. Only a move is refused for its metadata. Mounts keep the allowance in
+// all other changes, because they may have confirmed a change before the masters see it.
+
+// CountMetadata adds the next rows that are older than Release7 to the metadata of their projects.
+// Repeat it while Result.More is set.
+type CountMetadata struct{}
+
+func (*CountMetadata) kind() kind    { return kindCountMetadata }
+func (*CountMetadata) fields(*codec) {}
+
+// allRowsCounted is greater than the key of any row.
+const allRowsCounted = "\xff"
+
+// volumeTables lists the tables of the volume in the order of their keys.
+var volumeTables = []table{meta.Dentries, meta.Extents, meta.Inodes, meta.Windows, meta.Xattrs}
+
+// CountingMetadata reports whether a CountMetadata has work to do.
+func CountingMetadata(v *View) bool {
+	return v.HasProjects() && v.r.m.sys.Counted != allRowsCounted && !v.r.m.Full()
+}
+
+// Allowance returns the bytes of metadata that a project may have, or 0 if it has no limit.
+func Allowance(v *View, p *Project) int64 {
+	if v.r.m.sys.Counted == "" {
+		return 0
+	}
+	return p.allowance()
+}
+
+// MetadataLeft returns by how much the metadata of the inodes with a number may grow. Without any
+// limit, that is lcfs.MaxQuota.
+func MetadataLeft(v *View, id lcfs.ProjectID) int64 {
+	left := int64(lcfs.MaxQuota)
+	for _, p := range v.Chain(id) {
+		if limit := Allowance(v, &p); limit > 0 {
+			left = min(left, limit-p.Metadata)
+		}
+	}
+	return max(left, 0)
+}
+
+func (p *Project) allowance() int64 { return allowance.Of(p.Quota, p.Used) }
+
+// countUpTo records that the totals include the rows up to a key.
+func (s *sys) countUpTo(key string) { s.format, s.Counted = max(s.format, metadataSys), key }
+
+func (l ledger) countMetadata(page int) *Result {
+	sys := &l.m.sys
+	if sys.Projects == 0 { // the next CreateProject completes the count
+		return &Result{}
+	}
+	costs, from := map[lcfs.Ino]int64{}, nextKey([]byte(sys.Counted))
+	for _, t := range volumeTables {
+		l.scan(t.All(), from, func(key, _ []byte) bool {
+			sys.countUpTo(string(key))
+			costs[inodeIn(key)] += l.costOf(key)
+			page--
+			return page > 0
+		})
+		if page == 0 {
+			break
+		}
+	}
+	growth := map[lcfs.ProjectID]int64{}
+	for ino, cost := range costs {
+		n, _ := row(&l.reader, meta.Inodes.Key(ino), meta.ParseInode)
+		growth[n.Project()] += cost
+	}
+	l.addMetadata(growth)
+	if page > 0 {
+		sys.countUpTo(allRowsCounted)
+	}
+	return &Result{More: page == 0}
+}
+
+// costOf returns the cost of a row that exists, or 0 if the count has not reached its key.
+func (r *reader) costOf(key []byte) int64 {
+	const head = 1 + 4 + 8 // table, volume and inode
+	if string(key) > r.m.sys.Counted {
+		return 0
+	}
+	switch table(key[0]) {
+	case meta.Inodes:
+		return allowance.Inode
+	case meta.Dentries:
+		return allowance.Name(len(key) - head)
+	case meta.Extents:
+		return allowance.Extent
+	case meta.Windows:
+		return allowance.Window
+	}
+	x, _ := row(r, key, meta.ParseXattr)
+	return allowance.Xattr(len(x.Name), len(x.Value))
+}
+
+// addMetadata changes the totals of projects and of the projects around them.
+func (l ledger) addMetadata(growth map[lcfs.ProjectID]int64) {
+	for _, id := range slices.Sorted(maps.Keys(growth)) {
+		if growth[id] == 0 {
+			continue
+		}
+		for _, p := range l.chain(id) {
+			p.Metadata += growth[id]
+			l.putProject(&p)
+		}
+	}
+}
+
+// meter is a volume that sums, for each inode, the costs of the rows that a Commit adds and
+// deletes. It leaves out the inodes' records.
+type meter struct {
+	volume
+	grown map[lcfs.Ino]int64
+}
+
+// Put replaces a row. A Commit puts no name or extent in the place of another.
+func (m meter) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
+	t := table(key[0])
+	if (t == meta.Windows || t == meta.Xattrs) && m.get(key) != nil {
+		m.grown[inodeIn(key)] -= m.costOf(key)
+	}
+	if m.volume.Put(key, row); t != meta.Inodes {
+		m.grown[inodeIn(key)] += m.costOf(key)
+	}
+}
+
+// Delete removes a row that exists.
+func (m meter) Delete(key []byte) {
+	m.grown[inodeIn(key)] -= m.costOf(key)
+	m.volume.Delete(key)
+}
+
+// chargeMetadata adds the growth that a meter has summed, and the new inodes, to their projects.
+func (l ledger) chargeMetadata(changes []meta.Change, grown map[lcfs.Ino]int64) {
+	growth := map[lcfs.ProjectID]int64{}
+	for i := range changes {
+		if n := &changes[i]; n.Project() != 0 {
+			if growth[n.Project()] += grown[n.Ino]; n.Old.V == 0 {
+				growth[n.Project()] += l.costOf(meta.Inodes.Key(n.Ino))
+			}
+		}
+	}
+	l.addMetadata(growth)
+}
+
+// weighFile returns the cost of an inode that is no directory, given the keys of its extents. ok is
+// false if the Commit moves too many other rows.
+func (m *mover) weighFile(ino lcfs.Ino, extents [][]byte) (cost int64, ok bool) {
+	if m.m.sys.Counted == "" {
+		return 0, true
+	}
+	others := slices.Concat(m.keys(meta.Windows.Key(ino), m.others+1), m.keys(meta.Xattrs.Key(ino), m.others+1))
+	if m.others -= len(others); m.others < 0 {
+		return 0, false
+	}
+	for _, key := range slices.Concat(extents, others, [][]byte{meta.Inodes.Key(ino)}) {
+		cost += m.costOf(key)
+	}
+	return cost, true
+}
+
+// transferMetadata takes metadata from one project and its outer ones to another.
+func (m *mover) transferMetadata(from, to lcfs.ProjectID, cost int64) {
+	for _, p := range m.chain(to) {
+		m.metadataGains[p.ID] += cost
+	}
+	for _, p := range m.chain(from) {
+		m.metadataGains[p.ID] -= cost
+	}
+	m.addMetadata(map[lcfs.ProjectID]int64{from: -cost, to: cost})
+}
