@@ -14,7 +14,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-const maxRulings = 16 // most numbers in one FindRuling
+const (
+	maxRulings = 16 // most numbers in one FindRuling
+	ownPerFree = 4  // most projects of a key with --projects=own, for each one that is still free
+)
 
 // checkManager returns an error unless the leader may propose a command that changes or deletes
 // the project id, or creates one if id is nil. The check of a repeated command has passed before.
@@ -74,7 +77,27 @@ func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
 	if t.memberKey != nil {
 		k.Creator = *t.memberKey
 	}
-	return k, nil
+	return k, t.checkShare(seq, k.Creator)
+}
+
+// checkShare keeps a key that may manage only its own projects from using up those of the volume.
+// Commands that are under way may take a few more.
+func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
+	if t.projectRight() == keys.RightProjects {
+		return nil
+	}
+	t.term.View(func(v *state.View) {
+		total := state.CountProjects(v)
+		most := ownPerFree * (lcfs.MaxProjects - total)
+		if total < most || v.Answered(t.sid, seq) {
+			return
+		}
+		if own := state.CountProjectsOf(v, creator); own >= most {
+			err = lcfs.Errorf("create project", lcfs.Limit,
+				"this machine's key has %d projects, which is its share with --projects=own", own)
+		}
+	})
+	return err
 }
 
 func (t *mountStream) setProject(seq uint64, s *wire.SetProject) (*state.SetProject, error) {

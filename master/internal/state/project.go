@@ -119,6 +119,19 @@ func projectKey(id lcfs.ProjectID) []byte { return idKey(tProject, uint64(id)) }
 // HasProjects reports whether any project has a row.
 func (v *View) HasProjects() bool { return v.r.m.sys.Projects > 0 }
 
+// CountProjects returns the number of projects with a row.
+func CountProjects(v *View) int { return int(v.r.m.sys.Projects) }
+
+// CountProjectsOf returns how many of these projects a key has created. It reads all of them.
+func CountProjectsOf(v *View, creator [32]byte) (n int) {
+	for _, p := range all(v.r, key(tProject), parse[Project]) {
+		if p.Creator == creator {
+			n++
+		}
+	}
+	return n
+}
+
 // Project returns the row of a project, which may be deleted or lack a directory.
 func (v *View) Project(id lcfs.ProjectID) (Project, bool) { return v.r.project(id) }
 

@@ -1,0 +1,47 @@
+package master
+
+import (
+	"testing"
+
+	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
+)
+
+// TestShareOfProjects: a key with --projects=own gets four fifths of the projects that are left.
+func TestShareOfProjects(t *testing.T) {
+	t.Parallel()
+	const left, share = 50, 40
+	m, k, owner := volume(t)
+	member, k := invite(t, m, k, owner)
+	boss := newProjectMount(t, m, owner)
+	boss.setRight(k, member, keys.RightOwnProjects)
+	boss.must(createProjectCommand())
+	var waits []func() error
+	for id := range lcfs.ProjectID(lcfs.MaxProjects - left - 1) {
+		boss.seq++
+		waits = append(waits, m.leading.Load().term.Submit(&state.SessionCommand{SID: boss.sid, Seq: boss.seq,
+			Acked: boss.seq - 1, Body: &state.CreateProject{ID: id + 1}}))
+	}
+	for _, wait := range waits {
+		if err := wait(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	guest := newProjectMount(t, m, member)
+	var last *wire.Command
+	for range share {
+		last = createProjectCommand()
+		guest.must(last)
+	}
+	again := guest.repeat(last)
+	if d := guest.do(createProjectCommand()); lcfs.Kind(d.Kind) != lcfs.Limit || again.Kind != 0 {
+		t.Errorf("the last project of the share again: %v; one more: %v", again, d)
+	}
+	guest.must(deleteProjectCommand(again.GetResult().GetFirst()))
+	guest.must(createProjectCommand())
+	for range left - share {
+		boss.must(createProjectCommand())
+	}
+}
