@@ -3,7 +3,6 @@ package fs
 import (
 	"context"
 	"errors"
-	"os"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/pkg/keys"
@@ -81,8 +80,8 @@ func (v *Volume) format(ctx context.Context, save func(*keys.Identity) error) (e
 
 func (v *Volume) makeRoot(ctx context.Context) error {
 	return v.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-		now := v.names.Now()
-		tx.NewRoot(meta.Inode{Mode: meta.TypeDir | 0o755, UID: uint32(os.Getuid()), GID: uint32(os.Getgid()),
+		now, who := v.names.Now(), v.cfg.mounter()
+		tx.NewRoot(meta.Inode{Mode: meta.TypeDir | 0o755, UID: who.UID, GID: who.GID,
 			Atime: now, Mtime: now, Ctime: now, Btime: now})
 		return nil
 	})

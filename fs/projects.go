@@ -32,7 +32,7 @@ type ProjectChange struct {
 
 // CreateProject creates a directory as the top of a new project. The directory gets its owner, mode
 // and access control lists as from Files.Create; like that method, CreateProject checks no
-// permission on parent. Error kinds:
+// permission on parent. who has the ids of this machine; see Config.MapUsers. Error kinds:
 //   - Exist: the name is taken.
 //   - NotPermitted: this member may not manage projects, or the mount is read-only.
 //   - Invalid: a value is out of range, or the name is that of lost+found.
@@ -61,7 +61,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		err = v.SetProject(ctx, id, c)
 	}
 	if err == nil {
-		err = ops.CreateTop(ctx, v.ops, parent, name, mode, who, id, session)
+		err = ops.CreateTop(ctx, v.ops, parent, name, mode, v.cfg.owners().StoredCaller(who), id, session)
 	}
 	if err != nil {
 		// if this fails too, the number ends with the session

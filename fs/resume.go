@@ -105,8 +105,11 @@ func share(cfg Config) (*handover.Memory, error) {
 		return nil, nil
 	}
 	shared := handover.New()
+	if len(cfg.MapUsers)+len(cfg.MapGroups) > 0 {
+		shared.Require(handover.OwnersLayout)
+	}
 	if cfg.NoSnapshots {
-		shared.RequireNewest()
+		shared.Require(handover.NoSnapshotsLayout)
 	}
 	if err := shared.Share(cfg.Holder); err != nil {
 		shared.Close()

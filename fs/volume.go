@@ -1,6 +1,7 @@
 package fs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,9 @@ type Config struct {
 	NoSnapshots bool           // nothing leads into a snapshot; see ErrNoSnapshots
 	MemoryLimit int64          // bytes for file data; metadata takes half as much again; 0 = 256 MiB for each
 	Network     client.Network // zero = TCP
+	// MapUsers and MapGroups give stored owners other ids on this machine. They hold for the mount
+	// and for CreateProject; Files has the stored ids.
+	MapUsers, MapGroups IDMap
 	// a clock that runs even while the machine is suspended; nil = the kernel's
 	Clock func() time.Duration
 	// how long to look for the leader; 0 = until the context ends
@@ -67,10 +71,26 @@ type Config struct {
 	Fault   *fault.Set   // nil except in tests
 }
 
-// check refuses a Config that lacks credentials.
+// These types say which ids the owners of files have on this machine.
+type (
+	IDMap  = ops.IDMap
+	IDPair = ops.IDPair
+)
+
+func (c *Config) owners() ops.Owners { return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups} }
+
+// mounter returns the stored ids of the user who runs this process.
+func (c *Config) mounter() Caller {
+	return c.owners().StoredCaller(Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
+}
+
+// check refuses a Config that lacks credentials, or has a wrong map.
 func (c *Config) check() error {
 	if c.Identity == nil || c.Keys == nil {
 		return lcfs.Errorf("open volume", lcfs.Invalid, "the Config needs an Identity and Keys")
+	}
+	if err := cmp.Or(c.MapUsers.Check(), c.MapGroups.Check()); err != nil {
+		return lcfs.Errorf("open volume", lcfs.Invalid, "a map of owners is wrong: %w", err)
 	}
 	return nil
 }
@@ -215,9 +235,9 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	for _, s := range k.Slots() { // the masters would refuse the changes of a read-only member
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
-	lost := losses.Shared(v.shared)
-	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: uint32(os.Getuid()),
-		GID: uint32(os.Getgid()), Told: v.session.Undid, Log: v.cfg.Log})
+	lost, who := losses.Shared(v.shared), v.cfg.mounter()
+	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
+		Told: v.session.Undid, Log: v.cfg.Log})
 	v.rooms = rooms.New(v.session)
 	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
 		Keep: v.keeper, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,

@@ -81,6 +81,9 @@ cluster of its own only if --data-dir is given.
 With --snapshots=off, this mount has no .snapshots, so programs there cannot read deleted or earlier files. The cluster
 still takes snapshots, and other mounts show them.
 
+If you have the uid 1000 on other machines and 1001 on this one, mount with --map-user 1000:1001. Your files are then
+yours everywhere. The mount swaps the two numbers, so the files of the volume's user 1001 appear with 1000.
+
 A mount is two processes. The worker does the work. Its holder, lcfs-holder, starts the next worker after a crash, and
 programs only notice a pause. After an upgrade, --replace makes this program the worker of an existing mount in the same
 way, with the settings that the mount has. If the new worker fails, the old program goes on. With --all, a mount with a

@@ -27,6 +27,8 @@ func (o *mountOptions) flags(cmd *cobra.Command) {
 	f.BoolVar(&o.show.ReadOnly, "read-only", false, "write nothing, neither for programs nor for maintenance")
 	f.StringVar(&o.snapshots, "snapshots", "on", "on, or off: the mount has no .snapshots, as for a gateway or a container")
 	f.BoolVar(&o.show.Others, "allow-other", isRoot(), "let other users in, with the permissions that files give them")
+	f.Var(idMapValue{&o.show.MapUsers}, "map-user", "the volume's user STORED is this machine's user LOCAL, as in 1000:1001")
+	f.Var(idMapValue{&o.show.MapGroups}, "map-group", "like --map-user, for a group")
 	f.DurationVar(&o.wait, "wait", 0, "how long to go on trying while no master answers, as after a power cut")
 	f.BoolVar(&o.show.Debug, "debug-fuse", false, "log each request of the kernel")
 	f.StringVar(&o.metrics, "metrics", "", "HOST:PORT to serve /metrics of this mount at, for Prometheus")

@@ -63,7 +63,9 @@ func orNoSnapshots(ctx context.Context, what, path string, err error) error {
 // if there is no such process. If the process is ending, attach waits for it.
 func (o *mountOptions) attach(ctx context.Context) (done bool, err error) {
 	call, q := "mount", daemon.Request{Mount: o.point}
-	if o.show.NoSnapshots {
+	if o.show.MapsOwners() {
+		call, q.Show = "mount-with-owners", &o.show
+	} else if o.show.NoSnapshots {
 		call, q.Show = "mount-without-snapshots", &o.show
 	} else if o.show.ReadOnly || o.show.Source != "" || len(o.show.Kernel) > 0 {
 		call, q.Show = "mount-as", &o.show

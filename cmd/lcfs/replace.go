@@ -112,7 +112,8 @@ func replaceAll(cmd *cobra.Command) error {
 
 // probeBinary runs a binary with --probe, while this worker goes on serving. It returns the
 // binary's version.
-func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, noSnapshots bool) (version string, err error) {
+func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, mounts []daemon.Showing) (version string,
+	err error) {
 	var settings json.RawMessage
 	if err := o.link.Process().ReadNote(settingsNote, &settings); err != nil {
 		return "", err
@@ -120,8 +121,12 @@ func (o *mountOptions) probeBinary(ctx context.Context, binary *os.File, noSnaps
 	ctx, cancel := context.WithTimeout(ctx, probeLimit)
 	defer cancel()
 	args := []string{"mount", "--" + probeFlag}
-	if noSnapshots { // an older release refuses the flag, and would refuse the mount's memory later
+	// An older release refuses these flags, and would refuse the mount's memory later.
+	if slices.ContainsFunc(mounts, func(m daemon.Showing) bool { return m.NoSnapshots }) {
 		args = append(args, "--snapshots=off")
+	}
+	if slices.ContainsFunc(mounts, daemon.Showing.MapsOwners) {
+		args = append(args, "--map-user=1:1")
 	}
 	probe := exec.CommandContext(ctx, fmt.Sprint("/proc/self/fd/", binary.Fd()), append(args, "--", o.point)...)
 	var said bytes.Buffer

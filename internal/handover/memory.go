@@ -18,10 +18,17 @@ import (
 
 // layout numbers the format of the memory and of all records. Raise it if an earlier release would
 // misread or miss anything, and go on reading the earlier formats.
-const layout = 2
+const layout = 3
 
-// plainLayout is the layout of a new Memory. Layout 2 has the same records; see RequireNewest.
+// plainLayout is the layout of a new Memory.
 const plainLayout = 1
+
+// These layouts have the same records. Each marks a mount with a setting that earlier releases
+// would ignore; see Require.
+const (
+	NoSnapshotsLayout = 2
+	OwnersLayout      = 3 // the mount maps owners
+)
 
 // The file is a header and any number of segments. A segment is a row of slabs. A slab is a head
 // and a row of slots of one size. A slot is a head and the body of a record. All sizes but that of
@@ -97,9 +104,11 @@ func New() *Memory {
 	return m
 }
 
-// RequireNewest makes releases with an earlier layout refuse the Memory. It is for a mount with a
-// setting that they would ignore.
-func (m *Memory) RequireNewest() { word(m.header, layoutWord).Store(layout) }
+// Require makes releases that read only earlier layouts than n refuse a new Memory.
+func (m *Memory) Require(n uint64) {
+	w := word(m.header, layoutWord)
+	w.Store(max(w.Load(), n))
+}
 
 func (m *Memory) create() error {
 	fd, err := unix.MemfdCreate("lcfs", unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)

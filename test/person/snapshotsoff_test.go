@@ -91,9 +91,16 @@ func TestMountWithoutSnapshots(t *testing.T) {
 	}
 }
 
-// refusesOlderWorkers reads the layouts of the mounts' shared memories. Releases that would show
-// the snapshots take over only layout 1, and may still have the one mount with snapshots.
+// refusesOlderWorkers checks the layouts. Releases that would show the snapshots take over only
+// layout 1, and may still have the one mount with snapshots.
 func refusesOlderWorkers(t *testing.T, h held) {
+	if layouts := memoryLayouts(t, h); !slices.Equal(layouts, []uint64{1, 2, 2}) {
+		t.Errorf("the mounts have the layouts %v", layouts)
+	}
+}
+
+// memoryLayouts returns the layouts of the mounts' shared memories, sorted.
+func memoryLayouts(t *testing.T, h held) []uint64 {
 	_, worker := h.pair(t)
 	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", worker))
 	must(t, err)
@@ -108,9 +115,7 @@ func refusesOlderWorkers(t *testing.T, h held) {
 			byInode[st.Ino] = layout
 		}
 	}
-	if layouts := slices.Sorted(maps.Values(byInode)); len(layouts) != 3 || layouts[1] < 2 {
-		t.Errorf("the mounts have the layouts %v", layouts)
-	}
+	return slices.Sorted(maps.Values(byInode))
 }
 
 // refusesName tries each way of creating .snapshots in a mount without snapshots.
@@ -156,6 +161,9 @@ func TestOlderReleaseShowsNoSnapshots(t *testing.T) {
 	}
 	if got := h.refused(t, 1, "mount", "--snapshots=off", off); !strings.Contains(got, "older release") {
 		t.Errorf("beside an older process: %s", got)
+	}
+	if got := h.refused(t, 1, "mount", "--map-user=1:2", off); !strings.Contains(got, "older release") {
+		t.Errorf("a map of owners beside an older process: %s", got)
 	}
 	h.run(t, "umount", on)
 }

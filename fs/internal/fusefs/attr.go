@@ -44,7 +44,7 @@ func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
 func (r *request) attr(a *ops.Attr) {
 	out := result[fuse.AttrOut](r)
 	out.SetTimeout(r.keep(a))
-	fillAttr(a, &out.Attr)
+	r.fillAttr(a, &out.Attr)
 }
 
 // statx replaces getattr when a program asks for the birth time.
@@ -54,7 +54,7 @@ func (fs *filesystem) statx(r *request) error {
 		return err
 	}
 	var basic fuse.Attr
-	fillAttr(&a, &basic)
+	r.fillAttr(&a, &basic)
 	out := result[fuse.StatxOut](r)
 	out.SetTimeout(r.keep(&a))
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
@@ -76,9 +76,11 @@ func (fs *filesystem) setattr(r *request) error {
 		c.Mode = &mode
 	}
 	if uid, ok := in.GetUID(); ok {
+		uid = r.conn.owners.Users.Stored(uid)
 		c.UID = &uid
 	}
 	if gid, ok := in.GetGID(); ok {
+		gid = r.conn.owners.Groups.Stored(gid)
 		c.GID = &gid
 	}
 	if size, ok := in.GetSize(); ok {
@@ -121,8 +123,9 @@ func timeOf(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *int64
 
 func (fs *filesystem) getxattr(r *request) error {
 	r.brief = r.ino() == lcfs.RootIno
-	value, err := fs.at(r.ino()).GetXattr(r.call, r.ino(), name[fuse.GetXAttrIn](r))
-	return r.fit(value, fs.cut.explain(err))
+	name := name[fuse.GetXAttrIn](r)
+	value, err := fs.at(r.ino()).GetXattr(r.call, r.ino(), name)
+	return r.fit(r.conn.owners.LocalXattr(name, value), fs.cut.explain(err))
 }
 
 // fit answers with a value, or only with its length if the request's size is 0.
@@ -162,7 +165,7 @@ func (fs *filesystem) setxattr(r *request) error {
 		return unix.EINVAL
 	}
 	// not nil: a nil value removes the attribute
-	value := append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...)
+	value := r.conn.owners.StoredXattr(name, append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...))
 	if r.conn.longSetxattr && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0 {
 		return r.labelled(fs.vol.SetACL(r.call, r.ino(), name, value, true))
 	}
@@ -204,9 +207,9 @@ func (fs *filesystem) statfs(r *request) error {
 	return nil
 }
 
-func fillAttr(a *ops.Attr, out *fuse.Attr) {
+func (r *request) fillAttr(a *ops.Attr, out *fuse.Attr) {
 	out.Ino, out.Mode, out.Nlink = uint64(a.Ino), a.Mode, a.Nlink
-	out.Uid, out.Gid, out.Rdev = a.UID, a.GID, a.Rdev
+	out.Uid, out.Gid, out.Rdev = r.conn.owners.Users.Local(a.UID), r.conn.owners.Groups.Local(a.GID), a.Rdev
 	out.Size, out.Blocks, out.Blksize = uint64(a.Size), uint64(a.Size-a.Holes+511)/512, lcfs.BlockSize
 	if a.IsDir() {
 		out.Size, out.Blocks = 4096, 8
@@ -232,5 +235,5 @@ func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
 	}
 	out.SetEntryTimeout(a.Trust)
 	out.SetAttrTimeout(r.keep(a))
-	fillAttr(a, &out.Attr)
+	r.fillAttr(a, &out.Attr)
 }

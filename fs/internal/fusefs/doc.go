@@ -79,6 +79,9 @@
 // kernel maps the owners itself, but no longer says who sends a request. So no code reads a
 // request's uid, except as the owner of a new inode; request.user finds the sender (user.go).
 //
+// Config.Owners translates ids as they enter and leave this package: in attributes, in access
+// control lists, and for the owner of a new inode. All other packages see stored ids.
+//
 // # Readers
 //
 // Most requests are answered from memory. One goroutine, a reader, reads a request and answers it

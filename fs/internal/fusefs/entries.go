@@ -16,7 +16,7 @@ func (r *request) ino() lcfs.Ino { return lcfs.Ino(args[fuse.InHeader](r).NodeId
 
 func (r *request) caller(umask uint32) ops.Caller {
 	h := args[fuse.InHeader](r)
-	return ops.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777}
+	return r.conn.owners.StoredCaller(ops.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777})
 }
 
 func (fs *filesystem) lookup(r *request) error {

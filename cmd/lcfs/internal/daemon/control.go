@@ -99,12 +99,13 @@ func (s *Server) listen(ctx context.Context) (*control, error) {
 	}
 	on("mount", func(ctx context.Context, q Request) (any, error) {
 		how := s.cfg.Show
-		how.NoSnapshots = false
+		how.NoSnapshots, how.MapUsers, how.MapGroups = false, nil, nil
 		return nil, s.attach(ctx, q, how)
 	})
-	// calls of their own, because older processes would ignore q.Show, or its NoSnapshots
+	// calls of their own, because older processes would ignore q.Show, or its newer fields
 	on("mount-as", s.attachAs)
 	on("mount-without-snapshots", s.attachAs)
+	on("mount-with-owners", s.attachAs)
 	on("umount", func(ctx context.Context, q Request) (any, error) { return s.unmount(ctx, q) })
 	on("replace", func(ctx context.Context, q Request) (any, error) { return s.replace(ctx, q) })
 	on("hold", func(ctx context.Context, q Request) (any, error) { return s.hold(ctx, q) })

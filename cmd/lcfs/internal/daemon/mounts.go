@@ -21,6 +21,7 @@ import (
 // mount is one kernel mount of the volume.
 type mount struct {
 	point  string
+	how    Showing
 	volume *fs.Volume
 	kernel *fs.Mount
 	shelf  holder.Shelf
@@ -112,7 +113,7 @@ func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how
 	if err != nil {
 		return nil, s.failed(ctx, Mount, point, errors.Join(err, volume.Close(ctx)))
 	}
-	m := &mount{point: point, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
+	m := &mount{point: point, how: how, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
 	s.describe(m, d)
 	return m, nil
 }
@@ -121,6 +122,7 @@ func (s *Server) show(ctx context.Context, shelf holder.Shelf, point string, how
 func (s *Server) volumeConfig(point string, how Showing) fs.Config {
 	cfg := s.cfg.Volume
 	cfg.Masters, cfg.Name, cfg.ReadOnly, cfg.NoSnapshots = s.Masters(), point, how.ReadOnly, how.NoSnapshots
+	cfg.MapUsers, cfg.MapGroups = how.MapUsers, how.MapGroups
 	cfg.Remains = filepath.Join(sessionsDir(), cfg.Identity.CID.String())
 	return cfg
 }

@@ -96,7 +96,7 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	}
 	defer binary.Close()
 	r := Replacement{ID: q.ID, From: s.cfg.Version}
-	if r.To, err = s.cfg.Probe(ctx, binary, len(s.state().NoSnapshots) > 0); err != nil {
+	if r.To, err = s.cfg.Probe(ctx, binary, s.showings()); err != nil {
 		return r, lcfs.Errorf(op, lcfs.IO, "the new worker has failed: %w", err)
 	}
 	s.persist(ctx)
@@ -120,6 +120,16 @@ func (s *Server) replace(ctx context.Context, q Request) (Replacement, error) {
 	// The embedded cluster needs no stop: it has synced all that it has confirmed, as for a crash.
 	os.Exit(0)
 	return r, nil
+}
+
+// showings returns the options of all mounts.
+func (s *Server) showings() (all []Showing) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, m := range s.mounts {
+		all = append(all, m.how)
+	}
+	return all
 }
 
 // Resumable returns an error if one of the mounts would end with this process.

@@ -171,7 +171,7 @@ func (s *Server) resumeMount(shelf holder.Shelf, d *description) (*mount, error)
 	if err != nil {
 		return nil, err
 	}
-	m := &mount{point: point, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
+	m := &mount{point: point, how: d.Show, volume: volume, kernel: kernel, shelf: shelf, gone: make(chan struct{})}
 	s.describe(m, *d)
 	return m, nil
 }

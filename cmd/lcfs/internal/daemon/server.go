@@ -57,8 +57,8 @@ type Config struct {
 	Holder  *holder.Link // keeps the mounts for this process's successor
 	Version string       // of this program
 	// Probe checks that a binary could take this process's place, and returns its version.
-	// noSnapshots says that a mount has Showing.NoSnapshots.
-	Probe func(ctx context.Context, binary *os.File, noSnapshots bool) (version string, err error)
+	// mounts has the options of all mounts.
+	Probe func(ctx context.Context, binary *os.File, mounts []Showing) (version string, err error)
 
 	// Explain turns a failure into the error that a person sees, in this process or in another.
 	Explain func(context.Context, Failure) error
@@ -68,9 +68,14 @@ type Config struct {
 type Showing struct {
 	fs.MountOptions
 	ReadOnly bool `json:"read_only,omitempty"` // write nothing, not even for maintenance
-	// NoSnapshots is fs.Config.NoSnapshots. Older processes ignore it, so they must never get it.
-	NoSnapshots bool `json:"no_snapshots,omitempty"`
+	// These are as in fs.Config. Older processes ignore them, so they must never get them.
+	NoSnapshots bool     `json:"no_snapshots,omitempty"`
+	MapUsers    fs.IDMap `json:"map_users,omitempty"`
+	MapGroups   fs.IDMap `json:"map_groups,omitempty"`
 }
+
+// MapsOwners reports whether the mount shows some owners with other ids.
+func (s Showing) MapsOwners() bool { return len(s.MapUsers)+len(s.MapGroups) > 0 }
 
 // Server is the process behind one or more mounts. life.go decides when it accepts mounts and when
 // it ends.
