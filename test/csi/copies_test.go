@@ -131,8 +131,8 @@ func TestWithoutSnapshots(t *testing.T) {
 	d.create("outer", 0, nil)
 	r.lcfs("project", "create", r.path(0, "volumes/outer/data/inner"), "--snapshots", "off")
 	for _, id := range []string{"scratch", "outer"} {
-		r.wantCode("snapshot "+id, d.trySnapshot("s", id), codes.FailedPrecondition, codes.InvalidArgument)
-		r.wantCode("clone "+id, d.tryCreate("b", 0, ofVolume(id)), codes.FailedPrecondition, codes.InvalidArgument)
+		r.wantCode("snapshot "+id, d.trySnapshot("s", id), codes.FailedPrecondition)
+		r.wantCode("clone "+id, d.tryCreate("b", 0, ofVolume(id)), codes.InvalidArgument)
 	}
 	r.must(d.deleteVolume("outer"))
 	r.awaitOnly("volumes/scratch")

@@ -162,18 +162,33 @@ func (d *driver) create(name string, size int64, source *spec.VolumeContentSourc
 	return answer.Volume
 }
 
+// askForSnapshot makes one call.
+func (d *driver) askForSnapshot(name, volume string) (*spec.Snapshot, error) {
+	answer, err := d.CreateSnapshot(d.Context(), &spec.CreateSnapshotRequest{Name: name, SourceVolumeId: volume})
+	return answer.GetSnapshot(), err
+}
+
+// repeatSnapshot repeats the call until it fails or the snapshot is ready, as an orchestrator does.
+func (d *driver) repeatSnapshot(name, volume string) (s *spec.Snapshot, err error) {
+	cluster.Wait(d, "the snapshot to be ready", func() error {
+		if s, err = d.askForSnapshot(name, volume); err == nil && !s.ReadyToUse {
+			return errors.New("it is only cut")
+		}
+		return nil
+	})
+	return s, err
+}
+
 func (d *driver) trySnapshot(name, volume string) error {
-	_, err := d.CreateSnapshot(d.Context(), &spec.CreateSnapshotRequest{Name: name, SourceVolumeId: volume})
+	_, err := d.repeatSnapshot(name, volume)
 	return err
 }
 
 func (d *driver) snapshot(name, volume string) *spec.Snapshot {
 	d.Helper()
-	answer, err := d.CreateSnapshot(d.Context(), &spec.CreateSnapshotRequest{Name: name, SourceVolumeId: volume})
-	if d.must(err); !answer.Snapshot.ReadyToUse {
-		d.Fatal("the snapshot is not ready:", answer)
-	}
-	return answer.Snapshot
+	s, err := d.repeatSnapshot(name, volume)
+	d.must(err)
+	return s
 }
 
 func (d *driver) deleteVolume(id string) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,9 @@ type order struct {
 	record
 	in   folder
 	size sizeRange // of a volume
+	job  *job
+	// of the source, as far as the masters know
+	files int64
 }
 
 // build makes an entry unless its name is taken, and returns when the name is durable.
@@ -34,26 +38,62 @@ func (c *controller) build(ctx context.Context, o order) error {
 	id := idOf(o.Name)
 	draft, err := in.Draft(ctx, id, nil)
 	if errors.Is(err, unix.EEXIST) {
-		return askAgain(in.Sync()) // an earlier driver may have died before its sync
+		return c.settle(in, id) // an earlier driver may have died before it
 	} else if err != nil {
 		return askAgainIfUnsure(err)
 	}
-	if err = c.fillDraft(ctx, in, draft.Name, o); err == nil {
+	if err = c.keepCut(in, &o); err == nil {
+		err = c.fillDraft(ctx, in, draft.Name, o)
+	}
+	if err == nil {
 		_ = c.Fault.At("csi.filled")
 		err = askAgain(draft.Publish())
 	}
 	if err != nil {
-		_ = c.discardDraft(ctx, in, id, draft) // the sweeper tries again
+		keep := c.mayPass(err) && c.store.mayHaveNote(in, id)
+		_ = c.discardDraft(context.WithoutCancel(ctx), in, id, draft, keep) // the sweeper tries again
 		return err
 	}
 	_ = c.Fault.At("csi.published")
 	c.Log.Info(o.in.noun()+" made", "id", id)
-	return askAgain(in.Sync())
+	return c.settle(in, id)
 }
 
-// discardDraft also drops the temporary snapshot that a failed or killed job may have left.
-func (c *controller) discardDraft(ctx context.Context, in *treecopy.Dir, id string, draft *treecopy.Draft) error {
-	if p, err := c.store.findProcess(ctx); err == nil {
+// settle makes the name of an entry durable, and then removes the note of its cut.
+func (c *controller) settle(in *treecopy.Dir, id string) error {
+	err := in.Sync()
+	if err == nil && c.store.mayHaveNote(in, id) {
+		err = removeNote(in, id)
+	}
+	return askAgain(err)
+}
+
+// keepCut replaces the record of an order by the note of an earlier try, if there is one.
+func (c *controller) keepCut(in *treecopy.Dir, o *order) error {
+	noted, err := c.store.loadNote(in, idOf(o.Name))
+	switch {
+	case isMissing(err) && o.Cut == "":
+		return nil
+	case err != nil: // the snapshot may have been deleted since the sweeper has read the note
+		return askAgain(err)
+	}
+	o.record = noted.record
+	if err = c.store.checkCut(o.record); err == nil {
+		o.job.report(o.record)
+	}
+	return err
+}
+
+// mayPass reports whether another try may succeed where a job has failed.
+func (c *controller) mayPass(err error) bool {
+	return c.life.Err() != nil || statusOf(err).Code() == codes.Unavailable
+}
+
+// discardDraft also drops the temporary snapshot that a failed or killed job may have left, unless
+// the next try has to keep that cut.
+func (c *controller) discardDraft(ctx context.Context, in *treecopy.Dir, id string, draft *treecopy.Draft,
+	keep bool) error {
+	if p, err := c.store.findProcess(ctx); err == nil && !keep {
 		if tag, err := tagOf(in, id); err == nil {
 			_ = p.dropTemporary(ctx, tag) // there may be none; that of another mount expires
 		}
@@ -75,9 +115,10 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 	if err != nil {
 		return err
 	}
-	sync := c.syncs.begin(p.sync)
+	// a sync that ends with its job would fail the other jobs
+	sync := c.syncs.begin(func(context.Context) error { return p.sync(c.life) })
 	_, sourceID := o.source()
-	if sourceID != "" {
+	if sourceID != "" && o.Cut == "" {
 		if err := c.checkSource(ctx, p, &o); err != nil {
 			return err
 		}
@@ -97,7 +138,9 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 		return err
 	}
 	_ = c.Fault.At("csi.drafted")
-	o.Version, o.Driver, o.Created = recordVersion, c.Name, time.Now().UTC()
+	if o.Cut == "" {
+		o.Version, o.Driver, o.Created = recordVersion, c.Name, time.Now().UTC()
+	}
 	if sourceID != "" {
 		if err := c.copySource(ctx, p, sync, in, d, &o); err != nil {
 			return err
@@ -109,6 +152,7 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 			return err
 		}
 	}
+	o.Cut = ""
 	return cmp.Or(writeRecord(d, o.record), sync(ctx))
 }
 
@@ -116,9 +160,11 @@ func (c *controller) fillDraft(ctx context.Context, in *treecopy.Dir, name strin
 // volume: a chunk that both share gets the higher number.
 func (c *controller) checkSource(ctx context.Context, p *process, o *order) error {
 	in, id := o.source()
-	source, err := c.store.load(in, id)
+	source, err := c.store.loadWith(c.store.loadListed, in, id)
 	if err != nil {
 		return err
+	} else if source.Cut != "" {
+		return status.Errorf(codes.Unavailable, "the snapshot %s is not ready to use", id)
 	}
 	if o.in == snapshots {
 		o.Rules.Replicas = source.Rules.Replicas
@@ -127,15 +173,24 @@ func (c *controller) checkSource(ctx context.Context, p *process, o *order) erro
 	if err != nil {
 		return err
 	}
-	switch project, ok := projects[source.top]; {
+	project, ok := projects[source.top]
+	switch o.files = project.Files.Used; {
 	case ok && !project.Snapshots:
-		return status.Errorf(codes.FailedPrecondition, "the %s %s cannot be copied, because its snapshots are off; "+
+		return status.Errorf(o.uncopyable(), "the %s %s cannot be copied, because its snapshots are off; "+
 			"turn them on with 'lcfs project set'", in.noun(), id)
 	case o.in == volumes && project.Bytes.Used > o.size.choose(project.Bytes.Used):
 		return status.Errorf(codes.OutOfRange, "the %s %s holds %d bytes; ask for at least that size", in.noun(), id,
 			project.Bytes.Used)
 	}
 	return nil
+}
+
+// uncopyable returns the code that the specification wants for a source that cannot be copied.
+func (o *order) uncopyable() codes.Code {
+	if o.in == volumes {
+		return codes.InvalidArgument
+	}
+	return codes.FailedPrecondition
 }
 
 // tagOf returns the tag of the temporary snapshot for an entry. The lock of the entry's draft
@@ -148,24 +203,34 @@ func tagOf(in *treecopy.Dir, id string) (string, error) {
 // copySource fills the data directory in draft, and notes the moment and the size in the order.
 func (c *controller) copySource(ctx context.Context, p *process, sync func(context.Context) error,
 	in, draft *treecopy.Dir, o *order) error {
-	select {
-	case c.copies <- struct{}{}:
-		defer func() { <-c.copies }()
-	case <-ctx.Done():
-		return ctx.Err()
+	places := []chan struct{}{c.copies}
+	if o.in == volumes {
+		places = []chan struct{}{c.clones, c.copies}
+	}
+	for _, place := range places {
+		select {
+		case place <- struct{}{}:
+			defer func() { <-place }()
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 	tag, err := tagOf(in, idOf(o.Name))
 	if err != nil {
 		return err
 	}
-	past, err := p.takeTemporary(ctx, tag)
-	if err != nil {
-		return err
+	if o.Cut == "" {
+		if o.Cut, err = p.takeTemporary(ctx, tag); err != nil {
+			return err
+		}
+		o.Created = time.Now().UTC()
 	}
-	o.Created = time.Now().UTC()
-	if err = c.copyFrom(ctx, past, draft, o); err == nil {
+	if err = c.copyAndReport(ctx, in, draft, o); err == nil {
 		_ = c.Fault.At("csi.copied")
 		err = sync(ctx)
+	}
+	if err != nil && isClosed(o.job.cut) && c.mayPass(err) {
+		return err // the next try needs the temporary snapshot
 	}
 	// The copier skips files that vanish, so the copy counts only if the snapshot has lasted. The
 	// session has then lasted, too: an 'lcfs sync' may have taken the report of its end.
@@ -183,10 +248,32 @@ func (c *controller) copySource(ctx context.Context, p *process, sync func(conte
 	return err
 }
 
-// copyFrom copies the order's source as it is in a snapshot. It stops at the first failure.
-func (c *controller) copyFrom(ctx context.Context, past string, draft *treecopy.Dir, o *order) error {
+// copyAndReport is copyFrom, and reports the cut of a snapshot unless the copy is short.
+func (c *controller) copyAndReport(ctx context.Context, in, draft *treecopy.Dir, o *order) error {
+	switch {
+	case o.in == volumes || isClosed(o.job.cut):
+	case o.files > fewFiles:
+		c.reportCut(in, draft, o)
+	default:
+		report := sync.OnceFunc(func() { c.reportCut(in, draft, o) })
+		late := time.AfterFunc(shortCopy, report)
+		defer func() {
+			if !late.Stop() {
+				report() // waits for the timer's call
+			}
+		}()
+	}
+	err := c.copyFrom(ctx, draft, o)
+	if errors.Is(err, treecopy.ErrLacking) {
+		return status.Error(o.uncopyable(), err.Error())
+	}
+	return err
+}
+
+// copyFrom copies the order's source as it is at the cut. It stops at the first failure.
+func (c *controller) copyFrom(ctx context.Context, draft *treecopy.Dir, o *order) error {
 	in, id := o.source()
-	folder, err := c.store.open(append(strings.Split(past, "/"), string(in))...)
+	folder, err := c.store.open(append(strings.Split(o.Cut, "/"), string(in))...)
 	if err != nil {
 		return err
 	}

@@ -17,7 +17,8 @@ import (
 
 const (
 	maxJobs    = 1024
-	maxCopies  = 4 // each has a temporary snapshot, and the masters limit those
+	maxCopies  = 8 // each has a temporary snapshot, and the masters give a mount no more
+	maxClones  = 4 // of those, copies into volumes: no program stands still until they begin
 	sweepEvery = time.Minute
 )
 
@@ -28,6 +29,7 @@ type controller struct {
 	store  store
 	life   context.Context // of the jobs, which outlast their requests
 	copies chan struct{}   // has an element for each copy in progress
+	clones chan struct{}   // likewise, for copies into volumes; taken first
 	wake   chan struct{}   // tells the sweeper that the trash has grown
 
 	expanding claims // by volume
@@ -44,14 +46,32 @@ type jobKey struct {
 
 // job makes an entry. A failed job stays until a request has got its error, or the sweeper comes.
 type job struct {
+	stop  context.CancelFunc
+	cut   chan struct{} // closed once a snapshot has a note
+	note  record
 	done  chan struct{}
 	err   error
 	ended time.Time // zero while the job runs; guarded by controller.mu
 }
 
+func (j *job) report(note record) {
+	j.note = note
+	close(j.cut)
+}
+
+func isClosed(c chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
 func newController(life context.Context, c Config, s store) *controller {
 	return &controller{Config: c, store: s, life: life, copies: make(chan struct{}, maxCopies),
-		wake: make(chan struct{}, 1), syncs: syncs{turn: make(chan struct{}, 1)}, jobs: map[jobKey]*job{}}
+		clones: make(chan struct{}, maxClones), wake: make(chan struct{}, 1),
+		syncs: syncs{turn: make(chan struct{}, 1)}, jobs: map[jobKey]*job{}}
 }
 
 func (c *controller) ControllerGetCapabilities(context.Context,
@@ -73,8 +93,8 @@ func (c *controller) ControllerGetCapabilities(context.Context,
 	return answer, nil
 }
 
-// ensure returns the entry of the order's name, and makes it if there is none. The caller checks
-// that the entry fits the order.
+// ensure returns the entry of the order's name, and makes it if there is none. It may return the
+// note of a snapshot that is cut. The caller checks that the entry fits the order.
 func (c *controller) ensure(ctx context.Context, o order) (entry, error) {
 	key := jobKey{o.in, idOf(o.Name)}
 	j, err := c.joinJob(key, o)
@@ -85,13 +105,13 @@ func (c *controller) ensure(ctx context.Context, o order) (entry, error) {
 	case <-ctx.Done():
 		return entry{}, ctx.Err()
 	case <-j.done:
+	case <-j.cut:
+		if !isClosed(j.done) {
+			return entry{record: j.note, id: key.id}, nil
+		}
 	}
 	if j.err != nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.jobs[key] == j {
-			delete(c.jobs, key)
-		}
+		c.forgetJob(key, j)
 		return entry{}, j.err
 	}
 	e, err := c.store.load(key.in, key.id)
@@ -120,11 +140,13 @@ func (c *controller) joinJob(key jobKey, o order) (*job, error) {
 	if len(c.jobs) >= maxJobs {
 		return nil, status.Errorf(codes.Unavailable, "%d volumes and snapshots are in the making; ask again", maxJobs)
 	}
-	j := &job{done: make(chan struct{})}
-	c.jobs[key] = j
+	ctx, stop := context.WithCancel(c.life)
+	j := &job{stop: stop, cut: make(chan struct{}), done: make(chan struct{})}
+	c.jobs[key], o.job = j, j
 	go func() {
 		defer close(j.done)
-		j.err = c.build(c.life, o)
+		defer stop()
+		j.err = c.build(ctx, o)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if j.ended = time.Now(); j.err == nil {
@@ -135,16 +157,16 @@ func (c *controller) joinJob(key jobKey, o order) (*job, error) {
 }
 
 // remove deletes an entry. The sweeper removes its files.
-func (c *controller) remove(in folder, id string) error {
+func (c *controller) remove(ctx context.Context, in folder, id string) error {
 	if id == "" {
 		return lacks(in.noun() + "_id")
 	}
-	c.mu.Lock()
-	j := c.jobs[jobKey{in, id}]
-	running := j != nil && j.ended.IsZero()
-	c.mu.Unlock()
-	if running {
-		return status.Errorf(codes.Aborted, "the %s %s is still in the making; ask again", in.noun(), id)
+	err := c.endJob(ctx, jobKey{in, id})
+	if err == nil && in == snapshots {
+		err = c.abandonCut(ctx, id)
+	}
+	if err != nil {
+		return err
 	}
 	found, err := c.store.discard(in, id)
 	if found {
@@ -158,7 +180,42 @@ func (c *controller) remove(in folder, id string) error {
 	return err
 }
 
-// sweep removes the trash, the drafts of dead drivers, and failed jobs that no request came for.
+// endJob forgets the job for a key. It stops the copy for a snapshot that is cut, and refuses while
+// any other job runs.
+func (c *controller) endJob(ctx context.Context, key jobKey) error {
+	c.mu.Lock()
+	j := c.jobs[key]
+	running := j != nil && j.ended.IsZero()
+	c.mu.Unlock()
+	if running {
+		if !isClosed(j.cut) {
+			return inTheMaking(key.in, key.id)
+		}
+		j.stop()
+		select {
+		case <-j.done:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	c.forgetJob(key, j)
+	return nil
+}
+
+func (c *controller) forgetJob(key jobKey, j *job) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.jobs[key] == j {
+		delete(c.jobs, key)
+	}
+}
+
+func inTheMaking(in folder, id string) error {
+	return status.Errorf(codes.Aborted, "the %s %s is still in the making; ask again", in.noun(), id)
+}
+
+// sweep removes the trash, the drafts of dead drivers, and failed jobs that no request came for. It
+// goes on with the snapshots that dead drivers have cut.
 func (c *controller) sweep(ctx context.Context) {
 	for {
 		c.forgetJobs()
@@ -199,6 +256,8 @@ func (c *controller) sweepFolder(ctx context.Context, f folder) error {
 	for _, name := range names {
 		if id, isDraft := treecopy.DraftFor(name); f != trash && isDraft && validID(id) {
 			err = errors.Join(err, c.removeDraft(ctx, d, id))
+		} else if id, isNote := noteFor(name); f == snapshots && isNote {
+			err = errors.Join(err, c.finishCut(d, id))
 		} else if f == trash && trashedName.MatchString(name) {
 			// another controller may remove the same files
 			if failed := d.Remove(name); !errors.Is(failed, os.ErrNotExist) && !errors.Is(failed, unix.ESTALE) {
@@ -211,13 +270,18 @@ func (c *controller) sweepFolder(ctx context.Context, f folder) error {
 
 // removeDraft removes the draft of an entry, unless its maker still has the lock.
 func (c *controller) removeDraft(ctx context.Context, in *treecopy.Dir, id string) error {
-	brief, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	draft, err := in.Draft(brief, id, nil) // removes the leftovers
+	draft, err := lockBriefly(ctx, in, id)
 	if errors.Is(err, unix.EEXIST) || errors.Is(err, context.DeadlineExceeded) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	return c.discardDraft(ctx, in, id, draft)
+	return c.discardDraft(ctx, in, id, draft, c.store.mayHaveNote(in, id))
+}
+
+// lockBriefly begins a draft, which removes the leftovers. It waits a second at most for the lock.
+func lockBriefly(ctx context.Context, in *treecopy.Dir, id string) (*treecopy.Draft, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	return in.Draft(ctx, id, nil)
 }

@@ -7,6 +7,7 @@
 //	DIR/volumes/ID/data         a volume: a project with a quota
 //	DIR/volumes/ID/record.json  says that this driver made the entry, and from what
 //	DIR/.clones/ID/…            a snapshot, in the same form; no node publishes it
+//	DIR/.clones/.ID.cut         the note of a snapshot that is cut, but not yet copied
 //	DIR/.trash/…                deleted entries, until the controller has removed them
 //
 // # Invariants
@@ -19,11 +20,13 @@
 //     mount would look like a deleted volume, or put plaintext on the node's disk.
 //   - Other machines can write to DIR, so the driver follows no symbolic link below it.
 //   - A copy shows its source at one moment, because it is read from a temporary snapshot.
+//   - A snapshot shows the moment that a request has reported, or never becomes ready (cut.go).
 //
 // # Failures
 //
 //   - The driver dies during a copy: the draft stays, with an unlocked lock file. The repeated
-//     request or the sweeper removes it.
+//     request or the sweeper removes it. For a snapshot with a note, they copy the same cut again.
+//   - The temporary snapshot of a note is gone: each request fails, until one deletes the snapshot.
 //   - A request times out: its job goes on, and the repeated request waits for that job.
 //   - The driver dies while it gives a volume to a pod's group: the volume is not published yet, so
 //     the repeated request does the rest (group.go).

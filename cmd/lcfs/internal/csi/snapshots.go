@@ -31,12 +31,12 @@ func (c *controller) CreateSnapshot(ctx context.Context,
 
 func snapshotOf(e entry) *spec.Snapshot {
 	return &spec.Snapshot{SnapshotId: e.id, SourceVolumeId: e.FromVolume, SizeBytes: e.Bytes,
-		CreationTime: timestamppb.New(e.Created), ReadyToUse: true}
+		CreationTime: timestamppb.New(e.Created), ReadyToUse: e.Cut == ""}
 }
 
-func (c *controller) DeleteSnapshot(_ context.Context,
+func (c *controller) DeleteSnapshot(ctx context.Context,
 	r *spec.DeleteSnapshotRequest) (*spec.DeleteSnapshotResponse, error) {
-	return &spec.DeleteSnapshotResponse{}, c.remove(snapshots, r.SnapshotId)
+	return &spec.DeleteSnapshotResponse{}, c.remove(ctx, snapshots, r.SnapshotId)
 }
 
 func (c *controller) ListSnapshots(_ context.Context,
@@ -47,7 +47,7 @@ func (c *controller) ListSnapshots(_ context.Context,
 	var err error
 	if r.SnapshotId == "" {
 		page, answer.NextToken, err = c.store.list(snapshots, r.StartingToken, r.MaxEntries, wanted)
-	} else if e, failed := c.store.load(snapshots, r.SnapshotId); failed == nil && wanted(e) {
+	} else if e, failed := c.store.loadWith(c.store.loadListed, snapshots, r.SnapshotId); failed == nil && wanted(e) {
 		page = []entry{e}
 	} else if !isMissing(failed) {
 		err = failed

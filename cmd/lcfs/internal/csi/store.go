@@ -58,6 +58,8 @@ type record struct {
 	FromVolume   string           `json:"from_volume,omitempty"`
 	FromSnapshot string           `json:"from_snapshot,omitempty"`
 	Bytes        int64            `json:"bytes,omitempty"` // that were copied from the source
+	// Cut is the path of the temporary snapshot. Only the note of a cut has it (cut.go).
+	Cut string `json:"cut,omitempty"`
 }
 
 // source returns the entry from which this one was copied; id is "" if there is none.
@@ -204,7 +206,9 @@ func isForeign(err error) bool { return errors.As(err, &foreignError{}) }
 func isMissing(err error) bool { return status.Code(err) == codes.NotFound }
 
 // load reads an entry. The code is NotFound if the entry is missing or foreign.
-func (s store) load(f folder, id string) (entry, error) {
+func (s store) load(f folder, id string) (entry, error) { return s.loadWith(s.loadIn, f, id) }
+
+func (s store) loadWith(load func(*treecopy.Dir, folder, string) (entry, error), f folder, id string) (entry, error) {
 	d, err := s.open(string(f))
 	if errors.Is(err, unix.ENOENT) {
 		return entry{}, notFound(f, id)
@@ -212,7 +216,7 @@ func (s store) load(f folder, id string) (entry, error) {
 		return entry{}, err
 	}
 	defer d.Close()
-	return s.loadIn(d, f, id)
+	return load(d, f, id)
 }
 
 func notFound(f folder, id string) error {
@@ -229,7 +233,7 @@ func (s store) loadIn(in *treecopy.Dir, f folder, id string) (entry, error) {
 	d, err := in.Dir(id)
 	if err == nil {
 		defer d.Close()
-		if e.record, err = readRecord(d); err == nil {
+		if e.record, err = readRecord(d, recordName); err == nil {
 			err = pathError("stat", d.Path+"/"+dataName, unix.Fstatat(d.Fd(), dataName, &top, unix.AT_SYMLINK_NOFOLLOW))
 		}
 		e.top = lcfs.Ino(top.Ino)
@@ -248,8 +252,8 @@ func (s store) loadIn(in *treecopy.Dir, f folder, id string) (entry, error) {
 }
 
 // readRecord returns an empty record if the file holds none, or belongs to another user.
-func readRecord(d *treecopy.Dir) (r record, err error) {
-	f, err := d.OpenFile(recordName, unix.O_RDONLY|unix.O_NONBLOCK, 0)
+func readRecord(d *treecopy.Dir, name string) (r record, err error) {
+	f, err := d.OpenFile(name, unix.O_RDONLY|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return r, err
 	}
@@ -302,9 +306,14 @@ func (s store) list(f folder, token string, most int32, want func(entry) bool) (
 	if err != nil {
 		return nil, "", err
 	}
+	for i, name := range ids {
+		if id, ok := noteFor(name); ok {
+			ids[i] = id
+		}
+	}
 	slices.Sort(ids)
-	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return id <= after }) {
-		switch e, err := s.loadIn(d, f, id); {
+	for _, id := range slices.DeleteFunc(slices.Compact(ids), func(id string) bool { return id <= after }) {
+		switch e, err := s.loadListed(d, f, id); {
 		case isMissing(err), err == nil && !want(e):
 		case err != nil:
 			return nil, "", err

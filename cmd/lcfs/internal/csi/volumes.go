@@ -85,8 +85,9 @@ func volumeOf(e entry, quota int64) *spec.Volume {
 	return v
 }
 
-func (c *controller) DeleteVolume(_ context.Context, r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
-	return &spec.DeleteVolumeResponse{}, c.remove(volumes, r.VolumeId)
+func (c *controller) DeleteVolume(ctx context.Context,
+	r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
+	return &spec.DeleteVolumeResponse{}, c.remove(ctx, volumes, r.VolumeId)
 }
 
 // ControllerExpandVolume raises the quota, and never lowers it: a request may come late.
