@@ -31,7 +31,29 @@ func TestShareOfProjects(t *testing.T) {
 	}
 	guest := newProjectMount(t, m, member)
 	var last *wire.Command
-	for range share {
+	for range share / 2 {
+		guest.must(createProjectCommand())
+	}
+	made, acked := share/2, guest.seq
+	for range left { // all at once
+		guest.seq++
+		c := createProjectCommand()
+		c.Seq, c.Acked = guest.seq, acked
+		guest.say(&wire.Up{Body: &wire.Up_Command{Command: c}})
+	}
+	var numbers []uint64
+	for range left {
+		if d := guest.next(); d.Kind == 0 {
+			numbers = append(numbers, d.GetResult().GetFirst())
+		}
+	}
+	if made+len(numbers) > share {
+		t.Fatalf("the key has got %d projects", made+len(numbers))
+	}
+	for _, id := range numbers {
+		guest.must(deleteProjectCommand(id))
+	}
+	for range share - made {
 		last = createProjectCommand()
 		guest.must(last)
 	}

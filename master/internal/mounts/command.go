@@ -63,9 +63,10 @@ func (q *commands) propose(id uint64, c *wire.Command, handed bool) (rest func()
 		q.aside <- struct{}{}
 		q.term.Streams.Go(func() {
 			if c.GetCreateProject() != nil {
-				q.t.prepareProjects()
+				q.submitCreation(p)
+			} else {
+				q.submit(p)
 			}
-			q.submit(p)
 			q.complete(p)
 			<-q.aside
 		})

@@ -97,6 +97,8 @@ type Mounts struct {
 	beats   workQueue[beat]
 	begun   workQueue[state.Session]
 
+	creating atomic.Int64 // commands under way that create a project
+
 	mu      sync.Mutex // never held over I/O or while the state is read
 	table   *sessions.Table
 	opens   *sessions.Opens

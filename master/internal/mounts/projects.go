@@ -68,6 +68,18 @@ func (t *mountStream) prepareProjects() {
 	}
 }
 
+// submitCreation is submit for a CreateProject, which counts as under way until it has a result.
+func (q *commands) submitCreation(p *proposal) {
+	q.t.prepareProjects()
+	q.t.all.creating.Add(1)
+	q.submit(p)
+	wait := p.wait
+	p.wait = func() (any, error) {
+		defer q.t.all.creating.Add(-1)
+		return wait()
+	}
+}
+
 func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
 	if err := t.checkManager(seq, nil); err != nil {
 		return nil, err
@@ -81,18 +93,19 @@ func (t *mountStream) createProject(seq uint64) (*state.CreateProject, error) {
 }
 
 // checkShare keeps a key that may manage only its own projects from using up those of the volume.
-// Commands that are under way may take a few more.
+// The other creations that are under way count as the key's.
 func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
 	if t.projectRight() == keys.RightProjects {
 		return nil
 	}
+	underWay := int(t.all.creating.Load()) - 1 // read first, so that none is missed
 	t.term.View(func(v *state.View) {
-		total := state.CountProjects(v)
+		total := state.CountProjects(v) + underWay
 		most := ownPerFree * (lcfs.MaxProjects - total)
 		if total < most || v.Answered(t.sid, seq) {
 			return
 		}
-		if own := state.CountProjectsOf(v, creator); own >= most {
+		if own := state.CountProjectsOf(v, creator); own+underWay >= most {
 			err = lcfs.Errorf("create project", lcfs.Limit,
 				"this machine's key has %d projects, which is its share with --projects=own", own)
 		}
