@@ -40,7 +40,7 @@ func (f *facts) projects() {
 		f.projectSnapshots(p, id)
 		f.quota(p, bytesSubject+id, p.Bytes, describeBytes)
 		f.quota(p, filesSubject+id, p.Files, describeFiles)
-		f.quota(p, metadataSubject+id, p.Metadata, describeMetadata)
+		f.quota(p, metadataSubject+id, p.Metadata, describeBytes)
 	}
 	var gone []string
 	for subject := range f.known {
@@ -119,6 +119,9 @@ func (f *facts) quota(p *status.Project, subject string, q status.Quota, describ
 	if q.Limit > 0 {
 		use = describe(q.Used) + " of " + describe(q.Limit)
 	}
+	if strings.HasPrefix(subject, metadataSubject) {
+		use += ", for metadata"
+	}
 	switch {
 	case reached < before:
 		fact.after = stays
@@ -133,8 +136,6 @@ func (f *facts) quota(p *status.Project, subject string, q status.Quota, describ
 
 func describeBytes(n int64) string { return status.Size(uint64(n)) }
 func describeFiles(n int64) string { return some(uint64(n), "file") }
-
-func describeMetadata(n int64) string { return describeBytes(n) + " for metadata" }
 
 func describeQuota(limit lcfs.Amount) string {
 	var parts []string
