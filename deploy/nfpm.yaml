@@ -21,6 +21,7 @@ contents:
   - {src: /usr/bin/lcfs, dst: /usr/sbin/umount.fuse.lcfs, type: symlink}
   - {src: /usr/bin/lcfs, dst: /usr/lib/systemd/system-generators/lcfs-fstab-generator, type: symlink}
   - {src: deploy/*.service, dst: /usr/lib/systemd/system/}
+  - {src: ../lcfs-sleep.service, dst: /usr/lib/systemd/system/sleep.target.wants/lcfs-sleep.service, type: symlink}
   - {src: bin/package/man/, dst: /usr/share/man/man1/}
   - {src: deploy/mount.lcfs.8, dst: /usr/share/man/man8/mount.lcfs.8}
   - {src: bin/package/lcfs.bash, dst: /usr/share/bash-completion/completions/lcfs}

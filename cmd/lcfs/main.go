@@ -72,7 +72,7 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 		setCommand(), eventsCommand(),
 		drainCommand(), serverCommand(), snapshotCommand(), projectCommand(), csiCommand(),
 		authorityCommand(), backupCommand(), restoreCommand(), cloneCommand(), restoreFilesCommand(),
-		manualCommand(), versionCommand())
+		beforeSleepCommand(), manualCommand(), versionCommand())
 	arrange(c)
 	return c
 }

@@ -107,8 +107,19 @@ systemctl daemon-reload
 	m.Run(t, byHand)
 	wantFiles(t, m, "/mnt/data", "data")
 	wantFiles(t, m, "/mnt/hand", "hand")
+	pausedForSleep(t, m, "/mnt/hand")
 	m.Run(t, "lcfs umount /mnt/hand; umount /mnt/data")
 	twoServices(t, m)
+}
+
+// pausedForSleep starts a service in the place of systemd-suspend.service. A program that uses the
+// mount at dir is paused while that service runs, and goes on afterwards.
+func pausedForSleep(t *testing.T, m *machine.Machine, dir string) {
+	m.Run(t, `systemd-run --unit=busy -p Type=exec --working-directory=`+dir+` sh -c 'while echo x >log; do :; done'
+state=/proc/$(systemctl show -P MainPID busy)/status
+systemd-run -p Type=oneshot -p Requires=sleep.target -p After=sleep.target grep 'tracing stop' $state
+timeout 60 sh -c "while grep -q 'tracing stop' $state; do sleep 0.05; done"
+systemctl is-active busy; systemctl stop busy; ! systemctl is-failed lcfs-sleep`)
 }
 
 // twoServices shows the machine's own volume at two places, each with a service. One process serves

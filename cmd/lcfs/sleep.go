@@ -1,0 +1,37 @@
+package main
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"lcfs/cmd/lcfs/internal/suspend"
+)
+
+// beforeSleepCommand is the program of lcfs-sleep.service.
+func beforeSleepCommand() *cobra.Command {
+	return &cobra.Command{Use: "before-sleep", Hidden: true, Args: exactly(0, "no arguments"),
+		Short: "Pause the programs that use mounts, until this command ends",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			const what = "pause the programs that use mounts"
+			if !isRoot() {
+				return fail(what, errors.New("only root may do that"), "run this as root")
+			}
+			waiting, err := suspend.Pause(cmd.Context())
+			if interrupted(err) { // the sleep is off
+				return nil
+			} else if err != nil {
+				return fail(what, err, "")
+			}
+			if len(waiting) > 0 {
+				cmd.PrintErrf("lcfs: the machine may stay awake: a mount does not answer %s; end these programs\n",
+					strings.Join(waiting, ", "))
+			}
+			const status = "ready for sleep"
+			cmd.Println(status)
+			managerOf().ready(status)
+			<-cmd.Context().Done()
+			return nil
+		}}
+}
