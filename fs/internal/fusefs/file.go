@@ -36,7 +36,7 @@ func (f *files) create(r *request) error {
 func (f *files) tmpfile(r *request) error {
 	in := args[fuse.CreateIn](r)
 	if in.Uid == noID || in.Gid == noID {
-		return unix.EOVERFLOW // the idmapping lacks the program's user; the kernel checks that for other files
+		return unix.EOVERFLOW // the idmapping lacks the program's user, which older kernels overlook here
 	}
 	if err := f.admitNew(r); err != nil {
 		return err
