@@ -9,7 +9,7 @@
 // owner can get Deadlock.
 //
 // All users of all mounts wait while the leader's Table works. So no call takes time for each pair
-// of a lock and a request: an index finds the conflicts (index.go), and the search for a deadlock
+// of a lock and a request: an index finds the conflicts (index.go), and each longer search
 // is bounded (waits.go).
 //
 // A new leader knows all locks only when every session has reported its own. So the leader's Table

@@ -3,6 +3,7 @@ package locks
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"math/rand/v2"
 
 	"lcfs/pkg/lcfs"
@@ -22,9 +23,14 @@ type node struct {
 	sessions    bool  // likewise, of several sessions
 }
 
-// filter reports whether a search passes over some locks of one session. If alone is set, all of
-// them belong to the owner of. Otherwise they belong to various owners in its session.
-type filter func(of *Owner, alone bool) bool
+// search is a walk through the locks that conflict with a request.
+type search struct {
+	// skip reports whether the search passes over some locks of one session. If alone is set, all
+	// of them belong to the owner of. Otherwise they belong to various owners in its session.
+	skip  func(of *Owner, alone bool) bool
+	found func(*Lock) (more bool)
+	steps *int // how many nodes the search may still visit
+}
 
 func (x *index) treeOf(l *Lock) **node {
 	if l.Write {
@@ -53,30 +59,33 @@ func (x *index) findConflict(l *Lock) *Lock {
 		return false
 	}
 	own := func(of *Owner, alone bool) bool { return alone && *of == l.Owner }
-	if x.writes.visit(l.Range, own, note); l.Write {
-		x.reads.visit(l.Range, own, note)
+	steps := math.MaxInt // an owner's locks do not overlap, so the first conflict is near
+	s := search{own, note, &steps}
+	if x.writes.visit(l.Range, &s); l.Write {
+		x.reads.visit(l.Range, &s)
 	}
 	return first
 }
 
-// visitConflicts calls found for the locks that conflict with l, until it returns false.
-func (x *index) visitConflicts(l *Lock, skip filter, found func(*Lock) bool) (all bool) {
-	return x.writes.visit(l.Range, skip, found) && (!l.Write || x.reads.visit(l.Range, skip, found))
+// visitConflicts runs a search for l. It returns false if the search has ended early.
+func (x *index) visitConflicts(l *Lock, s *search) (all bool) {
+	return x.writes.visit(l.Range, s) && (!l.Write || x.reads.visit(l.Range, s))
 }
 
 // visit is like visitConflicts, for the locks that touch r, in ascending order.
-func (n *node) visit(r lcfs.Range, skip filter, found func(*Lock) bool) (all bool) {
-	switch {
-	case n == nil || n.reach <= r.Off || !n.sessions && skip(&n.lock.Owner, !n.owners):
+func (n *node) visit(r lcfs.Range, s *search) (all bool) {
+	if n == nil || n.reach <= r.Off || !n.sessions && s.skip(&n.lock.Owner, !n.owners) {
 		return true
-	case !n.left.visit(r, skip, found):
+	}
+	switch *s.steps--; {
+	case *s.steps < 0 || !n.left.visit(r, s):
 		return false
 	case n.lock.Off >= r.End():
 		return true
-	case n.lock.End() > r.Off && !skip(&n.lock.Owner, true) && !found(&n.lock):
+	case n.lock.End() > r.Off && !s.skip(&n.lock.Owner, true) && !s.found(&n.lock):
 		return false
 	}
-	return n.right.visit(r, skip, found)
+	return n.right.visit(r, s)
 }
 
 func compareLocks(a, b *Lock) int {

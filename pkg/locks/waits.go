@@ -8,9 +8,17 @@ import (
 	"lcfs/pkg/ranges"
 )
 
-// maxSearch is how many owners and requests the search for a deadlock examines. Linux gives up
-// after ten.
-const maxSearch = 2048
+// Bounds on the work of one call.
+const (
+	// maxSearch is how many locks and requests the search for a deadlock examines. Linux gives up
+	// after ten.
+	maxSearch = 4096
+	// maxDowngrades is how many waiting requests one call grants that turn a write lock into a read
+	// lock. Each makes it examine the queue again.
+	maxDowngrades = 16
+	// Awaited examines so many locks for each file, and for each request.
+	stepsOfFile, stepsOfRequest = 256, 16
+)
 
 // waiting has the requests of one session that wait.
 type waiting struct {
@@ -97,7 +105,7 @@ func (t *Table) grantWaiting(id File) (answers []Answer) {
 	if t.Closed || f == nil || f.lease != nil {
 		return nil
 	}
-	for i := 0; i < len(f.waits); {
+	for i, downgrades := 0, 0; i < len(f.waits); {
 		r := f.waits[i]
 		if f.index.findConflict(&r.Lock) != nil {
 			i++
@@ -106,6 +114,10 @@ func (t *Table) grantWaiting(id File) (answers []Answer) {
 		f.waits = slices.Delete(f.waits, i, i+1)
 		t.endWait(r)
 		if f.downgrades(&r.Lock) {
+			if downgrades++; downgrades > maxDowngrades {
+				answers = append(answers, Answer{r.SID, r.Number, lcfs.NoLocks})
+				continue
+			}
 			i = 0 // that may unblock earlier requests
 		}
 		t.Put(r.Lock)
@@ -127,20 +139,20 @@ func (t *Table) isDeadlock(r *Request) (found bool) {
 	if len(t.waits) == 0 {
 		return false
 	}
-	seen, todo := map[Owner]bool{}, []*Request{r}
-	for i := 0; i < len(todo); i++ {
-		w := todo[i]
-		skip := func(of *Owner, alone bool) bool { return alone && (*of == w.Owner || seen[*of]) }
-		all := t.files[w.File()].index.visitConflicts(&w.Lock, skip, func(l *Lock) bool {
+	seen, todo, steps := map[Owner]bool{}, []*Request{r}, maxSearch
+	var w *Request
+	s := search{steps: &steps,
+		skip: func(of *Owner, alone bool) bool { return alone && (*of == w.Owner || seen[*of]) },
+		found: func(l *Lock) bool {
 			found, seen[l.Owner] = l.Owner == r.Owner, true
 			if its := t.waits[l.SID]; its != nil {
 				todo = append(todo, its.byOwner[l.ID]...)
 			}
-			return !found && len(seen)+len(todo) <= maxSearch
-		})
-		if !all {
-			break
-		}
+			return !found
+		}}
+	for more := true; more && len(todo) > 0 && steps > 0; steps-- {
+		w, todo = todo[0], todo[1:]
+		more = t.files[w.File()].index.visitConflicts(&w.Lock, &s)
 	}
 	return found
 }
@@ -148,7 +160,8 @@ func (t *Table) isDeadlock(r *Request) (found bool) {
 // Waiting reports whether any request waits.
 func (t *Table) Waiting() bool { return len(t.waits) > 0 }
 
-// Awaited lists the sessions that hold a lock for which a request waits.
+// Awaited lists the sessions that hold a lock for which a request waits. On a file with very many
+// locks, it may list the other holders, too.
 func (t *Table) Awaited() []lcfs.SessionID {
 	files := map[*file]bool{}
 	for _, w := range t.waits {
@@ -158,10 +171,23 @@ func (t *Table) Awaited() []lcfs.SessionID {
 	}
 	awaited := map[lcfs.SessionID]bool{}
 	for f := range files {
-		for _, r := range f.waits {
-			skip := func(of *Owner, alone bool) bool { return awaited[of.SID] || alone && *of == r.Owner }
-			f.index.visitConflicts(&r.Lock, skip, func(l *Lock) bool { awaited[l.SID] = true; return true })
-		}
+		f.noteAwaited(awaited)
 	}
 	return slices.Collect(maps.Keys(awaited))
+}
+
+// noteAwaited adds the sessions for which the file's requests wait. If the search takes too long,
+// it adds all sessions with locks on the file.
+func (f *file) noteAwaited(awaited map[lcfs.SessionID]bool) {
+	steps := stepsOfFile + stepsOfRequest*len(f.waits)
+	for _, r := range f.waits {
+		if !f.index.visitConflicts(&r.Lock, &search{steps: &steps,
+			skip:  func(of *Owner, alone bool) bool { return awaited[of.SID] || alone && *of == r.Owner },
+			found: func(l *Lock) bool { awaited[l.SID] = true; return true }}) {
+			for o := range f.held {
+				awaited[o.SID] = true
+			}
+			return
+		}
+	}
 }

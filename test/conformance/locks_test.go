@@ -134,6 +134,34 @@ func TestLockEnds(t *testing.T) {
 	}
 }
 
+// TestLockOutlivesOldHandle: a program has locked a file and closed it, while a child keeps that
+// descriptor. The end of the child must not release the lock that the program has taken since.
+func TestLockOutlivesOldHandle(t *testing.T) {
+	path := filepath.Join(fresh(t), "file")
+	must(t, os.WriteFile(path, nil, 0o644))
+	open := func() *os.File {
+		f, err := os.OpenFile(path, os.O_RDWR, 0)
+		must(t, err)
+		t.Cleanup(func() { f.Close() })
+		return f
+	}
+	first, second, witness := open(), open(), open()
+	must(t, unix.FcntlFlock(first.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}))
+	must(t, unix.Flock(int(first.Fd()), unix.LOCK_EX))
+	child := exec.Command("sleep", "60")
+	child.ExtraFiles = []*os.File{first}
+	must(t, child.Start())
+	must(t, first.Close())
+	must(t, unix.FcntlFlock(second.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}))
+	must(t, child.Process.Kill())
+	_ = child.Wait()
+	must(t, unix.Flock(int(witness.Fd()), unix.LOCK_EX)) // waits for the RELEASE of the first handle
+	other := unix.Flock_t{Type: unix.F_WRLCK}
+	if must(t, unix.FcntlFlock(witness.Fd(), unix.F_OFD_GETLK, &other)); other.Type != unix.F_WRLCK {
+		t.Error("the lock has gone")
+	}
+}
+
 // TestLockEndsWithCopy closes a copy of a descriptor, made after the lock. That ends the lock, too,
 // also where the file was opened to read only, as the files of programs that lock often are.
 func TestLockEndsWithCopy(t *testing.T) {

@@ -17,13 +17,15 @@ type budget struct {
 }
 
 // wait blocks until a party is within its share, and calls pressure while it is not. The caller may
-// then exceed the share by one write.
-func (b *budget) wait(ctx context.Context, who shares.Party, pressure func()) error {
-	for {
+// then exceed the share by one write of n bytes. Waiting writers all wake at once, so after a wait
+// the bytes are counted here, and the caller adds only the difference.
+func (b *budget) wait(ctx context.Context, who shares.Party, n int, pressure func()) (counted int64, err error) {
+	for ; ; counted = int64(n) {
 		b.mu.Lock()
 		if b.Fits(who, 0) {
+			b.Add(who, counted)
 			b.mu.Unlock()
-			return nil
+			return counted, nil
 		}
 		if b.freed == nil {
 			b.freed = make(chan struct{})
@@ -34,7 +36,7 @@ func (b *budget) wait(ctx context.Context, who shares.Party, pressure func()) er
 		select {
 		case <-freed:
 		case <-ctx.Done():
-			return lcfs.E("write", lcfs.Interrupted, ctx.Err())
+			return 0, lcfs.E("write", lcfs.Interrupted, ctx.Err())
 		}
 	}
 }

@@ -264,12 +264,13 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 		return err
 	}
 	who := shares.PartyOf(ctx)
-	if err := d.mem.wait(ctx, who, d.pressure); err != nil {
+	counted, err := d.mem.wait(ctx, who, len(p), d.pressure)
+	if err != nil {
 		return err
 	}
 	b := d.pool.Get(len(p))
 	copy(b, p)
-	d.mem.add(who, int64(cap(b)))
+	d.mem.add(who, int64(cap(b))-counted)
 	done := make(chan error, 1)
 	started = true
 	d.writer.Write(&chunkio.Job{

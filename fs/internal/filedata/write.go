@@ -54,7 +54,8 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: ino}
 	}
 	who := shares.PartyOf(ctx)
-	if err := d.mem.wait(ctx, who, d.pressure); err != nil {
+	counted, err := d.mem.wait(ctx, who, len(p), d.pressure)
+	if err != nil {
 		return err
 	}
 	f := d.get(ino, true)
@@ -63,7 +64,7 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 	defer f.mu.Unlock()
 	f.wrote(fid, mtime, replicasOf(ctx))
 	f.party = who
-	waiting := d.mem.add(who, f.writeOnce(note, off, p))
+	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
 	f.stream(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.Limit()/2 {
 		d.pressure()

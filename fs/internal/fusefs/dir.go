@@ -8,6 +8,7 @@ import (
 	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
@@ -115,11 +116,15 @@ func cookieAt(off uint64) uint64 {
 
 // rest returns the next entries after the request's offset, or none at the end. At offset 0 it
 // reads the directory again, as rewinddir(3) requires.
-func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, error) {
+func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) (list []metadata.Entry, err error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	defer d.keepPage(h)
+	defer func() {
+		if !d.keepPage(h) {
+			list, err = nil, unix.ENOMEM
+		}
+	}()
 	w := &h.read
 	if cookie == 0 || !w.Has(cookie) {
 		*w = metadata.DirCursor{}
@@ -145,13 +150,15 @@ func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) ([]metadata.Entry, err
 }
 
 // keepPage counts the page of a handle against its party's share. If the page does not fit, the
-// handle's next request must read it again. The caller holds h.mu.
-func (d *dirs) keepPage(h *dirHandle) {
-	n := int64(len(h.read.Page))
+// handle's next request must read it again. keepPage then returns false if the rest of the listing
+// could not be verified. The caller holds h.mu.
+func (d *dirs) keepPage(h *dirHandle) (ok bool) {
+	n, ok := int64(len(h.read.Page)), true
 	if more := n - h.kept.Load(); more > 0 && !d.handles.names.Fits(h.party, more) {
-		h.read, n = metadata.DirCursor{}, 0
+		h.read, n, ok = metadata.DirCursor{}, 0, !h.read.Verifies()
 	}
 	d.handles.names.Add(h.party, n-h.kept.Swap(n))
+	return ok
 }
 
 func (d *dirs) readdir(r *request) error {

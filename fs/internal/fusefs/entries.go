@@ -135,12 +135,12 @@ func (fs *filesystem) link(r *request) error {
 
 func (fs *filesystem) unlink(r *request) error {
 	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Unlink(ops.ForKernel(r.call), r.ino(), name)), r.ino())
+	return r.renamed(fs.gone(r, name, fs.vol.Unlink(fs.files.handles.forKernel(r), r.ino(), name)), r.ino())
 }
 
 func (fs *filesystem) rmdir(r *request) error {
 	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(ops.ForKernel(r.call), r.ino(), name)), r.ino())
+	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(fs.files.handles.forKernel(r), r.ino(), name)), r.ino())
 }
 
 // rename handles the request without flags: the names begin where the flags would be.
@@ -162,7 +162,7 @@ func (fs *filesystem) move(r *request, names uintptr, flags uint32) error {
 	if err := fs.vacant(r, to); err != nil && fs.vol.Known(dir, to) == 0 {
 		return err
 	}
-	err := fs.vol.Rename(ops.ForKernel(r.call), r.ino(), from, dir, to, flags)
+	err := fs.vol.Rename(fs.files.handles.forKernel(r), r.ino(), from, dir, to, flags)
 	err = r.renamed(fs.gone(r, from, err), r.ino(), dir)
 	if err == nil {
 		r.changed(false, fs.vol.Known(dir, to), fs.vol.Known(r.ino(), from))

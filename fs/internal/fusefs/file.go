@@ -41,7 +41,7 @@ func (f *files) tmpfile(r *request) error {
 	if err := f.admitNew(r); err != nil {
 		return err
 	}
-	a, file, err := f.vol.Tmpfile(ops.ForKernel(r.call), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
+	a, file, err := f.vol.Tmpfile(f.handles.forKernel(r), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
 		in.Flags&unix.O_APPEND != 0)
 	return f.created(r, &a, file, err)
 }
@@ -92,7 +92,7 @@ func (f *files) open(r *request) error {
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
 	if locked {
 		// do it now, before the new descriptor takes the number of one that the program has closed
-		f.locks.owners.checkFile(r.call, r.ino(), r.thread)
+		f.locks.owners.checkProgram(r.call, r.ino(), r.thread)
 	}
 	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(r.sentUser(), r.thread) && !locked
 	f.handles.add(r.call, file, in.Flags, seen, out)
@@ -220,6 +220,7 @@ func (f *files) flush(r *request) error {
 	if e := f.vol.DropLocks(r.call, r.ino(), in.LockOwner); err == nil {
 		err = e
 	}
+	f.locks.owners.noteFlush(r.call, in.Fh, in.LockOwner)
 	return err
 }
 

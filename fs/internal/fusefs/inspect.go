@@ -16,7 +16,9 @@ import (
 
 const (
 	// maxDescriptors is how many of a program's descriptors of one file the mount checks.
-	maxDescriptors = 256
+	maxDescriptors = 32
+	// maxLooks is among how many of a program's descriptors the mount searches for those of a file.
+	maxLooks = 1024
 	// quickLooks is how many descriptors a reader examines before it lets another reader take over.
 	quickLooks = 64
 )
@@ -89,7 +91,7 @@ func (d *descriptors) find(ctx context.Context, thread uint32) {
 	if used >= 0 && d.has(uint32(used)) {
 		d.numbers = append(d.numbers, uint32(used))
 	}
-	for len(d.numbers) < maxDescriptors {
+	for looks := 0; looks < maxLooks && len(d.numbers) < maxDescriptors; looks += quickLooks {
 		names, _ := dir.Readdirnames(quickLooks)
 		for _, name := range names {
 			fd, _ := strconv.ParseInt(name, 10, 64) // the kernel has named the file
@@ -100,7 +102,7 @@ func (d *descriptors) find(ctx context.Context, thread uint32) {
 		if len(names) < quickLooks {
 			return
 		}
-		ctx.Done() // the program may have a million more
+		ctx.Done()
 	}
 }
 

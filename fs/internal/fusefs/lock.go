@@ -33,13 +33,12 @@ func (r *request) lock() locks.Lock {
 // test returns the lock that answers a getlk, or nil. With F_UNLCK, which only F_OFD_GETLK accepts,
 // a program asks for its own lock.
 func (f *fileLocks) test(r *request) (*locks.Lock, error) {
-	r.party = f.handles.open(args[fuse.LkIn](r).Fh).party
-	f.owners.checkFile(r.call, r.ino(), 0)
 	l := r.lock()
+	conflict := f.prepare(r, l)
 	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
 		return f.vol.FindLock(l), nil
 	}
-	if _, found := f.vol.OwnLock(l); found {
+	if conflict {
 		r.heardCloses()
 	}
 	return f.vol.TestLock(r.call, l)
@@ -71,13 +70,7 @@ func (f *fileLocks) setlk(r *request) error {
 		r.party = f.handles.open(in.Fh).party
 		return f.vol.Unlock(r.call, l)
 	}
-	if err := f.prepareLock(r, l); err != nil {
-		return err
-	}
-	if _, found := f.vol.OwnLock(l); found {
-		r.heardCloses()
-	}
-	return f.vol.Lock(r.call, l, false)
+	return f.lock(r, l, false)
 }
 
 func (f *fileLocks) setlkw(r *request) error {
@@ -90,19 +83,38 @@ func (f *fileLocks) setlkw(r *request) error {
 			r.eager = false
 		}
 	}()
-	l := r.lock()
-	if err := f.prepareLock(r, l); err != nil {
-		return err
-	}
-	return f.vol.Lock(r.call, l, true)
+	return f.lock(r, r.lock(), true)
 }
 
-// prepareLock releases the locks that have ended on a file, and notes who asks for l.
-func (f *fileLocks) prepareLock(r *request, l locks.Lock) error {
-	fh := args[fuse.LkIn](r).Fh
-	r.party = f.handles.open(fh).party
-	if f.owners.checkFile(r.call, l.Ino, 0); r.Err() != nil {
+func (f *fileLocks) lock(r *request, l locks.Lock, wait bool) error {
+	fh, conflict := args[fuse.LkIn](r).Fh, f.prepare(r, l)
+	if r.Err() != nil {
 		return unix.EINTR // a release may still be under way, and would take the new lock with it
 	}
-	return f.owners.noteRequest(r.call, fh, l, r.thread)
+	if err := f.owners.noteRequest(r.call, fh, l, r.thread); err != nil {
+		return err
+	}
+	if conflict && !wait {
+		r.heardCloses()
+	}
+	err := f.vol.Lock(r.call, l, wait)
+	if err == nil && r.waited() {
+		// Another thread may have closed a descriptor meanwhile, which has removed the owner. The
+		// lock stands, so the program must get no error.
+		_ = f.owners.noteRequest(r.call, fh, l, r.thread)
+	}
+	return err
+}
+
+// prepare sets the request's party, and releases the locks that have ended and that matter for l:
+// those of its owner, and those in its way. It reports whether a lock of this mount is in the way.
+func (f *fileLocks) prepare(r *request, l locks.Lock) (conflict bool) {
+	r.party = f.handles.open(args[fuse.LkIn](r).Fh).party
+	f.owners.checkOwner(r.call, l.Ino, l.ID)
+	for {
+		other, found := f.vol.OwnLock(l)
+		if !found || !f.owners.checkOwner(r.call, l.Ino, other.ID) {
+			return found
+		}
+	}
 }

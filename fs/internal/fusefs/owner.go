@@ -1,6 +1,7 @@
 package fusefs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -37,6 +38,12 @@ type owner struct {
 	seen atomic.Uint64 // the file's latest silent handle when the program was inspected
 }
 
+// watched is the one owner that stands for all descriptors which a program has of a file.
+type watched struct {
+	*owner
+	pid uint32
+}
+
 // silent counts the handles of a file that have no FLUSH, and names the latest of them.
 type silent struct{ count, latest uint64 }
 
@@ -49,14 +56,14 @@ type owners struct {
 	checking    atomic.Bool // checkAll runs
 	rounds      uint64      // of checkAll
 
-	mu      sync.Mutex                     // not held during a check
-	of      map[uint64]map[uint64]*owner   // by handle and id; guarded by mu
-	watched map[lcfs.Ino]map[*owner]uint32 // with the pids of their programs; guarded by mu
+	mu      sync.Mutex                      // not held during a check
+	of      map[uint64]map[uint64]*owner    // by handle and id; guarded by mu
+	watched map[lcfs.Ino]map[uint64]watched // by file and id; guarded by mu
 }
 
 func newOwners(h *handles, dropLocks func(context.Context, lcfs.Ino, uint64) error) *owners {
 	return &owners{dropLocks: dropLocks, handles: h, descriptors: shares.NewPool(locks.MaxHeld),
-		of: map[uint64]map[uint64]*owner{}, watched: map[lcfs.Ino]map[*owner]uint32{}}
+		of: map[uint64]map[uint64]*owner{}, watched: map[lcfs.Ino]map[uint64]watched{}}
 }
 
 // take waits for the owner's turn, and returns false if ctx ends first. The caller calls give.
@@ -112,12 +119,12 @@ func (t *owners) noteRequest(ctx context.Context, fh uint64, l locks.Lock, threa
 	}
 }
 
-// findOrAdd returns an owner of a handle. If the owner is new, the caller has its turn. An owner
+// findOrAdd returns the watched owner with an id on a handle's file, or else that of the handle. If the owner is new, the caller has its turn. An owner
 // counts as a handle of its party; unless always is set, findOrAdd returns nil if it does not fit.
 func (t *owners) findOrAdd(fh uint64, f *openFile, id uint64, always bool) (o *owner, isNew bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if o = t.of[fh][id]; o != nil {
+	if o = cmp.Or(t.watched[f.Ino][id].owner, t.of[fh][id]); o != nil {
 		return o, false
 	}
 	if !always && !t.handles.pool.Fits(f.party, 1) {
@@ -135,20 +142,22 @@ func (t *owners) findOrAdd(fh uint64, f *openFile, id uint64, always bool) (o *o
 
 // watch sets the descriptors of an owner. The caller has the turn.
 func (t *owners) watch(o *owner, files descriptors) {
-	t.descriptors.Add(o.party, int64(len(files.numbers)-len(o.files.numbers)))
-	o.files = files
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(files.numbers) == 0 {
-		if delete(t.watched[o.ino], o); len(t.watched[o.ino]) == 0 {
+	if other := t.watched[o.ino][o.id].owner; other != nil && other != o {
+		return // another thread of the program has been faster
+	}
+	t.descriptors.Add(o.party, int64(len(files.numbers)-len(o.files.numbers)))
+	if o.files = files; len(files.numbers) == 0 {
+		if delete(t.watched[o.ino], o.id); len(t.watched[o.ino]) == 0 {
 			delete(t.watched, o.ino)
 		}
 		return
 	}
 	if t.watched[o.ino] == nil {
-		t.watched[o.ino] = map[*owner]uint32{}
+		t.watched[o.ino] = map[uint64]watched{}
 	}
-	t.watched[o.ino][o] = files.pid
+	t.watched[o.ino][o.id] = watched{o, files.pid}
 }
 
 // remove releases the locks of an owner, and forgets it. The caller has the turn.
@@ -156,7 +165,12 @@ func (t *owners) remove(ctx context.Context, o *owner) error {
 	if o.removed {
 		return nil
 	}
-	err := t.dropLocks(ctx, o.ino, o.id)
+	defer t.forget(o) // until then, the program's next request finds the owner, and waits for the turn
+	return t.dropLocks(ctx, o.ino, o.id)
+}
+
+// forget takes an owner out of the table. The caller has the turn.
+func (t *owners) forget(o *owner) {
 	o.record.Drop()
 	o.removed = true
 	t.handles.pool.Add(o.party, -1)
@@ -165,8 +179,7 @@ func (t *owners) remove(ctx context.Context, o *owner) error {
 		delete(t.of, o.fh)
 	}
 	t.mu.Unlock()
-	t.watch(o, descriptors{}) // last: until now, the program's next request must wait for the turn
-	return err
+	t.watch(o, descriptors{})
 }
 
 // removeAll removes the owners of a handle that is closed.
@@ -183,33 +196,56 @@ func (t *owners) removeAll(ctx context.Context, fh uint64) (err error) {
 	return err
 }
 
-// checkFile releases the locks of programs that have closed a file without a FLUSH. If thread is
-// not 0, it checks only the program of that thread.
-func (t *owners) checkFile(ctx context.Context, ino lcfs.Ino, thread uint32) {
+// noteFlush forgets an owner whose locks a FLUSH through the handle has released. The handle's
+// RELEASE may come much later, and must not release the locks that the program has by then. A
+// watched owner stays until its next check.
+func (t *owners) noteFlush(ctx context.Context, fh, id uint64) {
 	t.mu.Lock()
-	watched := maps.Clone(t.watched[ino])
+	o := t.of[fh][id]
 	t.mu.Unlock()
-	looks := 0
-	for o, pid := range watched {
-		if looks++; thread == 0 || isThreadOf(thread, pid) {
-			looks += t.check(ctx, o)
-		}
-		if looks > quickLooks {
-			ctx.Done()
+	if o != nil && o.take(ctx) {
+		defer o.give()
+		if !o.removed && len(o.files.numbers) == 0 {
+			t.forget(o)
 		}
 	}
 }
 
-// check removes an owner that has closed its file. It returns the number of its descriptors.
-func (t *owners) check(ctx context.Context, o *owner) (looks int) {
+// checkProgram releases the locks of a thread's program on a file, if it has closed the file
+// without a FLUSH.
+func (t *owners) checkProgram(ctx context.Context, ino lcfs.Ino, thread uint32) {
+	t.mu.Lock()
+	watched := maps.Clone(t.watched[ino])
+	t.mu.Unlock()
+	if len(watched) > quickLooks {
+		ctx.Done()
+	}
+	for _, w := range watched {
+		if isThreadOf(thread, w.pid) {
+			t.check(ctx, w.owner)
+		}
+	}
+}
+
+// checkOwner is like checkProgram, for the program that a lock's owner stands for. It reports
+// whether the locks are gone.
+func (t *owners) checkOwner(ctx context.Context, ino lcfs.Ino, id uint64) (released bool) {
+	t.mu.Lock()
+	o := t.watched[ino][id].owner
+	t.mu.Unlock()
+	return o != nil && t.check(ctx, o)
+}
+
+// check removes an owner that has closed its file, and reports whether the owner is gone.
+func (t *owners) check(ctx context.Context, o *owner) (removed bool) {
 	if !o.take(ctx) {
-		return 0
+		return false
 	}
 	defer o.give()
-	if looks = len(o.files.numbers); o.files.closed() {
+	if o.files.closed() {
 		_ = t.remove(ctx, o) // the release takes effect even after an error
 	}
-	return looks
+	return o.removed
 }
 
 // checkAll is called every second, and checks the owners of all files for the sake of waiters. A
@@ -223,7 +259,9 @@ func (t *owners) checkAll(ctx context.Context) {
 	var list []*owner
 	t.mu.Lock()
 	for _, of := range t.watched {
-		list = slices.AppendSeq(list, maps.Keys(of))
+		for _, w := range of {
+			list = append(list, w.owner)
+		}
 	}
 	t.mu.Unlock()
 	for _, o := range list {

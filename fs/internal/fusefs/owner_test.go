@@ -106,9 +106,9 @@ func TestDropInterrupted(t *testing.T) {
 	<-dropping
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	table.checkFile(ctx, ino, 0)
-	table.checkFile(t.Context(), ino+1, 0)
-	table.checkFile(t.Context(), ino, uint32(os.Getppid())) // another program opens the file
+	table.checkOwner(ctx, ino, 1)
+	table.checkOwner(t.Context(), ino+1, 1)
+	table.checkProgram(t.Context(), ino, uint32(os.Getppid())) // another program opens the file
 	table.handles.add(new(call), ops.File{Ino: ino}, unix.O_WRONLY, false, new(fuse.OpenOut))
 	table.handles.remove(1)
 	table.checkAll(t.Context())

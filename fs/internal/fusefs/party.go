@@ -1,18 +1,21 @@
 package fusefs
 
 import (
+	"context"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 )
 
 const (
-	// maxHandles limits the open files and directories, and their lock owners. A hello lists the
-	// open inodes, and has room for so many.
-	maxHandles = 1 << 20
+	// maxHandles limits the open files and directories, and their lock owners. A hello has room
+	// for 2^20 open inodes.
+	maxHandles = 1<<20 - metadata.MaxKernelHolds
 	maxListed  = 1 << 21 // names that open directories keep between two reads
 )
 
@@ -42,6 +45,12 @@ func (h *handles) admit(r *request, project lcfs.ProjectID) error {
 		return unix.ENFILE
 	}
 	return nil
+}
+
+// forKernel returns the context of ops.ForKernel, with the user who pays for the hold.
+func (h *handles) forKernel(r *request) context.Context {
+	r.party.User = h.senders.findUser(r)
+	return ops.ForKernel(r.call)
 }
 
 // scarce reports whether admit may refuse any party.

@@ -39,10 +39,16 @@ func programOf(thread uint32) (p program) {
 // startOf returns a process's start time.
 func startOf(pid int) string { return statField(pid, 22) }
 
+// readStat reads a thread's stat file. For /proc/ID/stat, the kernel would add up the times of all
+// threads of the program, which may have thousands.
+func readStat(thread int) ([]byte, error) {
+	return os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/stat", thread, thread))
+}
+
 // statField returns a later field than the second of a thread's stat file, or ""; see proc(5).
 // Field 2 is the name in parentheses, which may itself contain parentheses.
 func statField(pid, number int) string {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	stat, _ := readStat(pid)
 	fields := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	if len(fields) <= number-3 {
 		return ""

@@ -70,8 +70,8 @@ func (c *content) reader(thread uint32) *reader {
 func (h *handles) addReader(c *content, thread uint32) *reader {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(c.readers) == maxReaders {
-		c.readers = slices.DeleteFunc(slices.Clone(c.readers), func(r *reader) bool { return lookAt(r.thread).gone })
+	if len(c.readers) == maxReaders && slices.ContainsFunc(c.readers, (*reader).hasEnded) {
+		c.readers = slices.DeleteFunc(slices.Clone(c.readers), (*reader).hasEnded)
 	}
 	if len(c.readers) == maxReaders {
 		return nil
@@ -79,6 +79,13 @@ func (h *handles) addReader(c *content, thread uint32) *reader {
 	r := &reader{thread: thread}
 	c.readers = append(c.readers, r)
 	return r
+}
+
+// hasEnded reports whether the thread has gone. It runs under the lock that all requests need, so
+// it uses the cheapest call about a thread, and not /proc.
+func (r *reader) hasEnded() bool {
+	_, err := unix.Getpgid(int(r.thread))
+	return err == unix.ESRCH
 }
 
 // leavePages waits until no other thread copies from pages of a file that the kernel has just
@@ -133,7 +140,7 @@ type thread struct {
 }
 
 func lookAt(id uint32) (t thread) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", id))
+	stat, err := readStat(int(id))
 	t.gone = err != nil
 	// the state follows the program's name, which may have any bytes
 	t.runs = bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" R"))

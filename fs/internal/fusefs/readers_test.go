@@ -1,7 +1,11 @@
 package fusefs
 
 import (
+	"fmt"
+	"os"
 	"os/exec"
+	"runtime"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -73,5 +77,37 @@ func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
+	}
+}
+
+// TestManyReaders lets more threads read a file than the mount tracks. The mount must not read
+// /proc for each of them while it holds the lock of all handles. A thread that ends makes room.
+func TestManyReaders(t *testing.T) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	countReads := func() (n int) {
+		io, err := os.ReadFile("/proc/thread-self/io")
+		if err != nil {
+			t.Skip(err)
+		}
+		_, count, _ := strings.Cut(string(io), "syscr:")
+		_, err = fmt.Sscan(count, &n)
+		must(t, err)
+		return n
+	}
+	child := exec.Command("true")
+	must(t, child.Start())
+	h, c := newHandles("", nil), &content{}
+	for range maxReaders - 1 {
+		h.addReader(c, uint32(os.Getpid()))
+	}
+	h.addReader(c, uint32(child.Process.Pid))
+	before := countReads()
+	if r := h.addReader(c, 1); r != nil || countReads()-before > maxReaders/2 {
+		t.Errorf("one more reader is %v, after %d reads", r, countReads()-before)
+	}
+	must(t, child.Wait())
+	if h.addReader(c, 1) == nil {
+		t.Error("a thread that has ended keeps its place")
 	}
 }

@@ -130,7 +130,10 @@ func (t *owners) inherit() {
 			files.numbers = append(files.numbers, binary.BigEndian.Uint32(b))
 		}
 		o, isNew := t.findOrAdd(fh, &f, r.Word(ownerID), true)
-		t.watch(o, files)
+		if t.watch(o, files); o.fh != fh { // an older release has watched one program through two handles
+			r.Drop()
+			r = h.recordOwner(o, false)
+		}
 		o.record.Replace(r)
 		o.seen.Store(r.Word(ownerSeen))
 		if h.last = max(h.last, o.seen.Load()); isNew {

@@ -1,17 +1,21 @@
 package metadata
 
 import (
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 )
+
+// MaxKernelHolds is the size of the pool of holds. A hello lists them among the open inodes.
+const MaxKernelHolds = 1 << 16
 
 // kernelHold is a handle that stands for the kernel's use of an inode without a name. Programs
 // reach such an inode without opening it in the mount: as a working directory, through O_PATH, or
 // as an open FIFO. Guarded by DB.mu.
 type kernelHold struct {
-	record  handover.Record
-	file    bool // the inode is a regular file
-	project lcfs.ProjectID
+	record       handover.Record
+	file         bool // the inode is a regular file
+	shares.Party      // the inode's project, and the user who removed it
 	// The removal, if it was sent alone. The masters may still refuse it while it is in flight.
 	removal *batch
 	// ends the wait for the inode's room; nil: no operation waits. See expectRoom.
@@ -31,19 +35,25 @@ const (
 	kernelHoldIno = iota
 	kernelHoldFile
 	kernelHoldProject
+	kernelHoldUser
 )
 
 // HoldForKernel keeps an inode without a name until ReleaseForKernel. It does nothing if the inode
-// has a name. The Tx must not fail after HoldForKernel.
-func HoldForKernel(tx *Tx, n *Node) {
+// has a name, or if the user has a full share of the holds in the inode's project. The Tx must not
+// fail after HoldForKernel.
+func HoldForKernel(tx *Tx, n *Node, user shares.User) {
 	v, ino := tx.v, n.Rec.Ino
 	if n.Rec.Nlink > 0 {
 		return
 	}
 	h := v.opens.kernelHold(ino) // not nil: the inode has outlived an earlier removal
 	if h == nil {
-		h = &kernelHold{file: n.Rec.IsFile(), project: n.Rec.Project()}
-		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file), uint64(h.project))
+		h = &kernelHold{file: n.Rec.IsFile(), Party: shares.Party{Project: n.Rec.Project(), User: user}}
+		if !v.kernelHolds.Take(h.Party, 1) {
+			return
+		}
+		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file), uint64(h.Project),
+			uint64(user))
 		o := v.opens.hold(ino, n)
 		o.dir, o.firm, o.kernel = n.Rec.Home(), true, h
 	}
@@ -57,8 +67,8 @@ func HoldForKernel(tx *Tx, n *Node) {
 // holds. The kernel usually forgets the inode at once. If not, a review ends the wait.
 func (v *DB) expectRoom(ino lcfs.Ino) {
 	h := v.opens.kernelHold(ino)
-	if h != nil && h.project != 0 && h.released == nil && v.rooms != nil && v.opens.handles(ino) == 1 {
-		h.released = v.rooms.ExpectRoom(h.project)
+	if h != nil && h.Project != 0 && h.released == nil && v.rooms != nil && v.opens.handles(ino) == 1 {
+		h.released = v.rooms.ExpectRoom(h.Project)
 	}
 }
 
@@ -89,6 +99,7 @@ func (v *DB) releaseForKernel(ino lcfs.Ino) (gone bool) {
 		return false // the inode may keep its name and needs its data then; a review ends the hold
 	}
 	v.opens[ino].kernel = nil
+	v.kernelHolds.Add(h.Party, -1)
 	h.record.Drop()
 	defer h.endWait()
 	return v.close(ino)
@@ -126,7 +137,9 @@ func (v *DB) inheritKernelHolds() {
 			r.Drop()
 			continue
 		}
-		v.opens.reopen(ino, lcfs.FID{}).kernel = &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0,
-			project: lcfs.ProjectID(r.Word(kernelHoldProject))}
+		h := &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0}
+		h.Project, h.User = lcfs.ProjectID(r.Word(kernelHoldProject)), shares.User(r.Word(kernelHoldUser))
+		v.opens.reopen(ino, lcfs.FID{}).kernel = h
+		v.kernelHolds.Add(h.Party, 1)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/keys"
@@ -74,6 +75,8 @@ type DB struct {
 	rooms    *rooms.Rooms
 	renewed  chan struct{} // signals that a session has ended
 
+	kernelHolds *shares.Pool
+
 	*cache   // cache.mu also guards the fields below
 	journal  *journal
 	fetch    *fetcher
@@ -97,7 +100,7 @@ func New(cfg Config, m Master) *DB {
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
 		soon: make(chan lcfs.Ino, 1)}
 	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, renewed: make(chan struct{}, 1), cache: c,
-		journal: j, fetch: f, rooms: cfg.Rooms}
+		journal: j, fetch: f, rooms: cfg.Rooms, kernelHolds: shares.NewPool(MaxKernelHolds)}
 }
 
 // Run sends batches that are old enough, rechecks open inodes after a session has ended, and

@@ -72,6 +72,10 @@ func (w *DirCursor) at() uint64 {
 // Has reports whether a listing can continue from cookie at with w.
 func (w *DirCursor) Has(at uint64) bool { return w.From <= at && (at <= w.at() || w.End) }
 
+// Verifies reports whether w has the digest of a vast directory's names so far. A listing that goes
+// on without w cannot be verified.
+func (w *DirCursor) Verifies() bool { return w.version != 0 && !w.End }
+
 // Behind returns the entries of Page after a cookie.
 func (w *DirCursor) Behind(at uint64) []Entry {
 	return w.Page[sort.Search(len(w.Page), func(i int) bool { return w.Page[i].Cookie > at }):]

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/metadata"
+	"lcfs/fs/internal/shares"
 	"lcfs/pkg/lcfs"
 )
 
@@ -18,7 +19,7 @@ func ForKernel(ctx context.Context) context.Context {
 // holdForKernel keeps n as ForKernel says.
 func holdForKernel(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
 	if ctx.Value(kernelKey{}) != nil {
-		metadata.HoldForKernel(tx, n)
+		metadata.HoldForKernel(tx, n, shares.PartyOf(ctx).User)
 	}
 }
 
