@@ -16,6 +16,7 @@ var actions = []action{
 	{"kill a worker", 4, false, (*rig).killWorker},
 	{"replace a worker", 2, false, (*rig).replaceWorker},
 	{"mount again", 1, false, (*rig).mountAgain},
+	{"use up a share of locks", 1, false, (*rig).useUpLocks},
 
 	{"store an archive", 2, false, (*rig).storeArchive},
 	{"await shards", 1, true, (*rig).awaitShards},
