@@ -119,8 +119,9 @@ func (t *owners) noteRequest(ctx context.Context, fh uint64, l locks.Lock, threa
 	}
 }
 
-// findOrAdd returns the watched owner with an id on a handle's file, or else that of the handle. If the owner is new, the caller has its turn. An owner
-// counts as a handle of its party; unless always is set, findOrAdd returns nil if it does not fit.
+// findOrAdd returns the watched owner with an id on a handle's file, or else that of the handle. If
+// the owner is new, the caller has its turn. An owner counts as a handle of its party; unless
+// always is set, findOrAdd returns nil if it does not fit.
 func (t *owners) findOrAdd(fh uint64, f *openFile, id uint64, always bool) (o *owner, isNew bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
