@@ -98,6 +98,9 @@ func TestAnswersAreLost(t *testing.T) {
 	for _, was := range f.did {
 		again := f.repeat(was.command)
 		a, b := again.GetResult(), was.answer.GetResult()
+		if a.Reservation != nil && b.Reservation != nil { // the leader adds what is left now
+			a.Reservation.MetadataLeft, b.Reservation.MetadataLeft = nil, nil
+		}
 		if again.Kind != was.answer.Kind || a.V != b.V || a.First != b.First ||
 			!proto.Equal(a.Reservation, b.Reservation) ||
 			was.command.GetOpenChunk() != nil && a.Rows.Chunks[0].Id != b.Rows.Chunks[0].Id {
