@@ -141,6 +141,20 @@ tests:
               description: *nearlyFull
       - { alertname: LcfsProjectNearlyFull, eval_time: 275m }
 
+  - name: a project has nearly all its metadata
+    interval: 1m
+    input_series:
+      - { series: 'lcfs_cluster_project_metadata_used_bytes{instance="a",project="0000000000d4"}', values: "96x19" }
+      - { series: 'lcfs_cluster_project_metadata_limit_bytes{instance="a",project="0000000000d4"}', values: "100x19" }
+    alert_rule_test:
+      - alertname: LcfsProjectNearlyFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { severity: warning, project: 0000000000d4, quota: metadata }
+            exp_annotations:
+              summary: Project 0000000000d4 uses 96% of its quota of metadata
+              description: *nearlyFull
+
   - name: no master at all
     interval: 1m
     input_series:
