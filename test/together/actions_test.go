@@ -25,6 +25,7 @@ var actions = []action{
 	{"change other settings", 1, false, (*rig).changeSettings},
 	{"change a project", 2, false, (*rig).changeProject},
 	{"make a project anew", 1, false, (*rig).remakeProject},
+	{"use up an allowance", 1, false, (*rig).useUpAllowance},
 	{"take a snapshot", 2, false, (*rig).takeSnapshot},
 	{"delete a snapshot", 2, false, (*rig).dropSnapshot},
 	{"clone a directory", 1, false, (*rig).cloneDirectory},

@@ -138,6 +138,7 @@ func (r *rig) checkVolume(mount string) {
 	for name := range m.snapshots {
 		r.checkSnapshot(mount, name)
 	}
+	r.checkAllowance(mount)
 	if found, _ := filepath.Glob(mount + "/lost+found/*"); len(found) > 0 { // a valid pattern
 		r.Fatalf("lost+found has %v", found)
 	}
