@@ -3723,7 +3723,7 @@ type Reservation struct {
 	Others        bool                   `protobuf:"varint,2,opt,name=others,proto3" json:"others,omitempty"`                                       // held is less than need, and other reservations are in the way
 	Unlimited     bool                   `protobuf:"varint,3,opt,name=unlimited,proto3" json:"unlimited,omitempty"`                                 // the number stands for the volume, for ever: it needs no reservation
 	Replicas      uint32                 `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"`                                   // for OpenChunk
-	MetadataLeft  *int64                 `protobuf:"varint,5,opt,name=metadata_left,json=metadataLeft,proto3,oneof" json:"metadata_left,omitempty"` // bytes of the allowances, after all earlier commits; missing: no limit
+	MetadataLeft  *int64                 `protobuf:"varint,5,opt,name=metadata_left,json=metadataLeft,proto3,oneof" json:"metadata_left,omitempty"` // of the allowances, after all earlier commits; may be negative; missing: no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -50,6 +50,10 @@ func (r *rig) metadataOf(name string) status.Quota {
 	return r.list()[name].Metadata
 }
 
+func punchHole(f *os.File, off, size int64) error {
+	return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, size)
+}
+
 // wideACL returns an access control list of 4 KB.
 func wideACL() []byte {
 	const userObj, user, groupObj, mask, other = 0x01, 0x02, 0x04, 0x10, 0x20
@@ -94,10 +98,13 @@ func TestEachWayToAddMetadata(t *testing.T) {
 		{"inherited lists", func() error { return unix.Setxattr(at(""), "system.posix_acl_default", wideACL(), 0) },
 			func(n int) error { return os.Mkdir(at(n), 0o755) }},
 		{name: "scattered bytes", call: func(n int) error { return write(9*kib + 2*n) }},
-		{name: "scattered overwrites", call: func(n int) error { return write(1 + 2*n) }},
-		{name: "punched holes", call: func(n int) error {
-			return unix.Fallocate(int(f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, int64(1+2*n), 1)
-		}},
+		{"scattered overwrites", func() (err error) { // the holes leave nothing to join
+			for n := 0; n < 300 && err == nil; n++ {
+				err = punchHole(f, int64(10*n), 1)
+			}
+			return err
+		}, func(n int) error { return write(10*(n%300) + 2 + n/300*2) }},
+		{name: "punched holes", call: func(n int) error { return punchHole(f, int64(1+2*n), 1) }},
 		{name: "copied bytes", call: func(n int) error {
 			from, to := int64(0), int64(9*kib+2*n)
 			_, err := unix.CopyFileRange(int(f.Fd()), &from, int(f.Fd()), &to, 1, 0)
@@ -180,4 +187,63 @@ func TestSmallFilesFitAllowance(t *testing.T) {
 		t.Errorf("the metadata is %+v", m)
 	}
 	r.awaitUse("p", files*size, files+1)
+}
+
+// TestFreeingBeyondAllowance frees bytes in a project that has more metadata than it may have.
+func TestFreeingBeyondAllowance(t *testing.T) {
+	const far = 100 * mib
+	r := newRig(t)
+	r.project("create", "p", "--quota", "1M")
+	want, f, sparse := r.put(0, "p/f", 64*kib), r.open(1, "p/f", os.O_RDWR), r.open(1, "p/sparse", os.O_RDWR)
+	_, err := sparse.WriteAt(r.random(8*kib), far)
+	r.Must(errors.Join(err, sparse.Sync()))
+	r.repeatUntilRefused("ballast", 100, r.addBallast(0, "p/ballast"))
+	r.project("set", "p", "--quota", "100K")
+	r.repeatUntilRefused("growth", 10_000, func(n int) error { return sparse.Truncate(int64(far + 9*kib + n)) })
+
+	for _, hole := range [][2]int64{{0, 100}, {8 * kib, 4 * kib}, {20_001, 5000}, {64*kib - 1, 1}} {
+		r.Must(punchHole(f, hole[0], hole[1]))
+		clear(want[hole[0]:][:hole[1]])
+	}
+	r.wantErr("a tiny hole within an extent", punchHole(f, 40*kib, 1), unix.EDQUOT)
+	r.Must(errors.Join(sparse.Truncate(far+4*kib), punchHole(sparse, 0, 2*far)))
+	r.wantContent("p/f", want)
+	if used := r.list()["p"].Bytes.Used; used != 64*kib-100-4*kib-5000-1 {
+		t.Errorf("%d bytes are left", used)
+	}
+}
+
+// TestSmallWritesFitAllowance lets a database and a log make more extents than the allowance has
+// room for, faster than the mount joins them in the background.
+func TestSmallWritesFitAllowance(t *testing.T) {
+	const size, record, room = 256 * kib, 16, 20 * kib
+	r := newRig(t)
+	r.project("create", "p", "--quota", "1M")
+	table, db := r.put(0, "p/db", size), r.open(0, "p/db", os.O_RDWR)
+	var lines []byte
+	log := r.open(0, "p/log", os.O_WRONLY|os.O_APPEND)
+	r.repeatUntilRefused("ballast", 100, r.addBallast(0, "p/ballast"))
+	r.Must(unix.Removexattr(r.path(0, "p/ballast0"), "user.0"))
+	m := r.metadataOf("p")
+	for n := range (m.Limit - m.Used - room) / (4 * kib) {
+		r.Must(unix.Setxattr(log.Name(), fmt.Sprint("user.", n), make([]byte, 4*kib-200), 0))
+	}
+	for range 500 {
+		off := r.Rand.Int64N(size/record) * record
+		copy(table[off:], r.random(record))
+		_, err := db.WriteAt(table[off:off+record], off)
+		r.Must(err)
+	}
+	r.Must(db.Sync())
+	r.wantContent("p/db", table)
+	r.Must(db.Truncate(0))
+	for range 300 {
+		lines = append(lines, r.random(record)...)
+		_, err := log.Write(lines[len(lines)-record:])
+		r.Must(errors.Join(err, log.Sync()))
+	}
+	r.wantContent("p/log", lines)
+	if m := r.metadataOf("p"); m.Used > m.Limit {
+		t.Errorf("the metadata is %+v", m)
+	}
 }

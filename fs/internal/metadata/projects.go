@@ -63,19 +63,28 @@ func Full(id lcfs.ProjectID) error {
 // project of n. Kind Quota. Call it once, before the first write, and after ClaimRoom: the answer
 // to that request renews the mount's credit.
 func SpendAllowance(tx *Tx, n *Node, bytes int64) error {
-	id, all, w, cost := n.Rec.Project(), tx.v.rooms, &tx.projects, rooms.Cost{Bytes: bytes}
-	if id == 0 || all == nil || w.spentIn == id && w.spent >= bytes {
+	return spend(tx, n, rooms.Cost{Bytes: bytes})
+}
+
+// OverdrawAllowance is like SpendAllowance, for an operation that frees data; see rooms.Cost.
+func OverdrawAllowance(tx *Tx, n *Node, bytes int64) error {
+	return spend(tx, n, rooms.Cost{Bytes: bytes, Frees: true})
+}
+
+func spend(tx *Tx, n *Node, cost rooms.Cost) error {
+	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
+	if id == 0 || all == nil || w.spentIn == id && w.spent >= cost.Bytes {
 		return nil
 	}
 	if all.TrySpend(id, cost) {
-		w.spent, w.spentIn = bytes, id
+		w.spent, w.spentIn = cost.Bytes, id
 		return nil
 	}
 	return tx.fetch(func(ctx context.Context) error {
 		if ok, err := all.Spend(ctx, id, cost); !ok {
 			return cmp.Or(err, NoAllowance(id))
 		}
-		w.spent, w.spentIn = bytes, id
+		w.spent, w.spentIn = cost.Bytes, id
 		return nil
 	})
 }

@@ -15,12 +15,14 @@ import (
 // An operation that may add metadata in a project first spends an upper bound of its cost from the
 // project's allowance. Pages of mappings cannot be refused, and spend nothing. The quota of bytes
 // bounds their extents, as long as no program makes holes and frees the pages' bytes again and
-// again. So the calls that could do that have a cost, even if they add no row.
+// again. So the calls that could do that have a cost, even if they add no row. Those that free bytes
+// may overdraw the allowance.
 
 const (
 	// extentCost is the cost of one new extent, which also splits an old one or begins a window.
 	extentCost = allowance.Extent + max(allowance.Extent, allowance.Window)
 	pageSize   = 4096
+	joinTries  = 3 // other writers may take the room that joining has made
 )
 
 func sealedLength(name string) int {
@@ -80,12 +82,34 @@ func (v *Volume) spendOnSize(ctx context.Context, ino lcfs.Ino, size int64) erro
 		if err != nil || n.Rec.Project() == 0 {
 			return err
 		}
-		was, sparse := v.attr(tx, n).Size, n.Rec.Flags&metadata.FlagHoles != 0
-		if size > was || size < was && size > lcfs.WindowSize && sparse {
+		switch was, sparse := v.attr(tx, n).Size, n.Rec.Flags&metadata.FlagHoles != 0; {
+		case size > was:
 			return metadata.SpendAllowance(tx, n, extentCost)
+		case size < was && size > lcfs.WindowSize && sparse:
+			return metadata.OverdrawAllowance(tx, n, extentCost)
 		}
 		return nil
 	})
+}
+
+// spendOnHole spends the cost of a fallocate that leaves holes. A hole that is shorter than a page
+// and splits an extent does not count as freeing.
+func spendOnHole(tx *metadata.Tx, n *metadata.Node, mode uint32, r lcfs.Range) error {
+	switch {
+	case mode&AllocateKeepSize == 0 && r.End() > n.Rec.Size:
+		return metadata.SpendAllowance(tx, n, extentCost)
+	case mode&(AllocatePunchHole|AllocateZeroRange) == 0:
+		return nil
+	case r.Len < pageSize:
+		old, err := tx.Extents(n, r)
+		if err != nil {
+			return err
+		}
+		if len(old) == 1 && old[0].Off < r.Off && r.End() < old[0].Range().End() {
+			return metadata.SpendAllowance(tx, n, extentCost)
+		}
+	}
+	return metadata.OverdrawAllowance(tx, n, extentCost)
 }
 
 // spend spends the cost of a write to r in a project. Kind Quota.
@@ -104,6 +128,25 @@ func (q quotas) spend(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Ran
 	}
 	if free, err := q.replacesPages(ctx, f, r); free || err != nil {
 		return err
+	}
+	return q.spendAfterJoining(ctx, id, cost, r.Off)
+}
+
+// spendAfterJoining defragments the window of a write that the allowance has no room for, and tries
+// again. In the background, that work may lag far behind a program's small writes.
+func (q quotas) spendAfterJoining(ctx context.Context, id lcfs.ProjectID, cost rooms.Cost, off int64) error {
+	for range joinTries {
+		found, err := q.defragmenter.joinNow(q.withReplicas(ctx, id), cost.Of, off)
+		if lcfs.KindOf(err) == lcfs.Interrupted {
+			return err
+		}
+		// without fragments, too: the background may just have joined them
+		if ok, err := q.rooms.Spend(ctx, id, cost); ok || err != nil {
+			return err
+		}
+		if !found || err != nil {
+			break
+		}
 	}
 	return metadata.NoAllowance(id)
 }

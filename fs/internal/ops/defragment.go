@@ -193,6 +193,21 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 	return err
 }
 
+// joinNow reseals the small extents in the window of an offset, without pauses, and reports whether
+// there were any.
+func (d *defragmenter) joinNow(ctx context.Context, ino lcfs.Ino, off int64) (found bool, err error) {
+	if err := d.data.WriteOut(ctx, ino); err != nil {
+		return false, err
+	}
+	r := lcfs.Range{Off: off - off%lcfs.WindowSize, Len: lcfs.WindowSize}
+	rec, extents, err := ReadExtents(ctx, d.names.ViewBytes, ino, r)
+	runs := fragments(extents)
+	for i := 0; i < len(runs) && err == nil; i++ {
+		err = d.data.Reseal(ctx, ino, rec.FID, runs[i])
+	}
+	return len(runs) > 0, err
+}
+
 // fragmentsIn returns the runs of extents that are worth resealing. later is true if the window has
 // many extents and some are too recent for that.
 func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent, later bool,

@@ -142,8 +142,8 @@ func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, 
 					return err
 				}
 			}
-			if off == r.Off && (zeroes || mode&AllocateKeepSize == 0 && end > n.Rec.Size) {
-				if err := metadata.SpendAllowance(tx, n, extentCost); err != nil {
+			if off == r.Off {
+				if err := spendOnHole(tx, n, mode, r); err != nil {
 					return err
 				}
 			}

@@ -14,8 +14,9 @@ import (
 // quotas finds room for writes to the files of projects. Transactions claim their room themselves,
 // with metadata.ClaimRoom.
 type quotas struct {
-	files *openFiles
-	rooms *rooms.Rooms // nil: only the masters check quotas
+	files        *openFiles
+	defragmenter *defragmenter
+	rooms        *rooms.Rooms // nil: only the masters check quotas
 }
 
 // lateProject holds the project of a file that the previous process has opened, once it is known.

@@ -49,16 +49,16 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmente
 	space := &freeSpace{master: m}
 	space.written.Store(true)
 	files := &openFiles{inodes: in, names: n, data: d, losses: lost, space: space}
-	files.quotas = quotas{files: files, rooms: metadata.RoomsOf(n)}
+	joiner := &defragmenter{names: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
+	files.quotas = quotas{files: files, defragmenter: joiner, rooms: metadata.RoomsOf(n)}
 	running, stop := context.WithCancel(context.Background())
 	return &Volume{
-		inodes:    in,
-		xattrs:    &xattrs{readXattrs{names: n}},
-		openFiles: files,
-		heldLocks: newHeldLocks(m, files),
-		defragmenter: &defragmenter{names: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1),
-			log: log},
-		names: n, data: d, master: m, losses: lost, space: space, running: running, stop: stop,
+		inodes:       in,
+		xattrs:       &xattrs{readXattrs{names: n}},
+		openFiles:    files,
+		heldLocks:    newHeldLocks(m, files),
+		defragmenter: joiner,
+		names:        n, data: d, master: m, losses: lost, space: space, running: running, stop: stop,
 	}
 }
 

@@ -17,9 +17,13 @@ const (
 	creditShare = 4
 )
 
+// overdraft is by how many bytes an operation that frees data may exceed an allowance. It needs a
+// bound, because stores through a mapping could add rows with the freed bytes again and again.
+const overdraft = 64 << 20
+
 // allowance is the mount's view of the room for metadata in one project, in bytes.
 type allowance struct {
-	answered int64 // what the masters' last answer has left
+	answered int64 // what the masters' last answer has left; negative beyond the allowance
 	left     int64 // answered, less the costs that it may not include
 	credit   int64 // the part of left that operations may spend without a request
 	// the costs that the masters may not have seen: of the writes to each file, and under inode 0
@@ -31,6 +35,14 @@ type allowance struct {
 type Cost struct {
 	Bytes int64
 	Of    lcfs.Ino // the file, if the operation is a write; the metadata then follows with the flush
+	Frees bool     // the operation frees data, and so may use the overdraft
+}
+
+func (c Cost) fitsInto(left int64) bool {
+	if c.Frees {
+		left += overdraft
+	}
+	return c.Bytes <= left
 }
 
 // TrySpend takes a cost out of the mount's credit in a project. It never waits.
@@ -56,7 +68,7 @@ func (a *allowance) spend(c Cost) {
 
 // spendLeft spends a cost that may exceed the credit, and reports whether it fits.
 func (a *allowance) spendLeft(c Cost) (fits bool) {
-	if fits = c.Bytes <= a.left; fits {
+	if fits = c.fitsInto(a.left); fits {
 		a.spend(c)
 	}
 	return fits
@@ -101,7 +113,7 @@ func (rs *Rooms) Exhausted(id lcfs.ProjectID, c Cost) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r := rs.of[id]
-	return r != nil && c.Bytes > r.allowance.answered
+	return r != nil && !c.fitsInto(r.allowance.answered)
 }
 
 func (rs *Rooms) copyUnseen(r *room) map[lcfs.Ino]int64 {
@@ -149,7 +161,7 @@ func (rs *Rooms) settledCosts(r *room) map[lcfs.Ino]int64 {
 func (a *allowance) renew(answer *wire.Reservation, settled map[lcfs.Ino]int64) {
 	a.answered = lcfs.MaxQuota
 	if answer != nil && answer.MetadataLeft != nil { // older masters count no metadata
-		a.answered = min(max(*answer.MetadataLeft, 0), a.answered)
+		a.answered = min(max(*answer.MetadataLeft, -lcfs.MaxQuota), a.answered)
 	}
 	a.forget(settled)
 	a.left = a.answered

@@ -24,6 +24,7 @@ type world struct {
 	mu                         sync.Mutex
 	quota, used, held, foreign int64 // foreign: reserved by a mount that never returns it
 	dirty, removed             int64 // removed: of used, in files that MakeRoom frees
+	metadataLeft               *int64
 	requests                   int
 	answering                  func() // runs between a command and its answer
 }
@@ -46,7 +47,8 @@ func (w *world) Do(_ context.Context, c *wire.Command) (*wire.Result, error) {
 		w.held = min(k.Keep.Bytes, free)
 	}
 	w.requests++
-	r := &wire.Result{Reservation: &wire.Reservation{Held: &wire.Amount{Bytes: w.held}, Others: others}}
+	r := &wire.Result{Reservation: &wire.Reservation{Held: &wire.Amount{Bytes: w.held}, Others: others,
+		MetadataLeft: w.metadataLeft}}
 	then := w.answering
 	w.answering = nil
 	w.mu.Unlock()
@@ -231,6 +233,22 @@ func TestPartOfALargeClaim(t *testing.T) {
 		w.foreign = 1
 		if got := w.write(1000); got != 99 || w.Clock() > 0 {
 			t.Errorf("%d bytes are accepted after %v, want 99 at once", got, w.Clock())
+		}
+	})
+}
+
+// TestOverdraftOfAllowance: only an operation that frees data passes the allowance, and not far.
+func TestOverdraftOfAllowance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1<<20)
+		for _, c := range []struct {
+			left        int64
+			frees, fits bool
+		}{{99, false, false}, {99, true, true}, {100 - overdraft, true, true}, {99 - overdraft, true, false}} {
+			w.metadataLeft = &c.left
+			if fits, err := w.rooms.Spend(t.Context(), project, Cost{Bytes: 100, Frees: c.frees}); fits != c.fits || err != nil {
+				t.Errorf("%+v: %v, %v", c, fits, err)
+			}
 		}
 	})
 }

@@ -40,7 +40,7 @@ func Allowance(v *View, p *Project) int64 {
 }
 
 // MetadataLeft returns by how much the metadata of the inodes with a number may grow. Without any
-// limit, that is lcfs.MaxQuota.
+// limit, that is lcfs.MaxQuota. It is negative beyond an allowance.
 func MetadataLeft(v *View, id lcfs.ProjectID) int64 {
 	left := int64(lcfs.MaxQuota)
 	for _, p := range v.Chain(id) {
@@ -48,7 +48,7 @@ func MetadataLeft(v *View, id lcfs.ProjectID) int64 {
 			left = min(left, limit-p.Metadata)
 		}
 	}
-	return max(left, 0)
+	return left
 }
 
 func (p *Project) allowance() int64 { return allowance.Of(p.Quota, p.Used) }

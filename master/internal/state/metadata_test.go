@@ -109,7 +109,7 @@ func TestMetadataBeyondAllowance(t *testing.T) {
 		w.cross(c, file)
 		w.send("cross", s, verdict, &Commit{Rows: c.Append(nil)})
 		w.m.View(func(v *View) {
-			if left := MetadataLeft(v, 1); exhausted != (left == 0) {
+			if left := MetadataLeft(v, 1); exhausted != (left < 0) {
 				t.Errorf("after a move to %d, %d bytes of metadata are left", to, left)
 			}
 		})
