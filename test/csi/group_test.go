@@ -48,7 +48,8 @@ func TestGroupOfPod(t *testing.T) {
 	data := r.path(0, "volumes/a/data")
 	r.shell(r.local, "umask 077; mkdir dir bound; echo x >file; echo x >dir/f; echo x >bound/f")
 	r.shell(data, fmt.Sprintf(`umask 077; mkdir -p dir/sub inner; echo x >dir/sub/db; mkfifo pipe
-		echo x >program; chmod 6755 program; ln -s %s/file to-file; ln -s %[1]s/dir to-dir`, r.local))
+		echo x >program; chmod 6755 program; install -g 7 -m 6755 program same-group
+		ln -s %s/file to-file; ln -s %[1]s/dir to-dir`, r.local))
 	r.must(unix.Mount(r.local+"/bound", data+"/inner", "", unix.MS_BIND, ""))
 	defer func() { r.must(unix.Unmount(data+"/inner", unix.MNT_DETACH)) }()
 
@@ -65,6 +66,7 @@ func TestGroupOfPod(t *testing.T) {
 	q := forGroup("a", r.newTarget(), "7")
 	r.must(d.send(q))
 	r.wantGroups(r.path(1, "volumes/a/data"), ". dir/sub dir/sub/db pipe program", "2777:7 2770:7 660:7 660:7 775:7")
+	r.wantGroups(data, "same-group", "775:7")
 	r.wantGroups(r.local, "file dir dir/f bound bound/f", "600:0 700:0 600:0 700:0 600:0")
 	pod := script(q.TargetPath, "echo y >>dir/sub/db; umask 077; echo z >dir/key")
 	pod.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 9, Gid: 9, Groups: []uint32{7}}}
@@ -84,13 +86,27 @@ func TestGroupOfPod(t *testing.T) {
 }
 
 // TestGroupOutlastsRequest lets a request end before its walk, as with a large volume. The next
-// request must not begin again, or the pod would never start.
+// request must not begin again, or the pod would never start. A pod that has gone gets no files.
 func TestGroupOutlastsRequest(t *testing.T) {
 	r := newRig(t)
 	d := r.startDriver(1)
 	d.create("a", 0, nil)
 	data, q := r.path(1, "volumes/a/data"), forGroup("a", r.newTarget(), "7")
+	gone := forGroup("a", r.newTarget(), "8")
 	r.put(data+"/early", "x")
+	timeOut(t, d, q, func() {})
+	r.wantMounts(q.TargetPath, 0)
+	r.shell(data, "umask 077; echo x >late")
+	r.must(d.send(q))
+	r.wantGroups(q.TargetPath, "early late", "664:7 600:7")
+
+	timeOut(t, d, gone, func() { d.unpublish("a", gone.TargetPath) })
+	r.wantGroups(data, "early late", "664:7 600:7")
+}
+
+// timeOut stops the driver's mount until a request has timed out and meanwhile has returned. Then
+// it waits for the end of the request's work.
+func timeOut(t *testing.T, d *driver, q *spec.NodePublishVolumeRequest, meanwhile func()) {
 	shared.Signal(t, "mount-2", unix.SIGSTOP)
 	defer shared.Signal(t, "mount-2", unix.SIGCONT)
 	cluster.Wait(t, "a request to time out, and its work to go on", func() error {
@@ -101,6 +117,7 @@ func TestGroupOutlastsRequest(t *testing.T) {
 		}
 		return nil
 	})
+	meanwhile()
 	shared.Signal(t, "mount-2", unix.SIGCONT)
 	cluster.Wait(t, "the end of the walk", func() error {
 		if err := d.publishAt("unseen", q.TargetPath); status.Code(err) != codes.NotFound {
@@ -108,8 +125,4 @@ func TestGroupOutlastsRequest(t *testing.T) {
 		}
 		return nil
 	})
-	r.wantMounts(q.TargetPath, 0)
-	r.shell(data, "umask 077; echo x >late")
-	r.must(d.send(q))
-	r.wantGroups(q.TargetPath, "early late", "664:7 600:7")
 }

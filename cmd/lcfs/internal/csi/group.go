@@ -38,26 +38,38 @@ type grant struct {
 // zero value is ready.
 type groupWalks struct{ byTarget sync.Map }
 
+// groupWalk is the walk for one target. Only one request may use it at a time.
 type groupWalk struct {
-	grant
+	ctx  context.Context
 	stop context.CancelFunc
-	done bool
+	done *grant // nil: no walk has succeeded
 }
 
-// run returns when the group has the files durably. Only one call for a target may run at a time.
-func (g *groupWalks) run(target string, data *treecopy.Dir, to grant, failed func(error)) error {
-	if last, ok := g.byTarget.Load(target); ok && last.(*groupWalk).done && last.(*groupWalk).grant == to {
+// enter returns the walk for a target. A request calls it before it can wait for the mount.
+// Otherwise a walk could begin after its pod has gone, and take the files from the next pod.
+func (g *groupWalks) enter(target string) *groupWalk {
+	if walk, ok := g.byTarget.Load(target); ok {
+		return walk.(*groupWalk)
+	}
+	walk := &groupWalk{}
+	walk.ctx, walk.stop = context.WithCancel(context.Background())
+	g.byTarget.Store(target, walk)
+	return walk
+}
+
+// run returns when the group has the files durably.
+func (w *groupWalk) run(data *treecopy.Dir, to grant, failed func(error)) error {
+	if w.done != nil && *w.done == to {
 		return nil
 	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	walk := &groupWalk{grant: to, stop: stop}
-	g.byTarget.Store(target, walk)
-	err := data.GiveToGroup(ctx, to.gid, failed)
+	w.done = nil
+	err := data.GiveToGroup(w.ctx, to.gid, failed)
 	if err == nil {
 		err = data.Sync()
 	}
-	walk.done = err == nil
+	if err == nil {
+		w.done = &to
+	}
 	return err
 }
 
@@ -70,14 +82,14 @@ func (g *groupWalks) forget(target string) {
 
 // giveToGroup prepares a volume for a publication that will make a new mount. It does nothing for
 // the requests that the kubelet repeats while the pod runs, nor for one that will be refused.
-func (n *node) giveToGroup(p publication, data *treecopy.Dir, top uint64) error {
+func (n *node) giveToGroup(walk *groupWalk, p publication, data *treecopy.Dir, top uint64) error {
 	t, err := findTarget(p.target)
 	if err != nil || t.mount != nil || p.alone && t.otherTarget(p.id) != "" {
 		return err
 	}
 	const mostLogged = 10
 	failures := 0
-	return n.walks.run(p.target, data, grant{top, p.group}, func(err error) {
+	return walk.run(data, grant{top, p.group}, func(err error) {
 		if failures++; failures <= mostLogged {
 			n.log.Warn("a file does not get the pod's group", "id", p.id, "err", err)
 		}

@@ -110,14 +110,23 @@ func (n *node) prepareVolume(p publication) (data *treecopy.Dir, st unix.Stat_t,
 		return nil, st, err
 	}
 	defer release()
+	var walk *groupWalk
+	if p.group != noGroup {
+		walk = n.walks.enter(p.target)
+		defer func() {
+			if err != nil { // the kubelet may not come back
+				n.walks.forget(p.target)
+			}
+		}()
+	}
 	if _, err := n.store.load(volumes, p.id); err != nil {
 		return nil, st, err
 	}
 	if data, err = n.store.open(string(volumes), p.id, dataName); err != nil {
 		return nil, st, err
 	}
-	if st, err = stat(data); err == nil && p.group != noGroup {
-		err = n.giveToGroup(p, data, st.Ino)
+	if st, err = stat(data); err == nil && walk != nil {
+		err = n.giveToGroup(walk, p, data, st.Ino)
 	}
 	if err != nil {
 		data.Close()

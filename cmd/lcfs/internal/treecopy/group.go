@@ -3,31 +3,43 @@ package treecopy
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
 // GiveToGroup lets a group read and change d and all files below it. Directories get the setgid
-// bit, so that new files have the group, too. A program whose group changes loses its set-ID bits,
-// as after chgrp(1).
+// bit, so that new files have the group, too. A program whose group or mode changes loses its
+// set-ID bits, as after chgrp(1).
 //
 // GiveToGroup leaves out symbolic links and other mounts. It also leaves out damaged files and
 // directories that lie too deep, and passes their errors to failed. Any other error ends it.
 func (d *Dir) GiveToGroup(ctx context.Context, gid uint32, failed func(error)) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
 	if _, err := giveFile(d.f, gid); err != nil {
 		return d.fail("change the group of", ".", err)
 	}
 	return d.giveEntries(ctx, gid, failed)
 }
 
+// giveEntries takes one name at a time, because a user chooses how many there are.
 func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) error {
-	names, err := d.Names()
+	list, err := d.Dir(".")
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		switch err := d.giveEntry(ctx, name, gid, failed); {
+	defer list.Close()
+	for {
+		next, err := list.f.Readdirnames(1)
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		switch err := d.giveEntry(ctx, next[0], gid, failed); {
 		case err == nil, vanished(err):
 		case errors.Is(err, unix.EIO), errors.Is(err, errTooDeep):
 			failed(err)
@@ -35,7 +47,6 @@ func (d *Dir) giveEntries(ctx context.Context, gid uint32, failed func(error)) e
 			return err
 		}
 	}
-	return nil
 }
 
 // giveEntry resolves the name only once, because a user may replace it at any time.
@@ -79,6 +90,8 @@ func giveFile(f *os.File, gid uint32) (isDir bool, err error) {
 	want := st.Mode | 0o660
 	if isDir = st.Mode&unix.S_IFMT == unix.S_IFDIR; isDir {
 		want |= unix.S_ISGID | 0o110
+	} else if want != st.Mode { // a write through a mapping would keep these bits
+		want &^= unix.S_ISUID | unix.S_ISGID
 	}
 	if want != st.Mode {
 		err = unix.Chmod(self(f), want&0o7777)
