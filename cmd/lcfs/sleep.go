@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lcfs/cmd/lcfs/internal/suspend"
+	"lcfs/cmd/lcfs/internal/systemd"
 )
 
 // beforeSleepCommand is the program of lcfs-sleep.service.
@@ -18,7 +19,7 @@ func beforeSleepCommand() *cobra.Command {
 			if !isRoot() {
 				return fail(what, errors.New("only root may do that"), "run this as root")
 			}
-			waiting, err := suspend.Pause(cmd.Context())
+			waiting, err := suspend.Pause(cmd.Context(), systemd.NeededForSleep(cmd.Context()))
 			if interrupted(err) { // the sleep is off
 				return nil
 			} else if err != nil {

@@ -113,11 +113,20 @@ systemctl daemon-reload
 }
 
 // pausedForSleep starts a service in the place of systemd-suspend.service. A program that uses the
-// mount at dir is paused while that service runs, and goes on afterwards.
+// mount at dir is paused while that service runs, and goes on afterwards. A service for which the
+// sleep waits can use the mount.
 func pausedForSleep(t *testing.T, m *machine.Machine, dir string) {
 	m.Run(t, `systemd-run --unit=busy -p Type=exec --working-directory=`+dir+` sh -c 'while echo x >log; do :; done'
 state=/proc/$(systemctl show -P MainPID busy)/status
-systemd-run -p Type=oneshot -p Requires=sleep.target -p After=sleep.target grep 'tracing stop' $state
+echo '[Unit]
+After=lcfs-sleep.service
+Before=sleep.target
+[Service]
+Type=oneshot
+TimeoutStartSec=60
+WorkingDirectory=`+dir+`
+ExecStart=/bin/sh -c "seq 200 | xargs -n1 touch; sync ."' >/run/systemd/system/save.service
+systemd-run -p Type=oneshot -p Requires='sleep.target save.service' -p After=sleep.target grep 'tracing stop' $state
 timeout 60 sh -c "while grep -q 'tracing stop' $state; do sleep 0.05; done"
 systemctl is-active busy; systemctl stop busy; ! systemctl is-failed lcfs-sleep`)
 }

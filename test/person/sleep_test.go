@@ -24,12 +24,15 @@ await 'grep -qs ^ready log'
 await 'grep -q sleep /proc/$idle/comm && [ "$(state $idle)" = S ]'
 flock mnt/lock true & waiter=$!
 (trap 'exit 0' USR1; cd mnt; while : >file; do :; done; exit 1) & busy=$!
-await 'test -e mnt/file && asks $waiter'
+(exec 9</dev/fuse; sh -c 'exec 9<&-; echo $$ >helper; cd mnt; while test ! -e enough; do :; done'; :) & worker=$!
+await 'test -e mnt/file && test -s helper && asks $waiter'
 "$1" before-sleep >said 2>&1 & hook=$!
 await 'test -s said && [ "$(state $waiter)$(state $busy)" = tt ]'
 [ "$(state $idle)" = S ]
+[ "$(state $(cat helper))" != t ]
 kill -USR1 $busy; kill -KILL $hook
 wait $busy
+: >mnt/enough; wait $worker
 kill $idle
 wait $waiter
 
@@ -45,8 +48,8 @@ wait $cutOff || true
 `
 
 // TestBeforeSleep pauses a busy program and one that waits for a lock. Both go on without an error
-// and lose no signal, even if the command is killed. Then it pauses a program that waits for the
-// masters.
+// and lose no signal, even if the command is killed. A child of a FUSE filesystem's process is not
+// paused. Then the test pauses a program that waits for the masters.
 func TestBeforeSleep(t *testing.T) {
 	h := newHome(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -61,6 +61,23 @@ func Start(ctx context.Context, unit string, restart bool) error {
 	return fmt.Errorf("the service has failed; see 'journalctl -u %s'", unit)
 }
 
+// NeededForSleep returns the services that a sleep waits for: systemd's own, and those that an
+// administrator or a package has ordered before it.
+func NeededForSleep(ctx context.Context) []string {
+	sleeps := []string{"systemd-suspend.service", "systemd-hibernate.service", "systemd-hybrid-sleep.service",
+		"systemd-suspend-then-hibernate.service"}
+	// a machine without systemd has no such services
+	before, _ := systemctl(ctx, append([]string{"show", "--property=After", "--value", "sleep.target"}, sleeps...)...)
+	units := append(sleeps, "systemd-logind.service", "systemd-journald.service", "systemd-udevd.service",
+		"dbus.service", "dbus-broker.service")
+	for unit := range strings.FieldsSeq(before) {
+		if strings.HasSuffix(unit, ".service") { // system.slice has all services
+			units = append(units, unit)
+		}
+	}
+	return units
+}
+
 func systemctl(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "systemctl", args...)
 	var said bytes.Buffer
