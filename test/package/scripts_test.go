@@ -18,6 +18,10 @@ func TestMaintainerScripts(t *testing.T) {
 sh /var/lib/dpkg/info/lcfs.postinst configure 1
 test "$(stat -c %a /etc/lcfs /var/lib/lcfs | xargs)" = '750 755'; dpkg-statoverride --remove /etc/lcfs`)
 	})
+	t.Run("paths of the gateway", func(t *testing.T) {
+		m.Run(t, `printf 'VGW_CERT="/srv/cert"\nVGW_KEY=/etc/lcfs/key\nVGW_ACCESS_LOG=/var/log/s3\n' >/etc/lcfs/s3.env
+sh /var/lib/dpkg/info/lcfs.postinst configure 1 | grep 's3.env: VGW_CERT VGW_ACCESS_LOG$'; rm /etc/lcfs/s3.env`)
+	})
 	t.Run("mount points", func(t *testing.T) { listOddMounts(t, m) })
 	t.Run("services", func(t *testing.T) { keepServices(t, m) })
 }
