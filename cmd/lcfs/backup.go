@@ -73,7 +73,7 @@ not delete it. Make sure that none of the old masters still runs.`,
 				cmd.PrintErrln(
 					"This machine does not know which members were removed since the backup: check 'lcfs key list' once the volume is mounted")
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, c.Dir)
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), afterRestore, forShell(c.Dir))
 			return err
 		},
 	}

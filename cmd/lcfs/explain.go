@@ -83,7 +83,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 		if m.known(ctx, f.Masters[0]) { // the identity is accepted, so the key is wrong
 			return fail(what, f.Err, keyRemedy)
 		}
-		return fail(what, f.Err, "if that is right, join again with a new token: lcfs mount --join - "+f.At)
+		return fail(what, f.Err, "if that is right, join again with a new token: lcfs mount --join - "+forShell(f.At))
 	}
 	return fail(what, f.Err, "")
 }

@@ -45,7 +45,7 @@ until they are gone.`,
 			slow.Stop()
 			if lcfs.KindOf(err) == lcfs.Busy {
 				return fail("unmount "+args[0], fmt.Errorf("a program still uses it"),
-					"find it with 'fuser -vm "+args[0]+"'")
+					"find it with "+quoteCommand("fuser -vm", args[0]))
 			}
 			if interrupted(err) {
 				return fail("unmount "+args[0], errors.New("interrupted, but the unmount continues"), "it ends when all is written")

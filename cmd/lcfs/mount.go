@@ -232,7 +232,7 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 func (o *mountOptions) meant(cmd *cobra.Command) error {
 	var remedies []string
 	for _, masters := range joinedElsewhere(o.stateDir) {
-		remedies = append(remedies, fmt.Sprintf("'lcfs mount %s %s'", o.remote(masters), o.point))
+		remedies = append(remedies, quoteCommand("lcfs mount "+o.remote(masters), o.point))
 	}
 	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
 	if err != nil {
@@ -248,9 +248,9 @@ func (o *mountOptions) meant(cmd *cobra.Command) error {
 	if o.blank != "" {
 		why = o.blank + " is empty"
 	}
-	own := "'lcfs mount " + o.point + "'"
+	own := quoteCommand("lcfs mount", o.point)
 	if len(remedies) > 0 {
-		own = fmt.Sprintf("'lcfs mount --data-dir %s %s'", o.dataDir, o.point)
+		own = quoteCommand("lcfs mount --data-dir "+forShell(o.dataDir), o.point)
 	}
 	return &failure{what: "mount at " + o.point, why: why, status: exitFailure,
 		remedy: "type " + strings.Join(append(remedies, own), " or ") + ", which has a volume of its own"}
@@ -288,13 +288,13 @@ func mountPoint(ctx context.Context, path string) (string, error) {
 	real, err := filepath.EvalSymlinks(path)
 	if errors.Is(err, unix.ENOTCONN) {
 		return bad(errors.New("a mount whose process has died is still there"),
-			"remove it with 'umount -l "+path+"' as root")
+			"remove it with "+quoteCommand("umount -l", path)+" as root")
 	}
 	if err == nil {
 		real, err = filepath.Abs(real)
 	}
 	if errors.Is(err, os.ErrNotExist) {
-		return bad(withoutPath(err), "make the directory first: mkdir -p "+path)
+		return bad(withoutPath(err), "make the directory first: mkdir -p "+forShell(path))
 	}
 	if err != nil {
 		if why := refused(ctx, path); why != nil {
@@ -366,7 +366,7 @@ func memoryLimit(s string) (int64, error) {
 func (o *mountOptions) remote(masters []string) string {
 	flags := "--master " + strings.Join(masters, ",")
 	if o.stateDir != defaultStateDir() {
-		flags += " --state-dir " + o.stateDir
+		flags += " --state-dir " + forShell(o.stateDir)
 	}
 	return flags
 }

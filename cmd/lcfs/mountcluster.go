@@ -94,7 +94,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 		return nil // the master may be that of a mount's own cluster, in its first start
 	} else if m, err = o.joinOwnMaster(cmd, masterDir); errors.Is(err, lcfs.NotFound) {
 		err = fail("mount at "+o.point, errors.New("this machine serves a cluster, but may not mount its volume yet"),
-			"run 'lcfs token create --role client' on a master, and 'lcfs mount --join - "+o.point+"' here")
+			"run 'lcfs token create --role client' on a master, and "+quoteCommand("lcfs mount --join -", o.point)+" here")
 	}
 	if err != nil {
 		return err

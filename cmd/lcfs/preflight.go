@@ -50,8 +50,11 @@ func (b *preflight) explain(err error) error {
 	case errors.As(err, &other) && other.Op == "listen":
 		return b.taken(what, other)
 	case errors.Is(err, os.ErrPermission) && !isRoot():
-		return fail(what, err, permitted(err)+", or give this user the directory: chown -R "+nameOf(os.Geteuid())+" "+
-			strings.Join(b.dirs, " "))
+		command := "chown -R " + nameOf(os.Geteuid())
+		for _, dir := range b.dirs {
+			command += " " + forShell(dir)
+		}
+		return fail(what, err, permitted(err)+", or give this user the directory: "+command)
 	case lcfs.KindOf(err) == lcfs.Exist && b.role == lcfs.RoleChunkserver:
 		return fail(what, err, "a disk stays with its chunkserver: start that chunkserver with the disk, or name an empty directory")
 	case lcfs.KindOf(err) != lcfs.NotFound || b.role == lcfs.RoleMaster && master.Exists(b.dirs[0]):
@@ -150,7 +153,8 @@ func onDisk(dir string) error {
 	}
 	defer f.Close()
 	if point := unmounted(f, dir, daemon.Mounted); point != "" {
-		return fmt.Errorf("%s is on a disk that is not mounted; run 'mount %s', then run this command again", dir, point)
+		return fmt.Errorf("%s is on a disk that is not mounted; run %s, then run this command again", dir,
+			quoteCommand("mount", point))
 	}
 	return nil
 }

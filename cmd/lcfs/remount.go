@@ -40,7 +40,7 @@ func (o *mountOptions) change(cmd *cobra.Command, path string) error {
 		return fail(what, err, "run this as root")
 	case errors.Is(err, unix.EBUSY):
 		return fail(what, errors.New("programs have files open there to write to them"),
-			"find them with 'fuser -vm "+path+"'")
+			"find them with "+quoteCommand("fuser -vm", path))
 	case err != nil:
 		return fail(what, err, "unmount it, then mount it with the other options")
 	}

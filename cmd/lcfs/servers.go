@@ -151,7 +151,7 @@ func welcome(w io.Writer, m *master.Master, dir string) {
 To mount the filesystem on any machine:
   lcfs token create --role client --data-dir %[2]s
   lcfs mount --join - /mnt/data
-`, m.CID(), dir)
+`, m.CID(), forShell(dir))
 }
 
 // notJoined explains why a server could not join. Kind Exist from a master means that the name is

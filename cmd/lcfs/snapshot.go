@@ -124,7 +124,7 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 			r, err := a.snapshots(ctx)
 			if places := daemon.Places(); !isRoot() && lcfs.KindOf(err) == lcfs.NotFound && len(places) > 0 {
 				return &failure{what: "list the snapshots", why: "this user can reach no master", status: exitFailure,
-					remedy: "'ls " + places[0] + "/.snapshots' has their names, and root can see what each costs"}
+					remedy: quoteCommand("ls", places[0]+"/.snapshots") + " has their names, and root can see what each costs"}
 			}
 			if err != nil {
 				return fail("list the snapshots", err, "")

@@ -45,7 +45,8 @@ file with several names may be shown under only one of them. A project whose sna
 			if errors.Is(err, daemon.ErrNoAnswer) && !isRoot() {
 				return &failure{what: "compare " + from + " and " + to, status: exitFailure,
 					why:    "only the user who has mounted " + q.Mount + " may list all changes",
-					remedy: fmt.Sprintf("become that user, or compare what you may read: diff -rq %s/.snapshots/%s/ %[1]s", path, from)}
+					remedy: "become that user, or compare what you may read: diff -rq " + forShell(path+"/.snapshots/"+from+"/") +
+						" " + forShell(path)}
 			}
 			if err != nil {
 				return notServed(path, q, err)

@@ -41,11 +41,12 @@ func forShell(path string) string {
 	}
 }
 
-// quoteCommand sets a command with a path apart in a sentence. If the path needs quotes, the
-// command gets none: pasted with both, the path would be outside all quotes.
+// quoteCommand sets a command with a path apart in a sentence. If a word of it has quotes, the
+// command gets none: pasted with both, that word would be outside all quotes.
 func quoteCommand(command, path string) string {
-	if word := forShell(path); word != path {
-		return command + " " + word
+	line := command + " " + forShell(path)
+	if strings.Contains(line, "'") {
+		return line
 	}
-	return "'" + command + " " + path + "'"
+	return "'" + line + "'"
 }

@@ -34,3 +34,15 @@ func TestNamesInRemedies(t *testing.T) {
 		}
 	}
 }
+
+// TestTypedPathsInRemedies: a remedy also quotes the paths that the caller has typed.
+func TestTypedPathsInRemedies(t *testing.T) {
+	missing := t.TempDir() + "/my files"
+	if _, err := mountPoint(t.Context(), missing); err == nil || !strings.HasSuffix(err.Error(), "-p '"+missing+"'") {
+		t.Errorf("a missing mount point gives %v", err)
+	}
+	const want = "lcfs mount --master a --state-dir '/my state' /mnt"
+	if got := quoteCommand("lcfs mount "+(&mountOptions{stateDir: "/my state"}).remote([]string{"a"}), "/mnt"); got != want {
+		t.Errorf("the command is %s, want %s", got, want)
+	}
+}

@@ -88,7 +88,7 @@ func (a *admin) useWorkingDir(p *daemon.Client, point string, looks bool) error 
 	default:
 		return fail("choose a cluster",
 			fmt.Errorf("the working directory lies in %s, which belongs to another cluster than this machine", point),
-			"add '--mount "+point+"' for the cluster of that mount, or run this in another directory")
+			"add "+quoteCommand("--mount", point)+" for the cluster of that mount, or run this in another directory")
 	}
 	return a.useMount(p)
 }
@@ -107,7 +107,7 @@ func (a *admin) useOnlyMount(ctx context.Context) error {
 		if len(clusters) == 1 {
 			return a.useMount(p)
 		}
-		choices = append(choices, "'--mount "+p.Mounts[0]+"'")
+		choices = append(choices, quoteCommand("--mount", p.Mounts[0]))
 	}
 	if len(choices) == 0 {
 		return nil
