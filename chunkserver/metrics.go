@@ -96,7 +96,7 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	u := m.s.store.Usage()
 	show(damaged, float64(u.Damaged))
-	show(connections, float64(len(m.s.slots)))
+	show(connections, float64(m.s.places.count()))
 	show(chunks, float64(u.Chunks))
 	show(free, float64(u.Free))
 	show(failed, float64(len(u.Sick)))

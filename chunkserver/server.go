@@ -50,7 +50,7 @@ type Server struct {
 	clock    atomic.Int64 // master time minus local time, in nanoseconds
 	running  sync.WaitGroup
 	strange  *pki.Strangers
-	slots    chan struct{} // one for each authenticated data connection
+	places   *places
 	keyed    chan struct{} // closed when the leader has sent the first keys
 	keysOnce sync.Once
 	copying  sync.Map // chunks that are being copied
@@ -141,7 +141,7 @@ func start(c Config, identity *pki.Identity) (*Server, error) {
 		prober: prober, process: rand.Uint64() | 1,
 		buffers: buf.New(c.MemoryLimit), strange: pki.NewStrangers(maxStrangers, wire.HelloTimeout),
 		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), took: newTook(), told: &wire.KnownServers{},
-		slots: make(chan struct{}, c.Connections), keyed: make(chan struct{}), conns: map[net.Conn]pki.Ticket{},
+		places: newPlaces(c.Connections), keyed: make(chan struct{}), conns: map[net.Conn]pki.Ticket{},
 	}
 	if s.local, err = c.Network.ListenLocal(identity.CID, id, l.Addr().String()); err != nil {
 		c.Log.Warn("no socket for this machine: its mounts read as others do", "err", err)
@@ -247,7 +247,7 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	}
 	defer func() {
 		if known {
-			<-s.slots
+			s.places.free(c.Ticket)
 		}
 	}()
 	for {
@@ -271,7 +271,7 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	}
 }
 
-// admit takes a connection slot for an authenticated peer.
+// admit takes a place for an authenticated peer.
 func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) error {
 	const op = "accept connection"
 	s.mu.Lock()
@@ -284,13 +284,11 @@ func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) erro
 		// connection.
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the session has ended")
 	}
-	select {
-	case s.slots <- struct{}{}:
-	default:
-		return lcfs.Errorf(op, lcfs.Limit, "the chunkserver has %d connections already", cap(s.slots))
+	if err := s.places.take(t); err != nil {
+		return err
 	}
 	if !stranger.Leave() {
-		<-s.slots
+		s.places.free(t)
 		return lcfs.Errorf(op, lcfs.Unavailable, "the peer took too long to authenticate")
 	}
 	return nil
