@@ -18,9 +18,9 @@ import (
 const (
 	maxMessage = 16 << 20  // bytes, as on the stream
 	keptBuffer = 128 << 10 // bytes; a larger buffer is dropped after its message
-	// A larger message begins with this buffer, and each keptBuffer bytes must arrive in time.
+	// A larger message begins with this buffer, and ends the lane if it stalls that long.
 	firstBuffer = 1 << 20
-	pieceWithin = 15 * time.Second
+	maxStall    = 15 * time.Second
 	// for the handshake and the greeting
 	openWithin = 5 * time.Second
 	// a goroutine waits this long for the next message in a system call; see conn.await
@@ -118,19 +118,18 @@ func (c *conn) read(m proto.Message) error {
 	return nil
 }
 
-// readLarge reads a message piece by piece. So a peer that only announces one gets little memory,
-// and a peer that stops in the middle gets it for a short time.
+// readLarge reads a message as it arrives. So a peer that only announces one gets little memory,
+// and a peer that stops in the middle gets it for a short time. A slow line may take any time.
 func (c *conn) readLarge(n int) (b []byte, err error) {
 	for len(b) < n {
-		have, end := len(b), min(n, len(b)+keptBuffer)
-		if end > cap(b) {
+		have, got := len(b), 0
+		if have == cap(b) {
 			b = slices.Grow(b, min(n, max(4*have, firstBuffer))-have)
 		}
-		if err = c.SetReadDeadline(time.Now().Add(pieceWithin)); err == nil {
-			b = b[:end]
-			_, err = io.ReadFull(c, b[have:])
+		if err = c.SetReadDeadline(time.Now().Add(maxStall)); err == nil {
+			got, err = c.Read(b[have:min(n, cap(b))])
 		}
-		if err != nil {
+		if b = b[:have+got]; err != nil && len(b) < n {
 			return nil, err
 		}
 	}
