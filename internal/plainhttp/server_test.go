@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 )
@@ -33,13 +35,32 @@ func TestNamesOnLoopback(t *testing.T) {
 		New(l, answerOK).http.Handler.ServeHTTP(w, r)
 		return w.Code
 	}
+	own, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
 	for host, want := range map[string]int{"": 200, "localhost:9": 200, "127.0.0.1:9": 200, "[::1]": 200,
+		own + ":9": 200, "LocalHost.": 200, own + ".site.example": 403,
 		"site.example": 403, "localhost.site.example:9": 403} {
 		if got := ask(l, host); got != want {
 			t.Errorf("%q: %d, want %d", host, got, want)
 		}
 		if got := ask(everywhere{l}, host); got != 200 {
 			t.Errorf("%q at a listener for other machines: %d", host, got)
+		}
+	}
+}
+
+func TestNamesInHostsFile(t *testing.T) {
+	hosts := filepath.Join(t.TempDir(), "hosts")
+	const text = "127.0.1.1\ta.example.org a # site.example\n\n::1 ip6-localhost\n192.0.2.1 other.example\n"
+	if err := os.WriteFile(hosts, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for host, want := range map[string]bool{"a.example.org:9": true, "A": true, "ip6-localhost:9": true,
+		"site.example": false, "other.example": false, "example.org": false} {
+		if got := isOwnName(host, hosts); got != want {
+			t.Errorf("%q: %v", host, got)
 		}
 	}
 }
