@@ -62,8 +62,9 @@ type Conn struct {
 	raw     net.Conn // below TLS
 
 	mu      sync.Mutex
-	use     use // guarded by mu
-	charged int // to the account; guarded by mu
+	use     use    // guarded by mu
+	written frames // guarded by mu
+	charged int    // to the account; guarded by mu
 	closed  bool
 }
 
@@ -217,7 +218,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 
 func (c *Conn) Write(b []byte) (int, error) {
 	n, err := c.Conn.Write(b)
-	_ = c.update(func(u *use) { u.unsent -= n }) // fails only on a closed connection
+	_ = c.update(func(u *use) { u.unsent -= c.written.countData(b[:n]) }) // fails only on a closed connection
 	return n, err
 }
 

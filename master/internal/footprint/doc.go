@@ -6,10 +6,11 @@
 // Package mounts charges the queues of a session to it. A connection whose charge exceeds the limit
 // is closed. Nothing waits for room: a peer that never finishes a message would stall the others.
 //
-// gRPC does not tell how much it holds, so a Conn counts the bytes that pass it, with frame headers
-// and pings. The count of unsent bytes is therefore too low; maxCalls bounds those, too. The count
-// of received bytes is too high, and grows with a connection's age. It is cut to the most that gRPC
-// can hold for the open calls, so a chunkserver's stream never reaches the limit that way.
+// gRPC does not tell how much it holds, so a Conn counts the bytes that pass it, and errs on the
+// high side. An answer counts until its bytes are written (frames.go), or, if its call was
+// cancelled, until the connection ends. The count of received bytes includes frame headers and
+// pings, and grows with a connection's age. It is cut to the most that gRPC can hold for the open
+// calls, so a chunkserver's stream never reaches the limit that way.
 //
 // Masters have no limit, and neither has a machine with a key of the volume: they can destroy the
 // volume anyway, and all nodes of a Kubernetes cluster may share one certificate. Their
