@@ -7,7 +7,9 @@ import (
 	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
 	"lcfs/pkg/client"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
+	"lcfs/pkg/meta"
 	"lcfs/pkg/pki"
 	"lcfs/pkg/wire"
 )
@@ -91,6 +93,83 @@ func TestDrainTakesRights(t *testing.T) {
 	_, _, err := client.Network{}.Enrol(t.Context(), mounting.token, lcfs.RoleMaster, "", "", "")
 	if !errors.Is(err, lcfs.Unauthenticated) {
 		t.Errorf("the machine comes back as a master: %v", err)
+	}
+}
+
+// The machine that has made the volume has a key, although it has never mounted. So has a machine
+// whose member has mounted elsewhere since. Both keep their rights until that key is removed.
+func TestMachineWithKeyAndNoMount(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	owner, err := keys.NewIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	k, err := keys.Format(owner, keys.DefaultParams())
+	if err != nil {
+		t.Fatal(err)
+	}
+	roles := []lcfs.Role{lcfs.RoleChunkserver, lcfs.RoleClient}
+	first, second, pretender := joinMachine(t, m, roles...), joinMachine(t, m, roles...), joinMachine(t, m, roles...)
+	end := &wire.Command{Body: &wire.Command_EndSession{EndSession: &wire.EndSession{}}}
+	stranger, err := keys.NewIdentity()
+	if err != nil {
+		t.Fatal(err)
+	}
+	pretender.as(stranger) // any key gets a session while there is no volume
+	pretender.do(end)
+	first.as(owner)
+	first.must(putKeyring(k))
+	first.must(commit(&meta.Commit{Inodes: []meta.Inode{{Ino: lcfs.RootIno, FID: k.RootFID(),
+		Mode: meta.TypeDir | 0o755, V: 1, Parent: lcfs.RootIno, ParentFID: k.RootFID(), Auth: []byte("auth")}}}))
+	first.do(end)
+	guest, k := invite(t, m, k, owner)
+	for _, f := range []*fakeMount{second.fakeMount, newMount(t, m)} {
+		f.as(guest)
+		awaitLastMount(t, m, f)
+		f.do(end)
+	}
+	take := func(j *joinedMachine, name string) error {
+		_, err := dialAdminAs(t, m, j.identity).TakeSnapshot(t.Context(), &wire.TakeSnapshotRequest{Name: name})
+		return wire.FromStatus(err)
+	}
+	for name, j := range map[string]*joinedMachine{"first": first, "second": second, "pretender": pretender} {
+		j.drain(t, m)
+		if err := take(j, name); (err == nil) != (j != pretender) {
+			t.Errorf("a snapshot of the %s machine after a drain: %v", name, err)
+		}
+	}
+	if k, err = k.Rotate(owner, k.Slots()[1].ID); err != nil {
+		t.Fatal(err)
+	}
+	boss := newMount(t, m)
+	boss.as(owner)
+	boss.must(putKeyring(k))
+	if err := take(second, "later"); !errors.Is(err, lcfs.AccessDenied) {
+		t.Errorf("a snapshot with a removed key: %v", err)
+	}
+}
+
+// A machine with two servers loses its keyless client with the second.
+func TestClientLeavesWithLastServer(t *testing.T) {
+	t.Parallel()
+	m, _ := startNew(t, testConfig(t))
+	for _, order := range [][]lcfs.Role{
+		{lcfs.RoleChunkserver, lcfs.RoleMaster}, {lcfs.RoleMaster, lcfs.RoleChunkserver},
+	} {
+		token, names := sharedToken(t, m, lcfs.RoleMachine, 1), map[lcfs.Role]string{}
+		for _, role := range append(order, lcfs.RoleClient) {
+			var err error
+			if names[role], err = enrolSeat(t, token, 1, role); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for i, role := range order {
+			(&joinedMachine{server: &pki.Identity{ID: names[role]}}).drain(t, m)
+			if err := m.gate.CheckMember(lcfs.RoleClient, names[lcfs.RoleClient]); (err == nil) != (i == 0) {
+				t.Errorf("%v: the client after the drain of the %s: %v", order, role, err)
+			}
+		}
 	}
 }
 

@@ -1,11 +1,9 @@
 package access
 
 import (
-	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -104,30 +102,21 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 		}
 	}
 	takeSeat := t.takeSeat(role, id)
-	server := cmp.Or(t.seat.Names[lcfs.RoleChunkserver], t.seat.Names[lcfs.RoleMaster])
-	if client := t.seat.Names[lcfs.RoleClient]; server != "" && client != "" { // in whichever order they have joined
-		if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: client}); err != nil {
-			return err
+	client := t.seat.Names[lcfs.RoleClient]
+	for _, with := range []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver} { // in whichever order they have joined
+		if server := t.seat.Names[with]; server != "" && client != "" {
+			if _, err := i.Term.Propose(&state.SetOption{Name: clientOfPrefix + server, Value: client}); err != nil {
+				return err
+			}
 		}
 	}
 	_, err := i.Term.Propose(takeSeat)
 	return err
 }
 
-// ClientOf returns the name of the client that has joined together with a machine's chunkserver, or
-// with its master if it has none. It returns "" if there is no such client.
+// ClientOf returns the name of the client that has joined together with a server, or "".
 func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
 	return lcfs.ServerID(state.Option(v, clientOfPrefix+string(server)))
-}
-
-// MountedLast reports whether a member of the volume has had its latest mount on a client.
-func MountedLast(v *state.View, client string) bool {
-	return slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == client })
-}
-
-// HasSession reports whether a client has a session, connected or not.
-func HasSession(v *state.View, client string) bool {
-	return slices.ContainsFunc(v.Sessions(), func(s state.Session) bool { return s.Client == client })
 }
 
 // nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate

@@ -26,6 +26,8 @@ const (
 	seatPrefix = "seat/" // a seat, as JSON
 	// A server's name follows this prefix; see ClientOf.
 	clientOfPrefix = "client/"
+	// A client's name follows this prefix; see RecordKey.
+	keyOfPrefix = "key/"
 )
 
 // CreateToken makes a token with which uses machines can join in a role, within ttl. The token is a

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"lcfs/master/internal/access"
@@ -50,20 +51,28 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 }
 
 // shutOutKeyless shuts out the client that has joined together with a server, unless a member of
-// the volume has mounted there. The operator knows that machine only by its servers' names.
+// the volume has mounted there last. The operator knows that machine only by its servers' names.
 //
-// The state names only the last machine of each member. A drain must not end a mount, so it also
-// spares a client that has a session.
+// A drained machine is not lost, and may go on mounting. So a drain also spares a client that has
+// shown a key. The client stays while the machine has another server, too, unless the machine's
+// chunkserver is removed.
 func (l *Leader) shutOutKeyless(server lcfs.ServerID, drained bool) (err error) {
 	var client lcfs.ServerID
+	var spared bool
+	servers := l.Self.Servers()
 	l.Term.View(func(v *state.View) {
-		client = access.ClientOf(v, server)
-		_, out := v.Server(client)
-		if out || access.MountedLast(v, string(client)) || drained && access.HasSession(v, string(client)) {
-			client = ""
+		if client = access.ClientOf(v, server); client == "" {
+			return
 		}
+		_, out := v.Server(client)
+		stillServes := slices.ContainsFunc(servers, func(s state.Server) bool {
+			return s.ID != server && s.State != state.ServerLeft && access.ClientOf(v, s.ID) == client &&
+				(drained || s.Role == lcfs.RoleChunkserver)
+		})
+		spared = out || stillServes || access.MountedLast(v, string(client)) ||
+			drained && access.HasShownKey(v, string(client))
 	})
-	if client != "" {
+	if client != "" && !spared {
 		_, err = l.shutOut(client)
 	}
 	return err

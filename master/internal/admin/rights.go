@@ -89,7 +89,7 @@ func checkTaker(v *state.View, role lcfs.Role, id string) error {
 	if _, formatted := v.Keyring(); !formatted {
 		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet; the first mount makes it")
 	}
-	if role != lcfs.RoleClient || !access.MountedLast(v, id) && !access.HasSession(v, id) {
+	if role != lcfs.RoleClient || !access.HasShownKey(v, id) {
 		return lcfs.Errorf(op, lcfs.AccessDenied,
 			"this machine has not shown a key of the volume: run this on a master, or on a machine that mounts")
 	}

@@ -82,7 +82,7 @@ func (t *mountStream) hello(h *wire.Hello) (*wire.Welcome, *keys.Keyring, error)
 		all.End(t.sid, removedKey)
 		return w, nil, err
 	}
-	t.recordLastMount()
+	t.recordMember(k)
 	w.Now = time.Now().UnixNano()
 	return w, k, nil
 }

@@ -1,17 +1,30 @@
 package mounts
 
 import (
+	"lcfs/master/internal/access"
 	"lcfs/master/internal/state"
+	"lcfs/pkg/keys"
 	"lcfs/pkg/wire"
 )
+
+// recordMember records in the log that the mount's machine has a key, and where its member has
+// mounted. If that fails, the next hello tries again.
+func (t *mountStream) recordMember(k *keys.Keyring) {
+	if t.memberKey == nil {
+		return
+	}
+	if err := access.RecordKey(t.term, k, t.client, *t.memberKey); err != nil {
+		t.all.log.Debug("a machine's key is not noted", "member", t.client, "err", err)
+	}
+	if k != nil {
+		t.recordLastMount()
+	}
+}
 
 // recordLastMount records in the log where a member has mounted the volume. The record shows people
 // whose a keyring slot is, and lets the leader find the sessions of a member that is removed while
 // it is away.
 func (t *mountStream) recordLastMount() {
-	if t.memberKey == nil || t.all.ring.Load() == nil {
-		return
-	}
 	var own state.Session
 	var last state.LastMount
 	t.term.View(func(v *state.View) { own, _ = v.Session(t.sid); last, _ = v.Visit(*t.memberKey) })

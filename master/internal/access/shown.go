@@ -1,0 +1,56 @@
+package access
+
+import (
+	"encoding/hex"
+	"slices"
+	"strings"
+
+	"lcfs/master/internal/state"
+	"lcfs/master/internal/term"
+	"lcfs/pkg/keys"
+	"lcfs/pkg/pki"
+)
+
+// MountedLast reports whether a member of the volume has had its latest mount on a client.
+func MountedLast(v *state.View, client string) bool {
+	return slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == client })
+}
+
+// HasSession reports whether a client has a session, connected or not.
+func HasSession(v *state.View, client string) bool {
+	return slices.ContainsFunc(v.Sessions(), func(s state.Session) bool { return s.Client == client })
+}
+
+// RecordKey records that the client of a server's machine has shown a member's key, unless the
+// record names a member of ring already. MountedLast misses the machine that has only made the
+// volume, and all but one of the machines that share a key. ring is nil while there is no volume.
+func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte) error {
+	if !strings.HasPrefix(client, pki.MachinePrefix) {
+		return nil // other clients may come and go without number
+	}
+	var shown string
+	t.View(func(v *state.View) { shown = state.Option(v, keyOfPrefix+client) })
+	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.Release2) {
+		return nil
+	}
+	_, err := t.Propose(&state.SetOption{Name: keyOfPrefix + client, Value: hex.EncodeToString(member[:])})
+	return err
+}
+
+// HasShownKey reports whether the client of a server's machine is known to have a key that opens
+// the volume. An older leader does not call RecordKey, so mounts count, too.
+func HasShownKey(v *state.View, client string) bool {
+	row, _ := v.Keyring()
+	ring, err := keys.ParseKeyring(row.Data)
+	return err == nil && isMember(ring, state.Option(v, keyOfPrefix+client)) ||
+		MountedLast(v, client) || HasSession(v, client)
+}
+
+func isMember(ring *keys.Keyring, hexKey string) bool {
+	key, err := hex.DecodeString(hexKey)
+	if ring == nil || err != nil || len(key) != 32 {
+		return false
+	}
+	_, is := ring.Member([32]byte(key))
+	return is
+}
