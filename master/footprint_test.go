@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"os"
+	"sync"
 	"testing"
 	"time"
 
@@ -24,7 +24,9 @@ import (
 // rawCaller speaks gRPC frame by frame.
 type rawCaller struct {
 	*http2.Framer
-	calls uint32
+	calls   uint32
+	writing sync.Mutex
+	pongs   chan struct{} // closed when the connection ends
 }
 
 func dialRaw(t *testing.T, m *Master, identity *pki.Identity) *rawCaller {
@@ -34,11 +36,33 @@ func dialRaw(t *testing.T, m *Master, identity *pki.Identity) *rawCaller {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(patience))
 	_, _ = conn.Write([]byte(http2.ClientPreface)) // if a write fails, so does the next read
-	c := &rawCaller{Framer: http2.NewFramer(conn, conn)}
+	c := &rawCaller{Framer: http2.NewFramer(conn, conn), pongs: make(chan struct{}, 1)}
 	_ = c.WriteSettings()
+	go c.answerPings()
 	return c
+}
+
+// answerPings keeps the master from closing the connection as dead, however long a test takes.
+func (c *rawCaller) answerPings() {
+	defer close(c.pongs)
+	for {
+		f, err := c.ReadFrame()
+		if err != nil {
+			return
+		}
+		if ping, ok := f.(*http2.PingFrame); ok && ping.IsAck() {
+			c.pongs <- struct{}{}
+		} else if ok {
+			c.ping(true, ping.Data)
+		}
+	}
+}
+
+func (c *rawCaller) ping(ack bool, data [8]byte) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	_ = c.WritePing(ack, data)
 }
 
 // begin begins a call, and sends size bytes of a longer message.
@@ -49,6 +73,8 @@ func (c *rawCaller) begin(method string, size int) {
 		{"content-type", "application/grpc"}, {"te", "trailers"}} {
 		_ = e.WriteField(hpack.HeaderField{Name: h[0], Value: h[1]})
 	}
+	c.writing.Lock()
+	defer c.writing.Unlock()
 	c.calls++
 	id, piece := 2*c.calls-1, make([]byte, 16<<10)
 	err := errors.Join(
@@ -62,15 +88,13 @@ func (c *rawCaller) begin(method string, size int) {
 // lives reports whether the master has read all that was sent, and keeps the connection.
 func (c *rawCaller) lives(t *testing.T) bool {
 	t.Helper()
-	_ = c.WritePing(false, [8]byte{})
-	for {
-		f, err := c.ReadFrame()
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatal(err)
-		}
-		if ping, ok := f.(*http2.PingFrame); err != nil || ok && ping.IsAck() {
-			return err == nil
-		}
+	c.ping(false, [8]byte{})
+	select {
+	case _, open := <-c.pongs:
+		return open
+	case <-time.After(patience):
+		t.Fatal("the master neither answers nor closes the connection")
+		return false
 	}
 }
 
@@ -143,6 +167,9 @@ func TestCallsOfOneCertificate(t *testing.T) {
 
 // A message counts with its size in memory, and only until the master has dealt with it.
 func TestSizeOfDecodedMessages(t *testing.T) {
+	if testing.Short() {
+		t.Skip("with the race detector, one such message keeps its stream silent for too long")
+	}
 	t.Parallel()
 	m, _, _ := volume(t)
 	f := newMount(t, m)

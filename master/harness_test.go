@@ -130,6 +130,7 @@ type fakeMount struct {
 	deaf     bool // it acknowledges no answer
 
 	stream  grpc.BidiStreamingClient[wire.Up, wire.Down]
+	sending sync.Mutex // gRPC wants one sender at a time
 	cancel  context.CancelFunc
 	welcome *wire.Welcome
 	id      uint64
@@ -218,11 +219,9 @@ func (f *fakeMount) keepAlive(ctx context.Context, s grpc.BidiStreamingClient[wi
 	}
 }
 
-var sending sync.Mutex // one for all fakes: gRPC wants one sender at a time
-
 func (f *fakeMount) send(s grpc.BidiStreamingClient[wire.Up, wire.Down], up *wire.Up) {
-	sending.Lock()
-	defer sending.Unlock()
+	f.sending.Lock()
+	defer f.sending.Unlock()
 	_ = s.Send(up) // reading shows it
 }
 
@@ -363,6 +362,7 @@ type fakeServer struct {
 	mute     bool                          // says that once
 	position *wire.LogPosition             // what it knows of the masters' log
 	stop     context.CancelFunc
+	sending  sync.Mutex // gRPC wants one sender at a time
 }
 
 // dataPort has a server greet those who come to its data port, as long as up is true.
@@ -442,9 +442,9 @@ func (s *fakeServer) attach(m *Master, boot uint64) {
 // live is the heartbeat.
 func (s *fakeServer) live(ctx context.Context, stream grpc.BidiStreamingClient[wire.Report, wire.Order]) {
 	for ctx.Err() == nil && !s.mute {
-		sending.Lock()
+		s.sending.Lock()
 		_ = stream.Send(&wire.Report{Body: &wire.Report_Usage{Usage: s.usage.Load()}})
-		sending.Unlock()
+		s.sending.Unlock()
 		time.Sleep(200 * time.Millisecond)
 	}
 }
@@ -486,9 +486,9 @@ func (s *fakeServer) obey(stream grpc.BidiStreamingClient[wire.Report, wire.Orde
 			continue
 		}
 		s.orders <- o
-		sending.Lock()
+		s.sending.Lock()
 		_ = stream.Send(r) // reading shows it
-		sending.Unlock()
+		s.sending.Unlock()
 	}
 }
 
