@@ -44,7 +44,7 @@ file with several names may be shown under only one of them. A project whose sna
 			p, q, err := daemon.Serving(cmd.Context(), path)
 			if errors.Is(err, daemon.ErrNoAnswer) && !isRoot() {
 				return &failure{what: "compare " + from + " and " + to, status: exitFailure,
-					why:    "only the user who has mounted " + q.Mount + " may list all changes",
+					why: "only the user who has mounted " + q.Mount + " may list all changes",
 					remedy: "become that user, or compare what you may read: diff -rq " + forShell(path+"/.snapshots/"+from+"/") +
 						" " + forShell(path)}
 			}

@@ -15,8 +15,8 @@ import (
 // An operation that may add metadata in a project first spends an upper bound of its cost from the
 // project's allowance. Pages of mappings cannot be refused, and spend nothing. The quota of bytes
 // bounds their extents, as long as no program makes holes and frees the pages' bytes again and
-// again. So the calls that could do that have a cost, even if they add no row. Those that free bytes
-// may overdraw the allowance.
+// again. So the calls that could do that have a cost, even if they add no row. A call that frees
+// bytes may overdraw the allowance.
 
 const (
 	// extentCost is the cost of one new extent, which also splits an old one or begins a window.

@@ -246,7 +246,8 @@ func TestOverdraftOfAllowance(t *testing.T) {
 			frees, fits bool
 		}{{99, false, false}, {99, true, true}, {100 - overdraft, true, true}, {99 - overdraft, true, false}} {
 			w.metadataLeft = &c.left
-			if fits, err := w.rooms.Spend(t.Context(), project, Cost{Bytes: 100, Frees: c.frees}); fits != c.fits || err != nil {
+			fits, err := w.rooms.Spend(t.Context(), project, Cost{Bytes: 100, Frees: c.frees})
+			if fits != c.fits || err != nil {
 				t.Errorf("%+v: %v, %v", c, fits, err)
 			}
 		}
