@@ -39,10 +39,10 @@
 // its file, only writes and leaves close nothing to commit. When a program asks for a lock on a
 // file with such a handle, the mount records the program's descriptors of the file. It then checks
 // in /proc that the program still has them: before each answer that its locks affect, and every
-// second for the sake of waiters on any mount (owner.go, inspect.go). Only requests about that file
-// wait for a check. Two kinds of handle always have FLUSH: handles of programs that the mount may
-// not inspect in /proc, and handles of files that were locked before. The reason for the latter is
-// that /proc does not show a descriptor which comes and goes between two checks.
+// second for the sake of waiters on any mount (owner.go, package caller). Only requests about that
+// file wait for a check. Two kinds of handle always have FLUSH: handles of programs that the mount
+// may not inspect in /proc, and handles of files that were locked before. The reason for the latter
+// is that /proc does not show a descriptor which comes and goes between two checks.
 //
 // # Memory mappings
 //

@@ -6,6 +6,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -62,7 +63,7 @@ func (f *files) created(r *request, a *ops.Attr, file ops.File, err error) error
 		r.fillEntry(a, &out.EntryOut)
 		in := args[fuse.CreateIn](r)
 		_ = f.handles.admit(r, file.Project()) // admitNew has decided
-		f.handles.add(r.call, file, in.Flags, f.handles.sight.of(r.sentUser(), r.thread), &out.OpenOut)
+		f.handles.add(r.call, file, in.Flags, f.handles.sight.CanInspect(r.sentUser(), r.thread), &out.OpenOut)
 	}
 	return err
 }
@@ -94,7 +95,7 @@ func (f *files) open(r *request) error {
 		// do it now, before the new descriptor takes the number of one that the program has closed
 		f.locks.owners.checkProgram(r.call, r.ino(), r.thread)
 	}
-	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.of(r.sentUser(), r.thread) && !locked
+	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.CanInspect(r.sentUser(), r.thread) && !locked
 	f.handles.add(r.call, file, in.Flags, seen, out)
 	f.handles.reader(file.Ino, r.thread)
 	if !keep {
@@ -205,7 +206,7 @@ func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
 	if uid, ok := r.user(); !ok || uid != 0 {
 		return false
 	}
-	return !r.conn.idmapped || !ops.MayBeSetID(r.call, f.vol, ino) || !actsForOthers(r.thread)
+	return !r.conn.idmapped || !ops.MayBeSetID(r.call, f.vol, ino) || !caller.ActsForOthers(r.thread)
 }
 
 // flush comes at each close of a descriptor, unless the handle has FOPEN_NOFLUSH.

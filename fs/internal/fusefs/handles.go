@@ -8,6 +8,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
@@ -25,7 +26,7 @@ type handles struct {
 	listed map[lcfs.Ino]listing
 	// for each file, the number of handles that allow writable mappings
 	maps   map[lcfs.Ino]int
-	sight  sight               // the programs that this process can inspect
+	sight  caller.Sight        // the programs that this process can inspect
 	silent map[lcfs.Ino]silent // files that have handles without FLUSH
 	dev    string              // the mount's device number
 	// Files on which programs have asked for fcntl locks. Later handles of these files have FLUSH,
@@ -57,7 +58,7 @@ type openFile struct {
 func newHandles(dev string, shared *handover.Memory) *handles {
 	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]listing{},
 		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizes{last: map[lcfs.Ino]resize{}},
-		sight: newSight(), dev: dev, silent: map[lcfs.Ino]silent{},
+		sight: caller.NewSight(), dev: dev, silent: map[lcfs.Ino]silent{},
 		pool: shares.NewPool(maxHandles), names: shares.NewPool(maxListed),
 		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
 }

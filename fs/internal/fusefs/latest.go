@@ -7,6 +7,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/snapshotfs"
 	"lcfs/internal/handover"
 )
@@ -20,7 +21,7 @@ type latest struct {
 	shared *handover.Memory
 
 	mu       sync.Mutex
-	programs map[program]pins
+	programs map[caller.Program]pins
 	room     int // at this many entries, programs that have exited are dropped
 }
 
@@ -37,22 +38,22 @@ type pins struct {
 	record handover.Record
 }
 
-func (l *latest) pins(p program) pins {
+func (l *latest) pins(p caller.Program) pins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.programs[p]
 }
 
 // pin changes the pins of a program, unless the program is unknown.
-func (l *latest) pin(p program, change func(*pins)) {
-	if p == (program{}) {
+func (l *latest) pin(p caller.Program, change func(*pins)) {
+	if p == (caller.Program{}) {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.programs) >= l.room {
-		maps.DeleteFunc(l.programs, func(p program, its pins) bool {
-			exited := startOf(p.pid) != p.start
+		maps.DeleteFunc(l.programs, func(p caller.Program, its pins) bool {
+			exited := p.HasExited()
 			if exited {
 				its.record.Drop()
 			}
@@ -61,7 +62,7 @@ func (l *latest) pin(p program, change func(*pins)) {
 		l.room = 1000 + 2*len(l.programs)
 	}
 	if l.programs == nil {
-		l.programs = map[program]pins{}
+		l.programs = map[caller.Program]pins{}
 	}
 	now := l.programs[p]
 	if change(&now); now != l.programs[p] {
@@ -81,12 +82,12 @@ func (p pins) ofShell(now time.Time) uint64 {
 // lookupLatest finds the link "latest". The link names one snapshot as long as a program runs. But
 // a shell only goes there to start other programs, day after day, so its link leads into Backup.
 func (fs *filesystem) lookupLatest(r *request) error {
-	if commandOf(r.thread).isShell() {
+	if caller.CommandOf(r.thread).IsShell() {
 		if a, err := fs.past.LatestInBackup(r.call); err != nil || fs.past.IsFree(r.call, snapshotfs.Backup) {
 			return fs.entry(r, &a, err)
 		}
 	}
-	p := programOf(r.thread)
+	p := caller.ProgramOf(r.thread)
 	a, number, err := fs.past.Latest(r.call, fs.latest.pins(p).link)
 	if err == nil {
 		fs.latest.pin(p, func(p *pins) { p.link = number })
@@ -98,11 +99,11 @@ func (fs *filesystem) lookupLatest(r *request) error {
 // Another program keeps its snapshot. That is the snapshot of its working directory if it works in
 // this Backup, because its absolute and relative paths must agree.
 func (fs *filesystem) lookupBackup(r *request) error {
-	p, shell := programOf(r.thread), commandOf(r.thread).isShell()
+	p, shell := caller.ProgramOf(r.thread), caller.CommandOf(r.thread).IsShell()
 	was := fs.latest.pins(p).backup
 	if shell {
 		was = fs.latest.pins(p).ofShell(time.Now())
-	} else if number, list := fs.past.InBackup(workingNode(r.thread, fs.files.handles.dev)); list == r.ino() {
+	} else if number, list := fs.past.InBackup(caller.WorkingNode(r.thread, fs.files.handles.dev)); list == r.ino() {
 		was = number
 	}
 	a, node, err := fs.past.EnterBackup(r.call, r.ino(), was)
@@ -125,13 +126,13 @@ func (fs *filesystem) noteOpenDir(r *request) error {
 	if number == 0 {
 		return nil
 	}
-	command := commandOf(r.thread)
-	if command.isShell() {
+	command := caller.CommandOf(r.thread)
+	if command.IsShell() {
 		return nil
 	}
-	p := programOf(r.thread)
+	p := caller.ProgramOf(r.thread)
 	fs.latest.pin(p, func(p *pins) { p.backup = number })
-	if !command.isTar() || fs.latest.pins(p).tar == number {
+	if !command.IsTar() || fs.latest.pins(p).tar == number {
 		return nil
 	}
 	r.Done() // the record waits for a disk
@@ -149,10 +150,10 @@ func (fs *filesystem) noteOpen(r *request) {
 	if number == 0 {
 		return
 	}
-	if !commandOf(r.thread).isShell() {
-		fs.latest.pin(programOf(r.thread), func(p *pins) { p.backup = number })
-	} else if inside, _ := fs.past.InBackup(workingNode(r.thread, fs.files.handles.dev)); inside == 0 {
-		fs.latest.pin(programOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
+	if !caller.CommandOf(r.thread).IsShell() {
+		fs.latest.pin(caller.ProgramOf(r.thread), func(p *pins) { p.backup = number })
+	} else if inside, _ := fs.past.InBackup(caller.WorkingNode(r.thread, fs.files.handles.dev)); inside == 0 {
+		fs.latest.pin(caller.ProgramOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/pkg/lcfs"
 )
 
@@ -87,7 +88,7 @@ func (s *syncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
 // directories, so they work only for processes that this one has started.
 func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
-	if !ok || r.ino() != lcfs.RootIno || !isChild(r.thread) {
+	if !ok || r.ino() != lcfs.RootIno || !caller.IsChild(r.thread) {
 		return 0, false
 	}
 	s.mu.Lock()

@@ -2,13 +2,10 @@ package fusefs
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/pkg/lcfs"
 )
 
@@ -52,12 +50,14 @@ func (fs *filesystem) awaitMove(r *request) {
 			return
 		}
 		fs.places.endMove(m) // the call has got past its lookups
-	case r.ino() == m.ino && workingNode(r.thread, fs.files.handles.dev) != m.ino:
+	case r.ino() == m.ino && caller.WorkingNode(r.thread, fs.files.handles.dev) != m.ino:
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
-	case r.opcode == opLookup && m.to == place{r.ino(), name[fuse.InHeader](r)} && mayRename(r.thread):
-		return // the kernel had another object under the name, and asks again with the rename's locks
+	case r.opcode == opLookup && m.to == place{r.ino(), name[fuse.InHeader](r)} && caller.MayBeRenaming(r.thread):
+		// the kernel had another object under the name, and asks again; only in a rename does the
+		// thread hold the locks for which clearMove waits
+		return
 	case m.from.dir == 0 && !fs.places.takeGuess(time.Now()):
 		fs.places.endMove(m)
 	default:
@@ -72,19 +72,6 @@ func (fs *filesystem) awaitMove(r *request) {
 		}
 	}
 	fs.places.releaseThread(r.thread)
-}
-
-// renameCalls has the numbers of rename, renameat and renameat2. Not every architecture has the
-// first two.
-var renameCalls = append(map[string][]int{"amd64": {82, 264}, "arm64": {38}}[runtime.GOARCH], unix.SYS_RENAMEAT2)
-
-// mayRename reports whether a waiting thread is in a rename, or cannot be inspected. Only a rename
-// holds the locks for which clearMove waits.
-func mayRename(thread uint32) bool {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", thread))
-	var call int
-	_, err := fmt.Sscanf(string(b), "%d", &call)
-	return err != nil || slices.Contains(renameCalls, call)
 }
 
 // clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then

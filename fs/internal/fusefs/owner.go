@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
@@ -31,7 +32,7 @@ type owner struct {
 	// Holds a token from a check until the locks are released, because the same program may ask for
 	// them again. It guards the fields below.
 	turn    chan struct{}
-	files   descriptors // without numbers: the owner is not watched
+	files   caller.Descriptors // without numbers: the owner is not watched
 	removed bool
 	record  handover.Record
 
@@ -104,12 +105,12 @@ func (t *owners) noteRequest(ctx context.Context, fh uint64, l locks.Lock, threa
 			o.give()
 			continue
 		}
-		files := descriptors{pid: l.PID, file: f.Ino, dev: t.handles.dev}
+		files := caller.Descriptors{PID: l.PID, File: f.Ino, Dev: t.handles.dev}
 		if latest > 0 && !l.Flock {
-			files.find(ctx, thread)
+			files.Find(ctx, thread)
 		}
-		if more := len(files.numbers) - len(o.files.numbers); more > 0 && !t.descriptors.Fits(o.party, int64(more)) {
-			files.numbers = slices.Clone(files.numbers[:1])
+		if more := len(files.Numbers) - len(o.files.Numbers); more > 0 && !t.descriptors.Fits(o.party, int64(more)) {
+			files.Numbers = slices.Clone(files.Numbers[:1])
 		}
 		t.watch(o, files)
 		o.seen.Store(latest)
@@ -142,14 +143,14 @@ func (t *owners) findOrAdd(fh uint64, f *openFile, id uint64, always bool) (o *o
 }
 
 // watch sets the descriptors of an owner. The caller has the turn.
-func (t *owners) watch(o *owner, files descriptors) {
+func (t *owners) watch(o *owner, files caller.Descriptors) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if other := t.watched[o.ino][o.id].owner; other != nil && other != o {
 		return // another thread of the program has been faster
 	}
-	t.descriptors.Add(o.party, int64(len(files.numbers)-len(o.files.numbers)))
-	if o.files = files; len(files.numbers) == 0 {
+	t.descriptors.Add(o.party, int64(len(files.Numbers)-len(o.files.Numbers)))
+	if o.files = files; len(files.Numbers) == 0 {
 		if delete(t.watched[o.ino], o.id); len(t.watched[o.ino]) == 0 {
 			delete(t.watched, o.ino)
 		}
@@ -158,7 +159,7 @@ func (t *owners) watch(o *owner, files descriptors) {
 	if t.watched[o.ino] == nil {
 		t.watched[o.ino] = map[uint64]watched{}
 	}
-	t.watched[o.ino][o.id] = watched{o, files.pid}
+	t.watched[o.ino][o.id] = watched{o, files.PID}
 }
 
 // remove releases the locks of an owner, and forgets it. The caller has the turn.
@@ -180,7 +181,7 @@ func (t *owners) forget(o *owner) {
 		delete(t.of, o.fh)
 	}
 	t.mu.Unlock()
-	t.watch(o, descriptors{})
+	t.watch(o, caller.Descriptors{})
 }
 
 // removeAll removes the owners of a handle that is closed.
@@ -206,7 +207,7 @@ func (t *owners) noteFlush(ctx context.Context, fh, id uint64) {
 	t.mu.Unlock()
 	if o != nil && o.take(ctx) {
 		defer o.give()
-		if !o.removed && len(o.files.numbers) == 0 {
+		if !o.removed && len(o.files.Numbers) == 0 {
 			t.forget(o)
 		}
 	}
@@ -218,11 +219,11 @@ func (t *owners) checkProgram(ctx context.Context, ino lcfs.Ino, thread uint32) 
 	t.mu.Lock()
 	watched := maps.Clone(t.watched[ino])
 	t.mu.Unlock()
-	if len(watched) > quickLooks {
+	if len(watched) > caller.QuickLooks {
 		ctx.Done()
 	}
 	for _, w := range watched {
-		if isThreadOf(thread, w.pid) {
+		if caller.IsThreadOf(thread, w.pid) {
 			t.check(ctx, w.owner)
 		}
 	}
@@ -243,7 +244,7 @@ func (t *owners) check(ctx context.Context, o *owner) (removed bool) {
 		return false
 	}
 	defer o.give()
-	if o.files.closed() {
+	if o.files.AnyClosed() {
 		_ = t.remove(ctx, o) // the release takes effect even after an error
 	}
 	return o.removed

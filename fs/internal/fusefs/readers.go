@@ -1,16 +1,11 @@
 package fusefs
 
 import (
-	"bytes"
-	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"lcfs/fs/internal/caller"
 	"lcfs/pkg/lcfs"
 )
 
@@ -82,11 +77,8 @@ func (h *handles) addReader(c *content, thread uint32) *reader {
 }
 
 // hasEnded reports whether the thread has gone. It runs under the lock that all requests need, so
-// it uses the cheapest call about a thread, and not /proc.
-func (r *reader) hasEnded() bool {
-	_, err := unix.Getpgid(int(r.thread))
-	return err == unix.ESRCH
-}
+// it must not read /proc.
+func (r *reader) hasEnded() bool { return caller.IsGone(r.thread) }
 
 // leavePages waits until no other thread copies from pages of a file that the kernel has just
 // dropped, or for maxTurn at most. In a read, the kernel finds the pages first and checks the
@@ -119,52 +111,15 @@ func (h *handles) leavePages(r *request, ino lcfs.Ino) {
 
 // copying returns a function that reports whether the thread may still be in its current read.
 func (h *handles) copying(r *reader, ino lcfs.Ino) func() bool {
-	asked, before := r.asked.Load(), lookAt(r.thread)
+	asked, before := r.asked.Load(), caller.StateOf(r.thread)
 	return func() bool {
-		now := lookAt(r.thread)
+		now := caller.StateOf(r.thread)
 		switch {
-		case now.gone || r.asked.Load() != asked:
+		case now.Gone || r.asked.Load() != asked:
 			return false
-		case now.runs:
-			return now.ran-before.ran < turn
+		case now.Runnable:
+			return now.CPUTime-before.CPUTime < turn
 		}
-		return readsNow(r.thread, ino, h.dev)
+		return caller.IsReading(r.thread, ino, h.dev)
 	}
-}
-
-// thread is the state of a thread according to proc(5).
-type thread struct {
-	gone bool
-	runs bool          // the thread is on a processor, or waits for one
-	ran  time.Duration // its processor time, as of a moment ago; 0 if the kernel does not say
-}
-
-func lookAt(id uint32) (t thread) {
-	stat, err := readStat(int(id))
-	t.gone = err != nil
-	// the state follows the program's name, which may have any bytes
-	t.runs = bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" R"))
-	times, _ := os.ReadFile(fmt.Sprintf("/proc/%d/schedstat", id))
-	ran, _, _ := bytes.Cut(times, []byte(" "))
-	ns, _ := strconv.ParseInt(string(ran), 10, 64)
-	t.ran = time.Duration(ns)
-	return t
-}
-
-// readCalls maps each system call that reads a file's pages to the index of its descriptor
-// argument.
-var readCalls = map[int]int{unix.SYS_READ: 0, unix.SYS_PREAD64: 0, unix.SYS_READV: 0, unix.SYS_PREADV: 0,
-	unix.SYS_PREADV2: 0, unix.SYS_SENDFILE: 1, unix.SYS_SPLICE: 0, unix.SYS_COPY_FILE_RANGE: 0}
-
-// readsNow reports whether a thread is blocked in a system call that reads the file. It returns
-// false if this process may not inspect the thread.
-func readsNow(id uint32, ino lcfs.Ino, dev string) bool {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", id))
-	var call int
-	var fd [2]int
-	if n, _ := fmt.Sscanf(string(b), "%d 0x%x 0x%x", &call, &fd[0], &fd[1]); n < 3 {
-		return false
-	}
-	which, ok := readCalls[call]
-	return ok && isFile(fmt.Sprintf("/proc/%d/fd/%d", id, fd[which]), ino, dev)
 }

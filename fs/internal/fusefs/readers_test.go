@@ -13,6 +13,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/meta"
 )
@@ -52,11 +53,11 @@ func TestReaderWithoutProcessor(t *testing.T) {
 	h.reader(7, uint32(reader.Process.Pid))
 	grown, early := make(chan struct{}), false
 	go func() {
-		began, before := time.Now(), lookAt(uint32(reader.Process.Pid))
+		began, before := time.Now(), caller.StateOf(uint32(reader.Process.Pid))
 		h.refresh(begin(1), file(2))
 		// on a busy machine, the wait may have come to one of its limits
-		now := lookAt(uint32(reader.Process.Pid))
-		early = before.runs && now.runs && now.ran-before.ran < turn && time.Since(began) < maxTurn
+		now := caller.StateOf(uint32(reader.Process.Pid))
+		early = before.Runnable && now.Runnable && now.CPUTime-before.CPUTime < turn && time.Since(began) < maxTurn
 		close(grown)
 	}()
 	for out, dropped := notified(); !dropped || out.Ino != 7; out, dropped = notified() {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"lcfs/fs/internal/caller"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/shares"
 	"lcfs/fs/internal/snapshotfs"
@@ -109,10 +110,10 @@ const (
 
 func (h *handles) recordOwner(o *owner, flock bool) handover.Record {
 	var body []byte
-	for _, fd := range o.files.numbers {
+	for _, fd := range o.files.Numbers {
 		body = binary.BigEndian.AppendUint32(body, fd)
 	}
-	return h.shared.Put(handover.LockOwner, body, o.fh, o.id, o.seen.Load(), uint64(o.files.pid), handover.Flag(flock))
+	return h.shared.Put(handover.LockOwner, body, o.fh, o.id, o.seen.Load(), uint64(o.files.PID), handover.Flag(flock))
 }
 
 // inherit adds the owners of the previous process. Call it after handles.inherit.
@@ -125,9 +126,9 @@ func (t *owners) inherit() {
 			r.Drop()
 			continue
 		}
-		files := descriptors{pid: uint32(r.Word(ownerPID)), file: f.Ino, dev: h.dev}
-		for b := r.Body(); len(b) >= 4 && len(files.numbers) < maxDescriptors; b = b[4:] {
-			files.numbers = append(files.numbers, binary.BigEndian.Uint32(b))
+		files := caller.Descriptors{PID: uint32(r.Word(ownerPID)), File: f.Ino, Dev: h.dev}
+		for b := r.Body(); len(b) >= 4 && len(files.Numbers) < caller.MaxDescriptors; b = b[4:] {
+			files.Numbers = append(files.Numbers, binary.BigEndian.Uint32(b))
 		}
 		o, isNew := t.findOrAdd(fh, &f, r.Word(ownerID), true)
 		if t.watch(o, files); o.fh != fh { // an older release has watched one program through two handles
@@ -142,16 +143,16 @@ func (t *owners) inherit() {
 	}
 }
 
-// recordPins records the pins of a program. The body of a handover.Pins is program.start.
-func (l *latest) recordPins(p program, is pins) handover.Record {
-	return l.shared.Put(handover.Pins, []byte(p.start), uint64(p.pid), is.link, is.backup, is.tar, is.shell,
+// recordPins records the pins of a program. The body of a handover.Pins is Program.Start.
+func (l *latest) recordPins(p caller.Program, is pins) handover.Record {
+	return l.shared.Put(handover.Pins, []byte(p.Start), uint64(p.PID), is.link, is.backup, is.tar, is.shell,
 		uint64(is.shellAt.Unix()))
 }
 
 func (l *latest) inherit() {
-	l.programs = map[program]pins{}
+	l.programs = map[caller.Program]pins{}
 	for _, r := range l.shared.Inherited(handover.Pins) {
-		p := program{int(r.Word(0)), string(r.Body())}
+		p := caller.Program{PID: int(r.Word(0)), Start: string(r.Body())}
 		earlier := l.programs[p]
 		earlier.record.Drop()
 		l.programs[p] = pins{link: r.Word(1), backup: r.Word(2), tar: r.Word(3), shell: r.Word(4),
