@@ -5,9 +5,10 @@
 //
 // Node ids are inode numbers, so the mount need not count the lookups before a FORGET. Nodes in
 // snapshots are the exception: package snapshotfs allocates them and must learn when the kernel
-// forgets them. Requests about these nodes have a table of their own (past.go). The name
-// "latest" leads different programs to different snapshots (latest.go). An inode that loses its
-// last name stays until its FORGET, because programs may use it without a handle (removed.go).
+// forgets them. Requests about these nodes have a table of their own (snapshot.go). The name
+// "latest" leads different programs to different snapshots (snapshot_latest.go). An inode that
+// loses its last name stays until its FORGET, because programs may use it without a handle
+// (kernelcache_removed.go).
 //
 // The kernel checks permissions (default_permissions), and its writeback cache is off
 // (docs/adr/0006). The kernel may cache metadata only as long as the mount trusts its leases. So
@@ -18,10 +19,11 @@
 // # Parts
 //
 // Server is one mount, from mounting to unmounting. Its conn reads the kernel's requests and sends
-// the answers (serve.go). Its filesystem computes the answers; filesystem.go has the table of
+// the answers (conn_serve.go). Its filesystem computes the answers; filesystem.go has the table of
 // operations. The filesystem passes requests about open files, open directories and locks to files,
 // dirs and fileLocks, which share one table of handles. It answers the other requests itself. On
-// a mount with the option dirsync, a change of a name is answered when it is durable (dirsync.go).
+// a mount with the option dirsync, a change of a name is answered when it is durable
+// (op_dirsync.go).
 //
 // # File locks
 //
@@ -32,34 +34,35 @@
 // A non-blocking lock request is refused at once if a program of this mount holds the lock. But the
 // holder may have closed the file just before: the kernel does not wait for the answer to a
 // RELEASE, and another reader goroutine may still be handling it. So the mount first checks that
-// all earlier requests have been handled (order.go).
+// all earlier requests have been handled (conn_order.go).
 //
 // Only FLUSH reports that a program has closed one descriptor, and close(2) waits for the answer.
 // To save that wait, a handle does without FLUSH (FOPEN_NOFLUSH) if it only reads, or if it created
 // its file, only writes and leaves close nothing to commit. When a program asks for a lock on a
 // file with such a handle, the mount records the program's descriptors of the file. It then checks
 // in /proc that the program still has them: before each answer that its locks affect, and every
-// second for the sake of waiters on any mount (owner.go, package caller). Only requests about that
-// file wait for a check. Two kinds of handle always have FLUSH: handles of programs that the mount
-// may not inspect in /proc, and handles of files that were locked before. The reason for the latter
-// is that /proc does not show a descriptor which comes and goes between two checks.
+// second for the sake of waiters on any mount (lock_owner.go, package caller). Only requests about
+// that file wait for a check. Two kinds of handle always have FLUSH: handles of programs that the
+// mount may not inspect in /proc, and handles of files that were locked before. The reason for the
+// latter is that /proc does not show a descriptor which comes and goes between two checks.
 //
 // # Memory mappings
 //
 // Only the kernel knows the bytes that programs store through shared mappings, until it writes them
 // back. It does so when a program syncs or unmaps them, when a program opens the file and the
-// answer lacks FOPEN_KEEP_CACHE, or after half a minute. mapped.go makes the kernel write them back
-// in time: by a sync through the mount point if there still is one, and otherwise by a notification
-// that drops the pages.
+// answer lacks FOPEN_KEEP_CACHE, or after half a minute. kernelcache_mapped.go makes the kernel
+// write them back in time: by a sync through the mount point if there still is one, and otherwise
+// by a notification that drops the pages.
 //
 // A program gets SIGBUS behind the end of the file as the kernel knows it. So the kernel must have
-// every size that stat shows, also while another program's write is under way (resizes.go).
+// every size that stat shows, also while another program's write is under way
+// (kernelcache_sizes.go).
 //
 // # Moved directories
 //
 // The kernel cannot always follow when another mount moves a directory, and fails with ESTALE. So
-// the mount records where the kernel has each directory (places.go), and clears the old place
-// before the kernel tries again (moved.go).
+// the mount records where the kernel has each directory (kernelcache_places.go), and clears the old
+// place before the kernel tries again (kernelcache_moved.go).
 //
 // # Unreachable masters
 //
@@ -69,15 +72,16 @@
 //
 // # Other users
 //
-// Other users of the mount reach this process only through the mount. For them, ioctl.go offers one
-// request that no file operation covers: to sync the whole mount.
+// Other users of the mount reach this process only through the mount. For them, op_ioctl.go offers
+// one request that no file operation covers: to sync the whole mount.
 //
-// Each handle belongs to a party: the user who opened it, in the file's project (party.go).
+// Each handle belongs to a party: the user who opened it, in the file's project (handles_party.go).
 // Requests through the handle work on that party's shares; see package shares.
 //
 // A mount that lets other users in also allows idmapped mounts, where the kernel offers them. The
 // kernel maps the owners itself, but no longer says who sends a request. So no code reads a
-// request's uid, except as the owner of a new inode; request.user finds the sender (user.go).
+// request's uid, except as the owner of a new inode; request.user finds the sender
+// (conn_sender.go).
 //
 // Config.Owners translates ids as they enter and leave this package: in attributes, in access
 // control lists, and for the owner of a new inode. All other packages see stored ids.
@@ -91,7 +95,7 @@
 //
 //   - A request has to wait. An operation that is about to wait calls Done on its context (every
 //     select does), and that call ends its goroutine's role as a reader. If the goroutine was the
-//     last reader, a new one starts as soon as the kernel has another request (standby.go).
+//     last reader, a new one starts as soon as the kernel has another request (conn_standby.go).
 //   - Requests keep coming faster than they are answered. Up to GOMAXPROCS goroutines read then,
 //     and leave when no request is pending.
 //
@@ -99,19 +103,19 @@
 // one another, and the next request is read all the same. If an operation waits without calling
 // Done, a new reader starts within a second.
 //
-// Only memory stops the readers: the waiting requests have a budget (budget.go). The kernel has one
-// queue for all requests, so all calls wait while that budget is spent. The mount then asks the
-// kernel for interrupts every second. Waits for locks do not count. Any other request that may
+// Only memory stops the readers: the waiting requests have a budget (conn_budget.go). The kernel
+// has one queue for all requests, so all calls wait while that budget is spent. The mount then asks
+// the kernel for interrupts every second. Waits for locks do not count. Any other request that may
 // depend on a later one cannot block the mount for ever either: if the servers are not the cause,
 // the readers go on after ten seconds.
 //
 // # The next process
 //
-// With Config.Holder, requests are read into shared memory (buffers.go), and each handle has a
-// record there (records.go). The next process opens the handles again and repeats the open requests
-// (resume.go). So every handler must bear a second run: it either changes nothing twice, or its
-// operation uses the request's handover.Note. The next process does not know what the kernel has
-// cached, and has the kernel drop the pages of each file at its next use.
+// With Config.Holder, requests are read into shared memory (conn_buffers.go), and each handle has a
+// record there (resume_records.go). The next process opens the handles again and repeats the open
+// requests (resume.go). So every handler must bear a second run: it either changes nothing twice,
+// or its operation uses the request's handover.Note. The next process does not know what the kernel
+// has cached, and has the kernel drop the pages of each file at its next use.
 //
 // # Interrupts
 //

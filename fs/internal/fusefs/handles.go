@@ -38,7 +38,7 @@ type handles struct {
 	resizes  resizes
 	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
-	shared     *handover.Memory // has a record of each handle and owner; see records.go
+	shared     *handover.Memory // has a record of each handle and owner; see resume_records.go
 
 	senders senders
 	pool    *shares.Pool // has the handles and their lock owners

@@ -10,7 +10,7 @@ import (
 )
 
 // fileLocks answers requests about fcntl and flock locks. It also releases the locks of programs
-// that have closed the file without a FLUSH (owner.go).
+// that have closed the file without a FLUSH (lock_owner.go).
 type fileLocks struct {
 	vol     *ops.Volume
 	handles *handles

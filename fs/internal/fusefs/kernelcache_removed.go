@@ -1,11 +1,6 @@
 package fusefs
 
 import (
-	"unsafe"
-
-	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
-
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 )
@@ -39,18 +34,3 @@ func (s *Server) releaseRemoved() {
 func (c *conn) uses(ino lcfs.Ino, file bool) bool {
 	return (c.pruneNames(ino) || !file) && c.knows(ino)
 }
-
-// pruneNames has the kernel drop the unused names of an inode. It returns false before Linux 6.18.
-func (c *conn) pruneNames(ino lcfs.Ino) bool {
-	prune := struct {
-		fuse.OutHeader
-		fuse.NotifyPruneOut
-		node uint64
-	}{fuse.OutHeader{Status: -fuse.NOTIFY_PRUNE}, fuse.NotifyPruneOut{Count: 1}, uint64(ino)}
-	prune.Length = uint32(unsafe.Sizeof(prune))
-	_, err := unix.Write(c.fd, bytesOf(&prune))
-	return err != unix.EINVAL
-}
-
-// isRecent reports whether the kernel is Linux 6.18 or later. No inode has the number 0.
-func (c *conn) isRecent() bool { return c.pruneNames(0) }

@@ -3,10 +3,8 @@ package fusefs
 import (
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/snapshotfs"
@@ -89,61 +87,5 @@ func (r *request) changed(dir bool, inos ...lcfs.Ino) {
 		if ino != 0 && r.conn.told.others(ino, args[fuse.InHeader](r).Pid) {
 			r.conn.invalidate(ino, -1)
 		}
-	}
-}
-
-// invalidate makes the kernel ask again for the attributes of an inode, and for its content from
-// off on unless off is negative. Do not invalidate content during a write request to the file: its
-// pages are locked, and the kernel would wait for that request.
-func (c *conn) invalidate(ino lcfs.Ino, off int64) {
-	if off < 0 {
-		c.notify(invalidation(ino, off, 0), 0)
-	} else {
-		c.dropPages(ino, off, 0)
-	}
-}
-
-// dropPages makes the kernel drop the pages that hold n bytes of a file from off on; n = 0 stands
-// for all the rest. The kernel first writes dirty pages back, and waits for the answers.
-func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(invalidation(ino, off, n), 0) }
-
-// invalidateNames makes the kernel ask again for the attributes and the names of a directory. No
-// request keeps the pages of a directory locked.
-func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(invalidation(dir, 0, 0), 0) }
-
-// knows reports whether the kernel has an inode in memory. If so, it asks for the attributes again.
-func (c *conn) knows(ino lcfs.Ino) bool {
-	_, err := unix.Write(c.fd, invalidation(ino, -1, 0))
-	return err != unix.ENOENT
-}
-
-func invalidation(ino lcfs.Ino, off, n int64) []byte {
-	out := struct {
-		fuse.OutHeader
-		fuse.NotifyInvalInodeOut
-	}{fuse.OutHeader{Status: -fuse.NOTIFY_INVAL_INODE},
-		fuse.NotifyInvalInodeOut{Ino: uint64(ino), Off: off, Length: n}}
-	out.OutHeader.Length = uint32(unsafe.Sizeof(out))
-	return bytesOf(&out)
-}
-
-func bytesOf[T any](message *T) []byte {
-	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))
-}
-
-// notify sends a notification whose last missing bytes lie at address 0. An error only means that
-// the kernel has forgotten the inode.
-func (c *conn) notify(message []byte, missing int) {
-	parts := [2]unix.Iovec{{Base: &message[0], Len: uint64(len(message))}, {Len: uint64(missing)}}
-	_, _, _ = unix.Syscall(unix.SYS_WRITEV, uintptr(c.fd), uintptr(unsafe.Pointer(&parts)), uintptr(len(parts)))
-}
-
-// notifyPages is like notify, for a notification that waits for locked pages of a file; see
-// handover.Holder.Notify.
-func (c *conn) notifyPages(message []byte, missing int) {
-	if c.holder != nil {
-		c.holder.Notify(message, missing)
-	} else {
-		c.notify(message, missing)
 	}
 }

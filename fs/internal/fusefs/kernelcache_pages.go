@@ -4,9 +4,6 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
-	"unsafe"
-
-	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/ops"
 	"lcfs/internal/handover"
@@ -223,17 +220,4 @@ func (c *content) dropsFrom(off int64) bool {
 			return old > off
 		}
 	}
-}
-
-// extend tells the kernel that a file has at least this size. The notification is one that stores
-// bytes in the kernel's pages: the kernel raises the size first, and then fails to read the byte,
-// which is at address 0. So it changes no page.
-func (c *conn) extend(ino lcfs.Ino, size int64) {
-	out := struct {
-		fuse.OutHeader
-		fuse.NotifyStoreOut
-	}{fuse.OutHeader{Status: -fuse.NOTIFY_STORE_CACHE},
-		fuse.NotifyStoreOut{Nodeid: uint64(ino), Offset: uint64(size - 1), Size: 1}}
-	out.OutHeader.Length = uint32(unsafe.Sizeof(out)) + out.Size
-	c.notifyPages(bytesOf(&out), int(out.Size))
 }

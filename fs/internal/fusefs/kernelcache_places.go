@@ -24,8 +24,8 @@ type place struct {
 	name string
 }
 
-// places records under which name the kernel has got each directory; see moved.go. The next process
-// begins without these records. mu guards all fields.
+// places records under which name the kernel has got each directory; see kernelcache_moved.go. The
+// next process begins without these records. mu guards all fields.
 type places struct {
 	mu      sync.Mutex
 	of      map[lcfs.Ino]place

@@ -1,0 +1,16 @@
+package fusefs
+
+import "lcfs/pkg/lcfs"
+
+// Named makes the kernel see a name that this process has added to dir without a request of the
+// kernel. The kernel may have cached the name's absence, and the listing of dir. Named waits for
+// the requests that use dir, so no request may call it.
+func (s *Server) Named(dir lcfs.Ino, name string) {
+	if !s.conn.usable.TryRLock() {
+		return
+	}
+	defer s.conn.usable.RUnlock()
+	s.conn.told.changes[kind(true)].Add(1)
+	s.conn.dropEntry(dir, name)
+	s.conn.invalidateNames(dir)
+}
