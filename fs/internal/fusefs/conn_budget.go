@@ -18,9 +18,9 @@ const (
 	stuckAfter = 10
 )
 
-// budget bounds the memory of the requests that wait. While it is spent, the readers read no
+// waitBudget bounds the memory of the requests that wait. While it is spent, the readers read no
 // request. Further requests then wait in the kernel, and their data stays in the programs' memory.
-type budget struct {
+type waitBudget struct {
 	limit atomic.Int64 // bytes
 	used  atomic.Int64
 
@@ -29,33 +29,33 @@ type budget struct {
 	stuck int       // the seconds that count towards stuckAfter; guarded by mu
 }
 
-func newBudget(limit int64) *budget {
-	b := &budget{}
+func newBudget(limit int64) *waitBudget {
+	b := &waitBudget{}
 	b.room.L = &b.mu
 	b.limit.Store(limit)
 	return b
 }
 
-func (b *budget) spent() bool { return b.used.Load() >= b.limit.Load() }
+func (b *waitBudget) isSpent() bool { return b.used.Load() >= b.limit.Load() }
 
-// tight reports whether new requests should keep no more memory than they need.
-func (b *budget) tight() bool { return b.used.Load() >= b.limit.Load()/4 }
+// isTight reports whether new requests should keep no more memory than they need.
+func (b *waitBudget) isTight() bool { return b.used.Load() >= b.limit.Load()/4 }
 
-// await returns when a reader may read the next request.
-func (b *budget) await() {
-	if !b.spent() {
+// awaitRoom returns when a reader may read the next request.
+func (b *waitBudget) awaitRoom() {
+	if !b.isSpent() {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for b.spent() && b.stuck < stuckAfter {
+	for b.isSpent() && b.stuck < stuckAfter {
 		b.room.Wait()
 	}
 }
 
-// hold charges a request that begins to wait. A wait for a lock costs nothing, because only a later
-// request can end it; it gives up the pages of earlier answers instead.
-func (b *budget) hold(w *call) {
+// charge is called when a request begins to wait. A wait for a lock costs nothing, because only a
+// later request can end it; it gives up the pages of earlier answers instead.
+func (b *waitBudget) charge(w *call) {
 	if w.eager {
 		w.cost = 0
 		if len(w.oldPages) > 0 {
@@ -65,8 +65,7 @@ func (b *budget) hold(w *call) {
 	b.used.Add(w.cost) // perhaps beyond the limit
 }
 
-// release undoes hold.
-func (b *budget) release(w *call) {
+func (b *waitBudget) refund(w *call) {
 	if used, limit := b.used.Add(-w.cost), b.limit.Load(); used < limit && used+w.cost >= limit {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -78,7 +77,7 @@ func (b *budget) release(w *call) {
 // tick is called every second while the budget is spent. If the mount waits for no server, the
 // waiting requests may depend on one that is still in the kernel, such as the READ of a page that
 // they have to drop. So after stuckAfter such seconds, the readers go on until the next tick.
-func (b *budget) tick(waitsForServers bool) {
+func (b *waitBudget) tick(waitsForServers bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.stuck == stuckAfter {
@@ -89,26 +88,25 @@ func (b *budget) tick(waitsForServers bool) {
 	}
 }
 
-// lift removes the limit.
-func (b *budget) lift() {
+func (b *waitBudget) liftLimit() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.limit.Store(math.MaxInt64)
 	b.room.Broadcast()
 }
 
-// standIn does the duties of the readers while the budget is spent: it notices interrupts and the
-// end of the connection.
-func (c *conn) standIn() {
+// standInForReaders does the duties of the readers while the budget is spent: it notices interrupts
+// and the end of the connection.
+func (c *conn) standInForReaders() {
 	if n, _ := unix.Poll([]unix.PollFd{{Fd: int32(c.fd)}}, 0); n > 0 { // only errors count
-		c.budget.lift()
+		c.budget.liftLimit()
 		return
 	}
 	c.budget.tick(c.waitsForServers != nil && c.waitsForServers())
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
-		if !w.interrupted && c.askAgain(w.unique) == nil {
+		if !w.interrupted && c.askForInterrupt(w.unique) == nil {
 			w.interrupt()
 		}
 	}

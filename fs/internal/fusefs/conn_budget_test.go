@@ -13,13 +13,13 @@ func TestSpentBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newBudget(100)
 		last := &call{cost: 1}
-		b.hold(&call{cost: 99})
-		b.hold(last)
+		b.charge(&call{cost: 99})
+		b.charge(last)
 		wantRelease := func(why string, before, release func()) {
 			t.Helper()
 			read := make(chan bool, 1)
 			go func() {
-				b.await()
+				b.awaitRoom()
 				read <- true
 			}()
 			before()
@@ -37,11 +37,11 @@ func TestSpentBudget(t *testing.T) {
 				}
 			}
 		}
-		wantRelease("a request has ended", ticks(100*stuckAfter, true), func() { b.release(last) })
-		b.hold(last)
+		wantRelease("a request has ended", ticks(100*stuckAfter, true), func() { b.refund(last) })
+		b.charge(last)
 		wantRelease("the requests are stuck", ticks(stuckAfter-1, false), ticks(1, false))
 		b.tick(false)
-		wantRelease("the limit is lifted", ticks(1, false), b.lift)
+		wantRelease("the limit is lifted", ticks(1, false), b.liftLimit)
 	})
 }
 

@@ -78,14 +78,14 @@ func (p *inBuffers) newShort() handover.Record {
 	return r
 }
 
-// took prepares a request of n bytes that has just been read into r.buffer.
-func (r *request) took(n int, c *conn) {
+// placeInput prepares a request of n bytes that has just been read into r.buffer.
+func (r *request) placeInput(n int, c *conn) {
 	r.in, r.spareBuffer = r.buffer.b, nil
 	switch {
 	case n <= shortRequest:
 		r.in, r.spareBuffer = r.short.Body(), r.buffer
 		copy(r.in, r.buffer.b[:n])
-	case n <= maxWrite/2 && c.budget.tight():
+	case n <= maxWrite/2 && c.budget.isTight():
 		r.fitted = c.buffers.shared.Put(handover.Request, r.buffer.b[:n])
 		r.in, r.spareBuffer = r.fitted.Body(), r.buffer
 	}

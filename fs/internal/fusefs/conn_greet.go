@@ -11,13 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// wanted lists the capabilities that the mount asks for if the kernel offers them.
-const wanted = fuse.CAP_ASYNC_READ | fuse.CAP_BIG_WRITES | fuse.CAP_MAX_PAGES | fuse.CAP_PARALLEL_DIROPS |
+// wantedCaps lists the capabilities that the mount asks for if the kernel offers them.
+const wantedCaps = fuse.CAP_ASYNC_READ | fuse.CAP_BIG_WRITES | fuse.CAP_MAX_PAGES | fuse.CAP_PARALLEL_DIROPS |
 	fuse.CAP_AUTO_INVAL_DATA | // the kernel drops pages when size or mtime change
 	fuse.CAP_READDIRPLUS | // not "auto": programs that list a directory mostly want attributes too
 	fuse.CAP_ATOMIC_O_TRUNC | // no SETATTR for opening with O_TRUNC
 	fuse.CAP_CACHE_SYMLINKS | // a link never changes
-	fuse.CAP_EXPORT_SUPPORT | // the kernel finds forgotten inodes by number: see filesystem.byNumber
+	fuse.CAP_EXPORT_SUPPORT | // the kernel finds forgotten inodes by number: see filesystem.lookupByNumber
 	fuse.CAP_POSIX_LOCKS | fuse.CAP_FLOCK_LOCKS | // locks hold against other mounts too
 	// the umask does not apply in a directory with a default ACL
 	fuse.CAP_POSIX_ACL | fuse.CAP_DONT_MASK |
@@ -25,19 +25,19 @@ const wanted = fuse.CAP_ASYNC_READ | fuse.CAP_BIG_WRITES | fuse.CAP_MAX_PAGES | 
 	// the mount clears setuid bits on request; otherwise each write begins with a GETXATTR
 	fuse.CAP_HANDLE_KILLPRIV_V2
 
-// wanted2 lists capabilities in the second word of flags, for kernels that have it. Since Linux
+// wantedCaps2 lists capabilities in the second word of flags, for kernels that have it. Since Linux
 // 6.6, programs can also map files that are open for appending.
-const wanted2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
+const wantedCaps2 = fuse.CAP_DIRECT_IO_ALLOW_MMAP >> 32
 
 // allowIdmap allows idmapped mounts, since Linux 6.12. Requests then lack the program's uid.
 const allowIdmap = fuse.CAP_ALLOW_IDMAP >> 32
 
-// greet answers the first request, in which the kernel says what it can do. others says whether
-// other users have access; an idmapped mount is of no use without them.
-func (c *conn) greet(others bool) error {
-	r := c.request()
-	defer c.retire(r)
-	if !c.next(r) {
+// answerInit answers the first request, in which the kernel says what it can do. others says
+// whether other users have access; an idmapped mount is of no use without them.
+func (c *conn) answerInit(others bool) error {
+	r := c.getRequest()
+	defer c.putRequest(r)
+	if !c.readRequest(r) {
 		return errors.New("the kernel ended the connection at once")
 	}
 	in := args[fuse.InitIn](r)
@@ -47,12 +47,12 @@ func (c *conn) greet(others bool) error {
 			in.Minor)
 	}
 	out := result[fuse.InitOut](r)
-	*out = fuse.InitOut{Major: 7, Minor: min(in.Minor, 36), Flags: in.Flags & wanted,
+	*out = fuse.InitOut{Major: 7, Minor: min(in.Minor, 36), Flags: in.Flags & wantedCaps,
 		MaxReadAhead: min(in.MaxReadAhead, maxWrite),
 		MaxWrite:     maxWrite, MaxPages: maxWrite / page, MaxBackground: maxBackground, CongestionThreshold: 48,
 		TimeGran: 1}
 	if in.Flags&fuse.CAP_INIT_EXT != 0 {
-		out.Flags, out.Flags2 = out.Flags|fuse.CAP_INIT_EXT, in.Flags2&wanted2
+		out.Flags, out.Flags2 = out.Flags|fuse.CAP_INIT_EXT, in.Flags2&wantedCaps2
 		if others {
 			out.Flags2 |= in.Flags2 & allowIdmap
 		}
@@ -62,10 +62,10 @@ func (c *conn) greet(others bool) error {
 		out.RequestTimeout = math.MaxUint16 // seconds; 0 would choose the default
 	}
 	c.longSetxattr = out.Flags&fuse.CAP_SETXATTR_EXT != 0
-	c.mapsDirect = out.Flags2&wanted2 != 0
+	c.mapsDirect = out.Flags2&wantedCaps2 != 0
 	c.idmapped = out.Flags2&allowIdmap != 0
 	r.answer(fuse.OK)
-	c.order.note(r.unique)
+	c.order.markHandled(r.unique)
 	return nil
 }
 

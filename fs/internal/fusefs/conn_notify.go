@@ -14,7 +14,7 @@ import (
 // pages are locked, and the kernel would wait for that request.
 func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 	if off < 0 {
-		c.notify(invalidation(ino, off, 0), 0)
+		c.notify(newInvalidation(ino, off, 0), 0)
 	} else {
 		c.dropPages(ino, off, 0)
 	}
@@ -22,19 +22,20 @@ func (c *conn) invalidate(ino lcfs.Ino, off int64) {
 
 // dropPages makes the kernel drop the pages that hold n bytes of a file from off on; n = 0 stands
 // for all the rest. The kernel first writes dirty pages back, and waits for the answers.
-func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(invalidation(ino, off, n), 0) }
+func (c *conn) dropPages(ino lcfs.Ino, off, n int64) { c.notifyPages(newInvalidation(ino, off, n), 0) }
 
 // invalidateNames makes the kernel ask again for the attributes and the names of a directory. No
 // request keeps the pages of a directory locked.
-func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(invalidation(dir, 0, 0), 0) }
+func (c *conn) invalidateNames(dir lcfs.Ino) { c.notify(newInvalidation(dir, 0, 0), 0) }
 
-// knows reports whether the kernel has an inode in memory. If so, it asks for the attributes again.
-func (c *conn) knows(ino lcfs.Ino) bool {
-	_, err := unix.Write(c.fd, invalidation(ino, -1, 0))
+// kernelHasInode reports whether the kernel has an inode in memory. If so, it asks for the
+// attributes again.
+func (c *conn) kernelHasInode(ino lcfs.Ino) bool {
+	_, err := unix.Write(c.fd, newInvalidation(ino, -1, 0))
 	return err != unix.ENOENT
 }
 
-func invalidation(ino lcfs.Ino, off, n int64) []byte {
+func newInvalidation(ino lcfs.Ino, off, n int64) []byte {
 	out := struct {
 		fuse.OutHeader
 		fuse.NotifyInvalInodeOut
@@ -44,10 +45,10 @@ func invalidation(ino lcfs.Ino, off, n int64) []byte {
 	return bytesOf(&out)
 }
 
-// extend tells the kernel that a file has at least this size. The notification is one that stores
-// bytes in the kernel's pages: the kernel raises the size first, and then fails to read the byte,
-// which is at address 0. So it changes no page.
-func (c *conn) extend(ino lcfs.Ino, size int64) {
+// raiseSize tells the kernel that a file has at least this size. The notification is one that
+// stores bytes in the kernel's pages: the kernel raises the size first, and then fails to read the
+// byte, which is at address 0. So it changes no page.
+func (c *conn) raiseSize(ino lcfs.Ino, size int64) {
 	out := struct {
 		fuse.OutHeader
 		fuse.NotifyStoreOut
@@ -81,8 +82,8 @@ func (c *conn) pruneNames(ino lcfs.Ino) bool {
 	return err != unix.EINVAL
 }
 
-// isRecent reports whether the kernel is Linux 6.18 or later. No inode has the number 0.
-func (c *conn) isRecent() bool { return c.pruneNames(0) }
+// isRecentKernel reports whether the kernel is Linux 6.18 or later. No inode has the number 0.
+func (c *conn) isRecentKernel() bool { return c.pruneNames(0) }
 
 func bytesOf[T any](message *T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))

@@ -15,18 +15,19 @@ const (
 	maxBackground = 64
 )
 
-// order tracks which requests have been handled or have begun to wait. The kernel numbers requests
-// by twos as it queues them. But several goroutines read the queue, so a later request may overtake
-// an earlier one.
-type order struct {
+// requestOrder tracks which requests have been handled or have begun to wait. The kernel numbers
+// requests by twos as it queues them. But several goroutines read the queue, so a later request may
+// overtake an earlier one.
+type requestOrder struct {
 	handled [inOrder]atomic.Uint64 // indexed by half the request number: the latest number in each slot
 	all     atomic.Uint64          // every request before this number has been handled
 }
 
-func (o *order) note(unique uint64) { o.handled[unique/2%inOrder].Store(unique) }
+func (o *requestOrder) markHandled(unique uint64) { o.handled[unique/2%inOrder].Store(unique) }
 
-// before reports whether all requests that the kernel queued before this one have been handled.
-func (o *order) before(unique uint64) bool {
+// isHandledBefore reports whether all requests that the kernel queued before this one have been
+// handled.
+func (o *requestOrder) isHandledBefore(unique uint64) bool {
 	n := o.all.Load()
 	if unique > 2*inOrder {
 		n = max(n, unique-2*inOrder+2)
@@ -37,13 +38,13 @@ func (o *order) before(unique uint64) bool {
 	return n >= unique
 }
 
-// heardCloses waits until this mount has handled every close of the request's file that had
+// awaitCloses waits until this mount has handled every close of the request's file that had
 // returned before the program made the request, or for lateClose at most. The kernel does not wait
 // for the answer to a RELEASE, and sends no RELEASE before the handle's reads and writes are
 // answered.
-func (r *request) heardCloses() {
-	for pause := 50 * time.Microsecond; !r.conn.toldOfCloses(r); pause *= 2 {
-		if time.Since(r.came) > lateClose {
+func (r *request) awaitCloses() {
+	for pause := 50 * time.Microsecond; !r.conn.hasHandledCloses(r); pause *= 2 {
+		if time.Since(r.readAt) > lateClose {
 			r.conn.order.all.Store(r.unique) // an earlier request never arrives: its program was killed
 			return
 		}
@@ -55,15 +56,15 @@ func (r *request) heardCloses() {
 	}
 }
 
-func (c *conn) toldOfCloses(r *request) bool {
-	if !c.order.before(r.unique) {
+func (c *conn) hasHandledCloses(r *request) bool {
+	if !c.order.isHandledBefore(r.unique) {
 		return false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	sent := 0
 	for _, w := range c.waiting {
-		if w.unique > r.unique || !inBackground(w.opcode) {
+		if w.unique > r.unique || !isBackground(w.opcode) {
 			continue
 		}
 		if sent++; w.node == r.node || sent == maxBackground {
@@ -73,7 +74,7 @@ func (c *conn) toldOfCloses(r *request) bool {
 	return true
 }
 
-// inBackground reports whether the kernel may send such a request while no program waits for it.
-func inBackground(opcode uint32) bool {
+// isBackground reports whether the kernel may send such a request while no program waits for it.
+func isBackground(opcode uint32) bool {
 	return opcode == opRead || opcode == opWrite || opcode == opRelease
 }

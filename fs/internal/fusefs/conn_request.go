@@ -34,19 +34,19 @@ type request struct {
 
 	buffer *inBuffer       // for the next read; nil: it was given back
 	short  handover.Record // see shortRequest
-	fitted handover.Record // a copy of a longer request, or zero; see took
+	fitted handover.Record // a copy of a longer request, or zero; see placeInput
 
 	written int // bytes of the longest result so far, whose pages stay in memory
 
-	came     time.Time  // when it was read
+	readAt   time.Time
 	kind     tally.Kind // the kind under which the tally counts it
-	changes  [2]uint64  // told.changes when the request began
+	changes  [2]uint64  // attrReceivers.changes when the request began
 	answered time.Time  // when the previous request in these buffers was answered
 	quick    int        // how many requests in a row came fast
 }
 
-// request returns the buffers for a reader.
-func (c *conn) request() *request {
+// getRequest returns the buffers for a reader.
+func (c *conn) getRequest() *request {
 	select {
 	case r := <-c.spare:
 		return r
@@ -60,8 +60,8 @@ func (c *conn) request() *request {
 	return &request{out: out[outStart:], call: &call{}, short: c.buffers.newShort()}
 }
 
-// retire takes the buffers of a reader back.
-func (c *conn) retire(r *request) {
+// putRequest takes the buffers of a reader back.
+func (c *conn) putRequest(r *request) {
 	if r.buffer != nil {
 		c.buffers.put(r.buffer)
 		r.buffer = nil
@@ -94,8 +94,9 @@ func (r *request) payload(n uint32) []byte {
 	return r.out[unsafe.Sizeof(fuse.OutHeader{}):][:min(n, maxWrite)]
 }
 
-// text returns the string that begins at an offset of the request, and the offset behind its end.
-func (r *request) text(off uintptr) (string, uintptr) {
+// stringAt returns the string that begins at an offset of the request, and the offset behind its
+// end.
+func (r *request) stringAt(off uintptr) (string, uintptr) {
 	b := r.in[off:r.length()]
 	if i := bytes.IndexByte(b, 0); i >= 0 {
 		b = b[:i]
@@ -103,9 +104,9 @@ func (r *request) text(off uintptr) (string, uintptr) {
 	return string(b), off + uintptr(len(b)) + 1
 }
 
-// name returns the string that follows the arguments T.
-func name[T any](r *request) string {
-	s, _ := r.text(unsafe.Sizeof(*new(T)))
+// nameAfter returns the string that follows the arguments T.
+func nameAfter[T any](r *request) string {
+	s, _ := r.stringAt(unsafe.Sizeof(*new(T)))
 	return s
 }
 
@@ -115,14 +116,14 @@ func (r *request) length() uint32 { return min(args[fuse.InHeader](r).Length, ui
 // that the request is going to wait. From then on other goroutines read the next requests, and an
 // interrupt can end this one.
 type call struct {
-	conn   *conn
-	unique uint64
-	opcode uint32
-	node   uint64
-	thread uint32 // the calling thread; 0: it is outside this pid namespace
-	eager  bool   // an interrupt ends the request at once
-	brief  bool   // the request does not wait for unreachable masters; see cutOff
-	firm   bool   // the previous process may have made the change, so no interrupt ends the request
+	conn            *conn
+	unique          uint64
+	opcode          uint32
+	node            uint64
+	thread          uint32 // the calling thread; 0: it is outside this pid namespace
+	eager           bool   // an interrupt ends the request at once
+	brief           bool   // the request does not wait for unreachable masters; see cutOff
+	uninterruptible bool   // the previous process may have made the change, so no interrupt ends the request
 
 	party shares.Party // set by the handlers whose operations need a share
 
@@ -170,14 +171,14 @@ func (c *call) Done() <-chan struct{} {
 	defer c.mu.Unlock()
 	if c.done == nil {
 		c.done, c.since = make(chan struct{}), time.Now()
-		if !c.conn.waits(c) {
-			c.end()
+		if !c.conn.beginWait(c) {
+			c.cancelLocked()
 		}
 	}
 	return c.done
 }
 
-func (c *call) waited() bool {
+func (c *call) hasWaited() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.done != nil
@@ -194,11 +195,11 @@ func (c *call) interrupt() {
 func (c *call) cancel() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.end()
+	c.cancelLocked()
 }
 
-// end closes done once. The caller holds mu.
-func (c *call) end() {
+// cancelLocked closes done once. The caller holds mu.
+func (c *call) cancelLocked() {
 	if c.err == nil {
 		c.err = context.Canceled
 		close(c.done)

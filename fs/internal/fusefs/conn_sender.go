@@ -4,19 +4,20 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 
 	"lcfs/fs/internal/caller"
+	"lcfs/pkg/lcfs"
 )
 
 // noID stands in a request for a uid or gid that the kernel does not send.
 const noID = caller.NoID
 
-// user returns the uid, on this machine, of the program that waits for the request. ok is false if
-// the mount cannot tell: the kernel has sent the request by itself, or the program is in a pid
-// namespace that this process cannot see.
+// senderUID returns the uid, on this machine, of the program that waits for the request. ok is
+// false if the mount cannot tell: the kernel has sent the request by itself, or the program is in a
+// pid namespace that this process cannot see.
 //
-// If the request lacks the uid, user asks the kernel about the thread. That takes microseconds, so
-// ask once for a handle or a lock owner, and not for each write. A thread that acts for others,
-// such as one of the kernel's NFS server, then counts as root's.
-func (r *request) user() (uid uint32, ok bool) {
+// If the request lacks the uid, senderUID asks the kernel about the thread. That takes
+// microseconds, so ask once for a handle or a lock owner, and not for each write. A thread that
+// acts for others, such as one of the kernel's NFS server, then counts as root's.
+func (r *request) senderUID() (uid uint32, ok bool) {
 	switch r.opcode {
 	case opRelease, opReleaseDir, opForget, opBatchForget, opInterrupt, opNotifyReply:
 		return noID, false
@@ -25,20 +26,26 @@ func (r *request) user() (uid uint32, ok bool) {
 			return noID, false
 		}
 	}
-	if uid = r.sentUser(); uid == noID && r.thread != 0 {
+	if uid = r.uidInHeader(); uid == noID && r.thread != 0 {
 		uid = caller.UserOf(r.thread)
 	}
 	return uid, uid != noID
 }
 
-// sentUser returns the program's uid if the request has it, and noID otherwise.
+// uidInHeader returns the program's uid if the request has it, and noID otherwise.
 //
 // A connection that allows idmapped mounts gets no program's uid, not even through an ordinary
 // mount. Its requests that create an inode have the owner of that inode instead, which any user may
 // be in some idmapping. See fuse_fill_creds in the kernel.
-func (r *request) sentUser() uint32 {
+func (r *request) uidInHeader() uint32 {
 	if r.conn.idmapped {
 		return noID
 	}
 	return args[fuse.InHeader](r).Uid
+}
+
+// workingNode returns the working directory of a request's thread, or 0 if that is not known to lie
+// in this mount.
+func (fs *filesystem) workingNode(r *request) lcfs.Ino {
+	return caller.WorkingNode(r.thread, fs.files.handles.dev)
 }

@@ -35,7 +35,7 @@ func TestSenderOfRequest(t *testing.T) {
 		in.Uid = c.sent
 		r := request{in: bytesOf(&in),
 			call: &call{conn: &conn{idmapped: c.idmapped}, opcode: c.opcode, thread: c.thread}}
-		if got, ok := r.user(); got != c.want || ok != (c.want != noID) {
+		if got, ok := r.senderUID(); got != c.want || ok != (c.want != noID) {
 			t.Errorf("%s: the user is %d (%v), want %d", name, got, ok, c.want)
 		}
 	}
@@ -52,7 +52,7 @@ func TestHiddenNames(t *testing.T) {
 	for thread, want := range map[int]bool{child.Process.Pid: true, os.Getppid(): false, 0: false} {
 		in := fuse.InHeader{NodeId: uint64(lcfs.RootIno)}
 		r := request{in: bytesOf(&in), call: &call{thread: uint32(thread)}}
-		if _, found := s.find(&r, s.prefix+"7"); found != want {
+		if _, found := s.findHiddenName(&r, s.prefix+"7"); found != want {
 			t.Errorf("the thread %d finds a mapped file by its hidden name: %v, want %v", thread, found, want)
 		}
 	}

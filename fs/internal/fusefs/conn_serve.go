@@ -24,8 +24,8 @@ const (
 	spares    = 8                    // buffers kept for later readers
 	lookEvery = 5 * time.Millisecond // how often a busy reader checks whether it needs help
 	// how long a reader polls for the next request before it sleeps
-	lingers = 20 * time.Microsecond
-	steady  = 16 // fast requests in a row before a reader polls
+	pollTime = 20 * time.Microsecond
+	steady   = 16 // fast requests in a row before a reader polls
 )
 
 // conn is one mount's connection with the kernel. It owns the descriptor and the reader goroutines,
@@ -37,14 +37,14 @@ type conn struct {
 	do           func(*request) fuse.Status // handles a request; set by run
 	longSetxattr bool                       // as the kernel says in its first request
 	mapsDirect   bool                       // likewise; see handles
-	idmapped     bool                       // likewise: idmapped mounts are allowed; see sentUser
+	idmapped     bool                       // likewise: idmapped mounts are allowed; see uidInHeader
 	owners       ops.Owners                 // translates the ids in requests and answers
-	told         told
+	receivers    attrReceivers
 	tally        *tally.Counter
 	holder       handover.Holder // nil: the mount ends with this process
 	buffers      inBuffers
 
-	budget          *budget
+	budget          *waitBudget
 	waitsForServers func() bool
 	mostReaders     int // each has two buffers
 
@@ -55,7 +55,7 @@ type conn struct {
 	readers atomic.Int32 // goroutines that read requests and answer them at once
 	reading atomic.Int32 // readers that are inside read(2), or wait for the budget
 	standby standby      // armed while there is no reader
-	order   order
+	order   requestOrder
 
 	mu      sync.Mutex
 	waiting map[uint64]*call // requests that wait, by the kernel's number; guarded by mu
@@ -95,13 +95,13 @@ func (c *conn) close() {
 // calls first before it reads. The context of everySecond ends shortly after the connection.
 func (c *conn) run(do func(*request) fuse.Status, first func(), everySecond func(context.Context)) {
 	c.do = do
-	// watch keeps running above zero until the end: the last reader may leave just as the next
-	// starts
-	c.running.Go(func() { c.watch(everySecond) })
+	// tickEverySecond keeps running above zero until the end: the last reader may leave just as the
+	// next starts
+	c.running.Go(func() { c.tickEverySecond(everySecond) })
 	c.readers.Add(1)
 	c.running.Go(func() {
 		first()
-		c.serve()
+		c.runReader()
 	})
 	c.running.Go(c.standBy)
 	go func() {
@@ -111,10 +111,9 @@ func (c *conn) run(do func(*request) fuse.Status, first func(), everySecond func
 	}()
 }
 
-// start starts another reader.
-func (c *conn) start() {
+func (c *conn) startReader() {
 	c.readers.Add(1)
-	c.running.Go(c.serve)
+	c.running.Go(c.runReader)
 }
 
 // standBy becomes a reader when the kernel has a request and all readers have left to wait.
@@ -122,50 +121,50 @@ func (c *conn) standBy() {
 	for c.standby.wait() {
 		if c.readers.CompareAndSwap(0, 1) {
 			c.running.Go(c.standBy)
-			c.serve()
+			c.runReader()
 			return
 		}
 	}
 }
 
-// serve runs one reader. The caller has already counted it in readers.
-func (c *conn) serve() {
-	r := c.request()
-	c.read(r)
-	c.retire(r)
+// runReader runs a reader that the caller has already counted in readers.
+func (c *conn) runReader() {
+	r := c.getRequest()
+	c.serveRequests(r)
+	c.putRequest(r)
 }
 
-// read reads and answers requests until the mount has gone or the other readers suffice.
-func (c *conn) read(r *request) {
+// serveRequests reads and answers requests until the mount has gone or the other readers suffice.
+func (c *conn) serveRequests(r *request) {
 	looked, busy := time.Now(), false
-	for c.next(r) {
+	for c.readRequest(r) {
 		status := c.do(r)
 		// Count the readers and poll before answering: the program may send its next request before
 		// this goroutine continues, and that request is no reason for another reader.
 		var readers int32 // including this reader; set only if the request has waited
-		if r.waited() {
+		if r.hasWaited() {
 			if readers = c.readers.Add(1); readers == 1 {
 				c.standby.disarm()
 			}
 		}
-		look := r.came.Sub(looked) >= lookEvery
-		pending := look && c.pending()
+		look := r.readAt.Sub(looked) >= lookEvery
+		pending := look && c.hasPendingRequest()
 		r.answer(status)
 		r.ownNote.End()
 		r.fitted.Drop()
-		c.order.note(r.unique)
+		c.order.markHandled(r.unique)
 		now := time.Now()
-		c.tally.Add(r.kind, now.Sub(r.came))
+		c.tally.Add(r.kind, now.Sub(r.readAt))
 		if readers > 0 {
-			if c.over(r.call); r.spareBuffer != nil {
+			if c.endWait(r.call); r.spareBuffer != nil {
 				r.buffer = nil
 			}
 			r.call = &call{}
-			if readers > 2 && c.leave() {
+			if readers > 2 && c.removeSpareReader() {
 				return
 			}
 		}
-		c.linger(r, now)
+		c.pollBriefly(r, now)
 		if !look {
 			continue
 		}
@@ -174,20 +173,20 @@ func (c *conn) read(r *request) {
 		// costs 8% of the CPU time.
 		runtime.Gosched()
 		if pending && busy && int(c.readers.Load()) < min(runtime.GOMAXPROCS(0), c.mostReaders) {
-			c.start()
+			c.startReader()
 		}
-		if busy = pending; !pending && c.leave() {
+		if busy = pending; !pending && c.removeSpareReader() {
 			return
 		}
 	}
 	c.readers.Add(-1)
 }
 
-// linger polls briefly for the next request. Programs usually send it at once, and a wake-up by
-// another processor costs both sides more than the polling. After one poll in vain, linger stops
-// polling until requests have come fast again.
-func (c *conn) linger(r *request, answered time.Time) {
-	if quick := answered.Sub(r.answered) < 2*lingers; !quick {
+// pollBriefly polls for the next request. Programs usually send it at once, and a wake-up
+// by another processor costs both sides more than the polling. After one poll in vain, pollBriefly
+// stops polling until requests have come fast again.
+func (c *conn) pollBriefly(r *request, answered time.Time) {
+	if quick := answered.Sub(r.answered) < 2*pollTime; !quick {
 		r.quick = 0
 	} else if r.quick < steady {
 		r.quick++
@@ -196,16 +195,17 @@ func (c *conn) linger(r *request, answered time.Time) {
 	if r.quick < steady || runtime.NumCPU() == 1 {
 		return
 	}
-	for !c.pending() {
-		if time.Since(answered) > lingers {
+	for !c.hasPendingRequest() {
+		if time.Since(answered) > pollTime {
 			r.quick = 0
 			return
 		}
 	}
 }
 
-// leave removes a reader from the count, unless it is the only one, and reports whether it did.
-func (c *conn) leave() bool {
+// removeSpareReader removes a reader from the count, unless it is the only one, and reports whether
+// it did.
+func (c *conn) removeSpareReader() bool {
 	for {
 		n := c.readers.Load()
 		if n <= 1 {
@@ -217,39 +217,39 @@ func (c *conn) leave() bool {
 	}
 }
 
-// next reads a request. It returns false if the mount has gone.
-func (c *conn) next(r *request) bool {
+// readRequest returns false if the mount has gone.
+func (c *conn) readRequest(r *request) bool {
 	if r.buffer == nil {
 		r.buffer = c.buffers.get()
 	}
 	for {
 		c.reading.Add(1)
-		c.budget.await()
+		c.budget.awaitRoom()
 		n, err := unix.Read(c.fd, r.buffer.b)
 		c.reading.Add(-1)
 		switch {
 		case n > 0:
-			r.took(n, c)
-			c.identify(r)
+			r.placeInput(n, c)
+			c.beginCall(r)
 			return true
 		case err == unix.EINTR, err == unix.EAGAIN, err == unix.ENOENT:
 			// ENOENT: the request was interrupted before it was read
 		case err == unix.ENODEV || err == nil:
-			c.gone()
+			c.markDead()
 			return false
 		default:
 			c.log.Error("cannot read the kernel's requests", "err", err)
-			c.gone()
+			c.markDead()
 			return false
 		}
 	}
 }
 
-// identify begins the call of the request in r.in.
-func (c *conn) identify(r *request) {
+// beginCall begins the call of the request in r.in.
+func (c *conn) beginCall(r *request) {
 	h := args[fuse.InHeader](r)
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
-	r.came, r.kind, r.brief = time.Now(), tally.None, false
+	r.readAt, r.kind, r.brief = time.Now(), tally.None, false
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
 	if c.holder != nil {
 		r.note = &r.ownNote
@@ -257,8 +257,7 @@ func (c *conn) identify(r *request) {
 	}
 }
 
-// pending reports whether a request is there already.
-func (c *conn) pending() bool {
+func (c *conn) hasPendingRequest() bool {
 	p := unix.PollFd{Fd: int32(c.fd), Events: unix.POLLIN}
 	n, _, _ := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&p)), 1,
 		uintptr(unsafe.Pointer(&unix.Timespec{})), 0, 0, 0)
@@ -285,15 +284,15 @@ func (r *request) answer(status fuse.Status) {
 	_, _ = unix.Write(r.conn.fd, r.out[:size])
 }
 
-// waits is called when a request begins to wait. It returns false if the mount has gone, so that no
-// answer is needed.
-func (c *conn) waits(w *call) bool {
-	c.budget.hold(w)
+// beginWait is called when a request begins to wait. It returns false if the mount has gone, so
+// that no answer is needed.
+func (c *conn) beginWait(w *call) bool {
+	c.budget.charge(w)
 	c.mu.Lock()
 	c.waiting[w.unique] = w
 	dead := c.dead
 	c.mu.Unlock()
-	c.order.note(w.unique)
+	c.order.markHandled(w.unique)
 	if w.spareBuffer != nil {
 		c.buffers.put(w.spareBuffer)
 	}
@@ -301,17 +300,17 @@ func (c *conn) waits(w *call) bool {
 		close(w.begunToWait)
 	}
 	if c.readers.Add(-1) == 0 && c.standby.arm() != nil {
-		c.start()
+		c.startReader()
 	}
 	return !dead
 }
 
-// over is called when a request that has waited is answered.
-func (c *conn) over(w *call) {
+// endWait is called when a request that has waited is answered.
+func (c *conn) endWait(w *call) {
 	c.mu.Lock()
 	delete(c.waiting, w.unique)
 	c.mu.Unlock()
-	c.budget.release(w)
+	c.budget.refund(w)
 	w.cancel()
 }
 
@@ -327,14 +326,14 @@ func (c *conn) interrupt(r *request) fuse.Status {
 	return noReply
 }
 
-// gone ends all requests that wait.
-func (c *conn) gone() {
+// markDead ends all requests that wait.
+func (c *conn) markDead() {
 	c.mu.Lock()
 	if !c.dead {
 		c.dead = true
 		close(c.lost)
 		c.standby.end()
-		c.budget.lift()
+		c.budget.liftLimit()
 	}
 	calls := make([]*call, 0, len(c.waiting))
 	for _, w := range c.waiting {
@@ -346,8 +345,7 @@ func (c *conn) gone() {
 	}
 }
 
-// endBrief ends the brief requests that wait.
-func (c *conn) endBrief() {
+func (c *conn) cancelBriefCalls() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
@@ -357,8 +355,8 @@ func (c *conn) endBrief() {
 	}
 }
 
-// watch tends the waiting requests and calls everySecond, until the mount has gone.
-func (c *conn) watch(everySecond func(context.Context)) {
+// tickEverySecond checks the waiting requests and calls everySecond, until the mount has gone.
+func (c *conn) tickEverySecond(everySecond func(context.Context)) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -369,27 +367,27 @@ func (c *conn) watch(everySecond func(context.Context)) {
 		case <-c.lost:
 			return
 		case now := <-tick.C:
-			c.tend(now)
+			c.checkWaiting(now)
 			c.buffers.shared.Trim()
 			c.running.Go(func() { everySecond(ctx) })
 		}
 	}
 }
 
-// tend cancels interrupted requests that have waited for longer than patience; the kernel reports
-// only the first signal. tend also starts a reader if none is reading, which happens when an
+// checkWaiting cancels interrupted requests that have waited for longer than patience; the kernel
+// reports only the first signal. It also starts a reader if none is reading, which happens when an
 // operation waits without calling Done.
-func (c *conn) tend(now time.Time) {
+func (c *conn) checkWaiting(now time.Time) {
 	if c.reading.Load() == 0 {
-		c.start()
+		c.startReader()
 	}
-	if c.budget.spent() {
-		c.standIn()
+	if c.budget.isSpent() {
+		c.standInForReaders()
 	}
 	var late []*call
 	c.mu.Lock()
 	for _, w := range c.waiting {
-		if w.interrupted && !w.firm && now.Sub(w.since) > patience {
+		if w.interrupted && !w.uninterruptible && now.Sub(w.since) > patience {
 			late = append(late, w)
 		}
 	}

@@ -67,11 +67,11 @@ func newKernel(t *testing.T) *kernel {
 		case opSilent:
 			<-k.end
 		case opLocks:
-			if !k.conn.toldOfCloses(r) {
+			if !k.conn.hasHandledCloses(r) {
 				return fuse.EAGAIN
 			}
 		case opLast:
-			r.heardCloses()
+			r.awaitCloses()
 		case opRead:
 			r.Done()
 			k.wait <- struct{}{}
@@ -143,7 +143,7 @@ func TestWaitStartsNoReader(t *testing.T) {
 		if readers := k.conn.readers.Load(); readers != 1 {
 			t.Fatalf("%d readers", readers)
 		}
-		if err := k.conn.standby.watch(unix.EPOLL_CTL_DEL, k.conn.fd, 0); err != unix.ENOENT {
+		if err := k.conn.standby.epollCtl(unix.EPOLL_CTL_DEL, k.conn.fd, 0); err != unix.ENOENT {
 			t.Fatalf("the standby still watches for requests: %v", err)
 		}
 	}
@@ -169,15 +169,15 @@ func TestInterrupt(t *testing.T) {
 	<-k.wait
 	k.send(opInterrupt, hit)
 	k.want(k.send(opQuick, 0), fuse.OK)
-	k.conn.tend(time.Now()) // too early
+	k.conn.checkWaiting(time.Now()) // too early
 	k.want(k.send(opQuick, 0), fuse.OK)
-	k.conn.tend(time.Now().Add(patience + time.Second))
+	k.conn.checkWaiting(time.Now().Add(patience + time.Second))
 	k.want(hit, fuse.EINTR)
 	k.end <- struct{}{}
 	k.want(spared, fuse.OK)
 }
 
-// conn.start counts a reader before the reader runs. If the only other reader leaves at that
+// conn.startReader counts a reader before the reader runs. If the only other reader leaves at that
 // moment, no goroutine reads, and the connection must survive all the same.
 func TestReaderLeavesBeforeTheNextBegins(t *testing.T) {
 	k := newKernel(t)
@@ -187,7 +187,7 @@ func TestReaderLeavesBeforeTheNextBegins(t *testing.T) {
 		k.want(k.send(opQuick, 0), fuse.OK)
 	}
 	k.conn.readers.Add(-1)
-	k.conn.start()
+	k.conn.startReader()
 	k.want(k.send(opQuick, 0), fuse.OK)
 }
 

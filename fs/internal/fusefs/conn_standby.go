@@ -22,7 +22,7 @@ func newStandby(fuse int) (s standby, err error) {
 		s.stop, err = unix.Eventfd(0, unix.EFD_CLOEXEC)
 	}
 	if err == nil {
-		err = s.watch(unix.EPOLL_CTL_ADD, s.stop, unix.EPOLLIN)
+		err = s.epollCtl(unix.EPOLL_CTL_ADD, s.stop, unix.EPOLLIN)
 	}
 	if err != nil {
 		s.close()
@@ -34,18 +34,18 @@ func newStandby(fuse int) (s standby, err error) {
 // arm makes wait return once, as soon as the kernel has a request or has ended the connection. It
 // fails if the system lacks the resources.
 func (s standby) arm() error {
-	err := s.watch(unix.EPOLL_CTL_ADD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
+	err := s.epollCtl(unix.EPOLL_CTL_ADD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
 	if err == unix.EEXIST { // the event has fired and was not disarmed
-		err = s.watch(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
+		err = s.epollCtl(unix.EPOLL_CTL_MOD, s.fuse, unix.EPOLLIN|unix.EPOLLONESHOT)
 	}
 	return err
 }
 
 // disarm undoes arm. An empty event mask would not be enough: FUSE does not say which event it has,
 // so each request would wake the thread in wait for nothing.
-func (s standby) disarm() { _ = s.watch(unix.EPOLL_CTL_DEL, s.fuse, 0) }
+func (s standby) disarm() { _ = s.epollCtl(unix.EPOLL_CTL_DEL, s.fuse, 0) }
 
-func (s standby) watch(op, fd int, events uint32) error {
+func (s standby) epollCtl(op, fd int, events uint32) error {
 	return unix.EpollCtl(s.epoll, op, fd, &unix.EpollEvent{Events: events, Fd: int32(fd)})
 }
 

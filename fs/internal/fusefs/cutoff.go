@@ -17,11 +17,11 @@ type cutOff struct {
 	root atomic.Pointer[ops.Attr] // the root's last attributes; nil: none were read yet
 }
 
-// check is called every second; now says whether the mount is cut off.
-func (c *cutOff) check(now bool, conn *conn) {
+// update is called every second; now says whether the mount is cut off.
+func (c *cutOff) update(now bool, conn *conn) {
 	c.now.Store(now)
 	if now {
-		conn.endBrief()
+		conn.cancelBriefCalls()
 	}
 }
 
@@ -43,12 +43,12 @@ func (c *cutOff) stat(r *request, vol tree) (ops.Attr, error) {
 	} else if c.now.Load() && known != nil {
 		return *known, nil
 	}
-	return a, c.explain(err)
+	return a, c.adjustError(err)
 }
 
-// explain returns the error of a brief request: EIO if the request was ended because no master
+// adjustError returns the error of a brief request: EIO if the request was ended because no master
 // answers.
-func (c *cutOff) explain(err error) error {
+func (c *cutOff) adjustError(err error) error {
 	if lcfs.KindOf(err) == lcfs.Interrupted && c.now.Load() {
 		return unix.EIO
 	}

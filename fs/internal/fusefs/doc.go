@@ -25,6 +25,10 @@
 // a mount with the option dirsync, a change of a name is answered when it is durable
 // (op_dirsync.go).
 //
+// The files have families: conn_* is the connection, op_* has the handlers of operations, and
+// kernelcache_* keeps the kernel's cached pages, attributes and names right. Package caller finds
+// out about the program behind a request.
+//
 // # File locks
 //
 // The mount asks the masters for locks (fcntl, flock). A program's locks on a file end when the
@@ -80,7 +84,7 @@
 //
 // A mount that lets other users in also allows idmapped mounts, where the kernel offers them. The
 // kernel maps the owners itself, but no longer says who sends a request. So no code reads a
-// request's uid, except as the owner of a new inode; request.user finds the sender
+// request's uid, except as the owner of a new inode; request.senderUID finds the sender
 // (conn_sender.go).
 //
 // Config.Owners translates ids as they enter and leave this package: in attributes, in access

@@ -23,9 +23,9 @@ var errnos = map[lcfs.Kind]syscall.Errno{
 	lcfs.Locked: syscall.EAGAIN, lcfs.Deadlock: syscall.EDEADLK, lcfs.NoLocks: syscall.ENOLCK,
 }
 
-// status turns an error into the answer for the kernel. It logs errors that have no errno of their
-// own, and answers them with EIO.
-func (fs *filesystem) status(op string, err error) fuse.Status {
+// statusOf turns an error into the answer for the kernel. It logs errors that have no errno of
+// their own, and answers them with EIO.
+func (fs *filesystem) statusOf(op string, err error) fuse.Status {
 	if err == nil {
 		return fuse.OK
 	}

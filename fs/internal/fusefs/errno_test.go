@@ -28,7 +28,7 @@ func TestStatus(t *testing.T) {
 			inner: c.part,
 			&lcfs.Error{Op: "read", Kind: c.kind, Ino: 2, Err: inner}: c.part,
 		} {
-			if got := fs.status("read", err); got != want {
+			if got := fs.statusOf("read", err); got != want {
 				t.Errorf("%v becomes %v, want %v", err, got, want)
 			}
 		}

@@ -21,8 +21,8 @@ type filesystem struct {
 	log    *slog.Logger
 	debug  bool
 	fault  *fault.Set
-	latest latest
-	cut    cutOff
+	latest latestPins
+	cutOff cutOff
 
 	dirSync bool // see runDurably
 
@@ -33,11 +33,11 @@ type filesystem struct {
 
 func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	h := newHandles(dev, cfg.Shared)
-	l := newFileLocks(t.now, h)
-	return &filesystem{vol: t.now, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
-		latest: latest{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
-		files: files{vol: t.now, handles: h, locks: l, syncer: newSyncer(dir, h)},
-		dirs:  dirs{vol: t.now, trees: t, handles: h, places: newPlaces()}, fileLocks: l}
+	l := newFileLocks(t.live, h)
+	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
+		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
+		files: files{vol: t.live, handles: h, locks: l, syncer: newSyncer(dir, h)},
+		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newPlaces()}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -135,11 +135,11 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 		return fuse.ENOSYS
 	}
 	fs.awaitMove(r)
-	r.begin()
+	r.noteChangeCounts()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
 	var err error
-	if do := fs.handler(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.Is(r.ino()) {
+	if do := fs.handlerFor(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.Is(r.ino()) {
 		err = fs.runDurably(r, op, do)
 	} else {
 		err = do(fs, r)
@@ -147,8 +147,8 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	if err == nil {
 		fs.places.noteAnswer(r)
 	}
-	status := fs.status(op, err)
-	r.count(h.Opcode, status)
+	status := fs.statusOf(op, err)
+	r.addToTally(h.Opcode, status)
 	if fs.fault != nil {
 		_ = fs.fault.At("fuse.answer." + op)
 	}
@@ -158,8 +158,8 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	return status
 }
 
-// count adds a request to the tally: the bytes read or written, or a failure with EIO.
-func (r *request) count(opcode uint32, status fuse.Status) {
+// addToTally adds a request to the tally: the bytes read or written, or a failure with EIO.
+func (r *request) addToTally(opcode uint32, status fuse.Status) {
 	switch {
 	case status == fuse.EIO:
 		r.conn.tally.Failed()

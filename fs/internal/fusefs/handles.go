@@ -23,24 +23,24 @@ type handles struct {
 	dirs  map[uint64]*dirHandle
 	last  uint64
 	// the directories whose names the kernel caches for a handle; see addDir
-	listed map[lcfs.Ino]listing
+	listed map[lcfs.Ino]cachedListing
 	// for each file, the number of handles that allow writable mappings
 	maps   map[lcfs.Ino]int
-	sight  caller.Sight        // the programs that this process can inspect
-	silent map[lcfs.Ino]silent // files that have handles without FLUSH
-	dev    string              // the mount's device number
+	sight  caller.Sight               // the programs that this process can inspect
+	silent map[lcfs.Ino]silentHandles // files that have handles without FLUSH
+	dev    string                     // the mount's device number
 	// Files on which programs have asked for fcntl locks. Later handles of these files have FLUSH,
 	// because only FLUSH reports the close of a descriptor that was duplicated after the lock.
-	locked  map[lcfs.Ino]bool
-	content map[lcfs.Ino]*content
+	locked map[lcfs.Ino]bool
+	caches map[lcfs.Ino]*inodeCache
 	// for each file, the number of running writes that bypass the kernel's pages
 	bypassed map[lcfs.Ino]int
-	resizes  resizes
+	resizes  resizeTracker
 	// whether programs can map a file that is open with FOPEN_DIRECT_IO
 	mapsDirect bool
 	shared     *handover.Memory // has a record of each handle and owner; see resume_records.go
 
-	senders senders
+	senders senderCache
 	pool    *shares.Pool // has the handles and their lock owners
 	names   *shares.Pool // has the names in dirHandle.read
 }
@@ -56,18 +56,18 @@ type openFile struct {
 }
 
 func newHandles(dev string, shared *handover.Memory) *handles {
-	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]listing{},
-		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizes{last: map[lcfs.Ino]resize{}},
-		sight: caller.NewSight(), dev: dev, silent: map[lcfs.Ino]silent{},
+	return &handles{files: map[uint64]openFile{}, dirs: map[uint64]*dirHandle{}, listed: map[lcfs.Ino]cachedListing{},
+		maps: map[lcfs.Ino]int{}, shared: shared, resizes: resizeTracker{last: map[lcfs.Ino]resize{}},
+		sight: caller.NewSight(), dev: dev, silent: map[lcfs.Ino]silentHandles{},
 		pool: shares.NewPool(maxHandles), names: shares.NewPool(maxListed),
-		locked: map[lcfs.Ino]bool{}, content: map[lcfs.Ino]*content{}, bypassed: map[lcfs.Ino]int{}}
+		locked: map[lcfs.Ino]bool{}, caches: map[lcfs.Ino]*inodeCache{}, bypassed: map[lcfs.Ino]int{}}
 }
 
-// add creates a handle, and decides whether the kernel may keep its pages of the file. Only a FLUSH
-// reports which program closes the handle, and such a close ends locks. But programs that read or
-// create many files should not wait for FLUSH. So their handles do without it if the mount can
-// inspect the program (seen); see owner.
-func (h *handles) add(c *call, file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
+// addFile creates a handle, and decides whether the kernel may keep its pages of the file. Only a
+// FLUSH reports which program closes the handle, and such a close ends locks. But programs that
+// read or create many files should not wait for FLUSH. So their handles do without it if the mount
+// can inspect the program (seen); see lockOwner.
+func (h *handles) addFile(c *call, file ops.File, flags uint32, seen bool, out *fuse.OpenOut) {
 	reads := flags&unix.O_ACCMODE == unix.O_RDONLY
 	if reads {
 		file.Heard.Reads()
@@ -89,30 +89,30 @@ func (h *handles) add(c *call, file ops.File, flags uint32, seen bool, out *fuse
 	f := openFile{File: file, reads: reads, silent: quiet, maps: flags&unix.O_ACCMODE == unix.O_RDWR,
 		syncs: flags&unix.O_DSYNC != 0, party: c.party}
 	f.record = h.recordFile(out.Fh, c.unique, &f)
-	h.insert(out.Fh, f)
+	h.insertFile(out.Fh, f)
 	if file.Append {
 		out.OpenFlags |= fuse.FOPEN_DIRECT_IO // only the commit finds out where the file ends
 		return
 	}
-	if h.same(file.Ino, file.Content, shown{file.Read, file.Size}) {
+	if h.keepOrRestartCache(file.Ino, file.Content, fileVersion{file.Read, file.Size}) {
 		out.OpenFlags |= fuse.FOPEN_KEEP_CACHE
-	} else if c := h.content[file.Ino]; !c.record.Exists() {
-		c.record = h.shared.Put(handover.Pages, nil, uint64(file.Ino), uint64(c.told.size))
+	} else if c := h.caches[file.Ino]; !c.record.Exists() {
+		c.record = h.shared.Put(handover.Pages, nil, uint64(file.Ino), uint64(c.reported.size))
 	}
 }
 
-// insert puts a file's handle into the table. mu is held.
-func (h *handles) insert(fh uint64, f openFile) {
+// insertFile puts a file's handle into the table. mu is held.
+func (h *handles) insertFile(fh uint64, f openFile) {
 	h.files[fh] = f
 	h.pool.Add(f.party, 1)
-	h.counts(f, 1)
+	h.countMappable(f, 1)
 	if f.silent {
-		h.silent[f.Ino] = silent{h.silent[f.Ino].count + 1, fh}
+		h.silent[f.Ino] = silentHandles{h.silent[f.Ino].count + 1, fh}
 	}
 }
 
-// remove deletes a handle and returns it. The caller drops its record, and removes its owners.
-func (h *handles) remove(fh uint64) (f openFile, found bool) {
+// removeFile deletes a handle and returns it. The caller drops its record, and removes its owners.
+func (h *handles) removeFile(fh uint64) (f openFile, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if f, found = h.files[fh]; !found {
@@ -120,14 +120,14 @@ func (h *handles) remove(fh uint64) (f openFile, found bool) {
 	}
 	if f.silent {
 		if s := h.silent[f.Ino]; s.count > 1 {
-			h.silent[f.Ino] = silent{s.count - 1, s.latest}
+			h.silent[f.Ino] = silentHandles{s.count - 1, s.latest}
 		} else {
 			delete(h.silent, f.Ino)
 		}
 	}
 	delete(h.files, fh)
 	h.pool.Add(f.party, -1)
-	h.counts(f, -1)
+	h.countMappable(f, -1)
 	return f, true
 }
 
@@ -138,7 +138,7 @@ func (h *handles) noteLock(fh uint64, flock bool) (f openFile, latest uint64, fo
 	defer h.mu.Unlock()
 	f, found = h.files[fh]
 	if found && !flock && !h.locked[f.Ino] {
-		if len(h.locked) >= maxContent {
+		if len(h.locked) >= maxCaches {
 			clear(h.locked)
 		}
 		h.locked[f.Ino] = true
@@ -146,16 +146,16 @@ func (h *handles) noteLock(fh uint64, flock bool) (f openFile, latest uint64, fo
 	return f, h.silent[f.Ino].latest, found
 }
 
-func (h *handles) file(fh uint64) ops.File { return h.open(fh).File }
+func (h *handles) file(fh uint64) ops.File { return h.get(fh).File }
 
-func (h *handles) open(fh uint64) openFile {
+func (h *handles) get(fh uint64) openFile {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.files[fh]
 }
 
-// listing is what the kernel has of an open directory.
-type listing struct {
+// cachedListing is what the kernel has of an open directory.
+type cachedListing struct {
 	content uint64 // ops.Volume.Listing when the kernel last got the names
 	rights  rights // in the last answer; zero if unknown
 }
@@ -168,7 +168,7 @@ func rightsOf(a *ops.Attr) rights { return rights{a.Mode, a.UID, a.GID} }
 // addDir creates a directory handle. If the content of the listing is not 0, the kernel caches the
 // names that it reads, but only for one handle of a directory at a time. With two handles reading,
 // the kernel could cache names that one handle got before a change under the mtime of that change.
-func (h *handles) addDir(c *call, dir ops.File, now listing) (fh uint64, flags uint32) {
+func (h *handles) addDir(c *call, dir ops.File, now cachedListing) (fh uint64, flags uint32) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, busy := h.listed[dir.Ino]
@@ -177,7 +177,7 @@ func (h *handles) addDir(c *call, dir ops.File, now listing) (fh uint64, flags u
 		flags = fuse.FOPEN_CACHE_DIR
 		h.listed[dir.Ino] = now
 	}
-	if busy || keeps && h.same(dir.Ino, now.content, shown{}) {
+	if busy || keeps && h.keepOrRestartCache(dir.Ino, now.content, fileVersion{}) {
 		flags |= fuse.FOPEN_KEEP_CACHE
 	}
 	h.last++
@@ -187,20 +187,20 @@ func (h *handles) addDir(c *call, dir ops.File, now listing) (fh uint64, flags u
 	return h.last, flags
 }
 
-// stale reports whether the kernel has to drop the names of a directory that it has cached for an
-// open handle. Handles that are opened later check content instead. now returns the directory's
-// present state.
+// noteDirAttr reports whether the kernel has to drop the names of a directory that it has cached
+// for an open handle. Handles that are opened later check caches instead. now returns the
+// directory's present state.
 //
-// New rights must reach the kernel first. If the names are outdated too, stale takes the trust out
-// of a, and leaves the names to the next answer.
-func (h *handles) stale(a *ops.Attr, now func(lcfs.Ino) uint64) bool {
+// New rights must reach the kernel first. If the names are outdated too, noteDirAttr takes the
+// trust out of a, and leaves the names to the next answer.
+func (h *handles) noteDirAttr(a *ops.Attr, now func(lcfs.Ino) uint64) bool {
 	h.mu.RLock()
 	before, ok := h.listed[a.Ino]
 	h.mu.RUnlock()
 	if !ok {
 		return false
 	}
-	after := listing{now(a.Ino), rightsOf(a)}
+	after := cachedListing{now(a.Ino), rightsOf(a)}
 	if after == before {
 		return false
 	}
@@ -239,23 +239,22 @@ func (h *handles) removeDir(fh uint64) (found bool) {
 	return true
 }
 
-// mappable reports whether programs may have writable mappings of a file. Such a mapping needs a
+// isMappable reports whether programs may have writable mappings of a file. Such a mapping needs a
 // handle for reading and writing, and the handle's RELEASE comes after its mappings have ended.
-func (h *handles) mappable(ino lcfs.Ino) bool {
+func (h *handles) isMappable(ino lcfs.Ino) bool {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return h.maps[ino] > 0
 }
 
-// listMappable returns the files for which mappable is true.
 func (h *handles) listMappable() []lcfs.Ino {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
 	return slices.Collect(maps.Keys(h.maps))
 }
 
-// counts updates maps when a handle is added (by = 1) or removed (by = -1). mu is held.
-func (h *handles) counts(f openFile, by int) {
+// countMappable updates maps when a handle is added (by = 1) or removed (by = -1). mu is held.
+func (h *handles) countMappable(f openFile, by int) {
 	if !f.maps {
 		return
 	}

@@ -19,27 +19,27 @@ const (
 	maxListed  = 1 << 21 // names that open directories keep between two reads
 )
 
-// senders remembers the users of threads for up to a second, so that a program which opens many
+// senderCache remembers the users of threads for up to a second, so that a program which opens many
 // files pays for one question to the kernel. That is exact enough for shares, but not for rights.
-type senders [256]atomic.Uint64 // the thread in 22 bits, the second in 10 bits, the user
+type senderCache [256]atomic.Uint64 // the thread in 22 bits, the second in 10 bits, the user
 
 // findUser returns the user of a request's program.
-func (s *senders) findUser(r *request) shares.User {
-	if uid := r.sentUser(); uid != noID || r.thread == 0 {
+func (s *senderCache) findUser(r *request) shares.User {
+	if uid := r.uidInHeader(); uid != noID || r.thread == 0 {
 		return shares.UserOf(uid)
 	}
-	slot, key := &s[r.thread%uint32(len(s))], uint64(r.thread)<<10|uint64(r.came.Unix())%(1<<10)
+	slot, key := &s[r.thread%uint32(len(s))], uint64(r.thread)<<10|uint64(r.readAt.Unix())%(1<<10)
 	if known := slot.Load(); known>>32 == key {
 		return shares.User(known)
 	}
-	uid, _ := r.user()
+	uid, _ := r.senderUID()
 	slot.Store(key<<32 | uint64(shares.UserOf(uid)))
 	return shares.UserOf(uid)
 }
 
-// admit sets the party of a request that opens something in a project. It returns ENFILE if that
-// party has its share of the handles.
-func (h *handles) admit(r *request, project lcfs.ProjectID) error {
+// admitOpen sets the party of a request that opens something in a project. It returns ENFILE if
+// that party has its share of the handles.
+func (h *handles) admitOpen(r *request, project lcfs.ProjectID) error {
 	r.party = shares.Party{Project: project, User: h.senders.findUser(r)}
 	if !h.pool.Fits(r.party, 1) {
 		return unix.ENFILE
@@ -47,11 +47,11 @@ func (h *handles) admit(r *request, project lcfs.ProjectID) error {
 	return nil
 }
 
-// forKernel returns the context of ops.ForKernel, with the user who pays for the hold.
-func (h *handles) forKernel(r *request) context.Context {
+// kernelHoldContext returns the context of ops.ForKernel, with the user who pays for the hold.
+func (h *handles) kernelHoldContext(r *request) context.Context {
 	r.party.User = h.senders.findUser(r)
 	return ops.ForKernel(r.call)
 }
 
-// scarce reports whether admit may refuse any party.
-func (h *handles) scarce() bool { return h.pool.Used() >= maxHandles/2 }
+// isScarce reports whether admitOpen may refuse any party.
+func (h *handles) isScarce() bool { return h.pool.Used() >= maxHandles/2 }

@@ -23,7 +23,7 @@ func TestSharesOfHandles(t *testing.T) {
 		t.Helper()
 		in := fuse.InHeader{Caller: fuse.Caller{Owner: fuse.Owner{Uid: uid}}}
 		r := &request{in: bytesOf(&in), call: &call{conn: &conn{}}}
-		if err := h.admit(r, 1); err != want {
+		if err := h.admitOpen(r, 1); err != want {
 			t.Fatalf("user %d, beside %d handles: %v, want %v", uid, h.pool.Used(), err, want)
 		}
 		return r.call
@@ -31,8 +31,8 @@ func TestSharesOfHandles(t *testing.T) {
 	lock := func(id uint64) error {
 		return table.noteRequest(t.Context(), 1, locks.Lock{Owner: locks.Owner{ID: id}}, 0)
 	}
-	h.add(admit(1, nil), ops.File{Ino: 7}, unix.O_WRONLY, false, new(fuse.OpenOut))
-	dir, _ := h.addDir(admit(1, nil), ops.File{Ino: 8}, listing{})
+	h.addFile(admit(1, nil), ops.File{Ino: 7}, unix.O_WRONLY, false, new(fuse.OpenOut))
+	dir, _ := h.addDir(admit(1, nil), ops.File{Ino: 8}, cachedListing{})
 	for id, want := range []error{nil, nil, unix.ENOLCK} {
 		if err := lock(uint64(id)); err != want {
 			t.Fatalf("owner %d: %v, want %v", id, err, want)
@@ -41,7 +41,7 @@ func TestSharesOfHandles(t *testing.T) {
 	admit(1, unix.ENFILE)
 	admit(2, nil)
 	h.removeDir(dir)
-	h.remove(1)
+	h.removeFile(1)
 	if err := table.removeAll(t.Context(), 1); err != nil || h.pool.Used() != 0 {
 		t.Errorf("%d handles are left; %v", h.pool.Used(), err)
 	}
@@ -55,7 +55,7 @@ func TestSharesOfListings(t *testing.T) {
 		project lcfs.ProjectID
 		kept    int
 	}{{1, 100}, {1, 100}, {1, 0}, {2, 100}} {
-		fh, _ := d.handles.addDir(&call{party: shares.Party{Project: c.project}}, ops.File{Ino: 8}, listing{})
+		fh, _ := d.handles.addDir(&call{party: shares.Party{Project: c.project}}, ops.File{Ino: 8}, cachedListing{})
 		h := d.handles.dir(fh)
 		h.read.Page = make([]metadata.Entry, 100)
 		if d.keepPage(h); len(h.read.Page) != c.kept {

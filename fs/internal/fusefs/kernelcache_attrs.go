@@ -11,7 +11,7 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// told records which threads have received an inode's attributes.
+// attrReceivers records which threads have received an inode's attributes.
 //
 // The kernel accepts the attributes in an answer unless the inode's version has changed since the
 // request. It raises the version when a program writes to the inode or removes it. After other
@@ -24,7 +24,7 @@ import (
 // So a change raises the version itself, by a notification, if any other thread has received the
 // inode's attributes since the last change. An answer that was being computed during a change gets
 // the timeout 0.
-type told struct {
+type attrReceivers struct {
 	changes [2]atomic.Uint64       // counts changes of non-directories and of directories, before notifying
 	last    [1 << 12]atomic.Uint64 // by inode number: a thread, 0 for none, or several
 }
@@ -32,15 +32,15 @@ type told struct {
 // several stands for more than one thread, or an unknown one.
 const several = 1 << 32
 
-func kind(dir bool) int {
+func changeIndex(dir bool) int {
 	if dir {
 		return 1
 	}
 	return 0
 }
 
-// note is called before the answer that gives a thread an inode's attributes.
-func (t *told) note(ino lcfs.Ino, thread uint32) {
+// noteReceiver is called before the answer that gives a thread an inode's attributes.
+func (t *attrReceivers) noteReceiver(ino lcfs.Ino, thread uint32) {
 	last := &t.last[int(ino)%len(t.last)]
 	for {
 		old, now := last.Load(), uint64(thread)
@@ -53,38 +53,39 @@ func (t *told) note(ino lcfs.Ino, thread uint32) {
 	}
 }
 
-// others reports whether other threads have received an inode's attributes since the last call.
-func (t *told) others(ino lcfs.Ino, thread uint32) bool {
+// takeOtherReceivers reports whether other threads have received an inode's attributes since the
+// last call.
+func (t *attrReceivers) takeOtherReceivers(ino lcfs.Ino, thread uint32) bool {
 	old := t.last[int(ino)%len(t.last)].Swap(0)
 	return old != 0 && old != uint64(thread)
 }
 
-// begin records the counts of changes before the request is handled.
-func (r *request) begin() {
+// noteChangeCounts records the counts of changes before the request is handled.
+func (r *request) noteChangeCounts() {
 	for i := range r.changes {
-		r.changes[i] = r.conn.told.changes[i].Load()
+		r.changes[i] = r.conn.receivers.changes[i].Load()
 	}
 }
 
-// keep returns how long the kernel may cache the attributes in this request's answer.
-func (r *request) keep(a *ops.Attr) time.Duration {
+// attrTimeout returns how long the kernel may cache the attributes in this request's answer.
+func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 	if a.Trust == 0 || snapshotfs.Is(a.Ino) { // snapshots never change
 		return a.Trust
 	}
-	t, i := &r.conn.told, kind(a.IsDir())
-	t.note(a.Ino, args[fuse.InHeader](r).Pid)
+	t, i := &r.conn.receivers, changeIndex(a.IsDir())
+	t.noteReceiver(a.Ino, args[fuse.InHeader](r).Pid)
 	if t.changes[i].Load() != r.changes[i] {
 		return 0
 	}
 	return a.Trust
 }
 
-// changed is called between a change and its answer, with the inodes whose attributes the kernel
+// noteChange is called between a change and its answer, with the inodes whose attributes the kernel
 // only marks as expired.
-func (r *request) changed(dir bool, inos ...lcfs.Ino) {
-	r.conn.told.changes[kind(dir)].Add(1)
+func (r *request) noteChange(dir bool, inos ...lcfs.Ino) {
+	r.conn.receivers.changes[changeIndex(dir)].Add(1)
 	for _, ino := range inos {
-		if ino != 0 && r.conn.told.others(ino, args[fuse.InHeader](r).Pid) {
+		if ino != 0 && r.conn.receivers.takeOtherReceivers(ino, args[fuse.InHeader](r).Pid) {
 			r.conn.invalidate(ino, -1)
 		}
 	}

@@ -23,11 +23,11 @@ func playKernel(t *testing.T) (begin func(thread uint32) *request, notified func
 	t.Cleanup(func() { unix.Close(pair[0]); unix.Close(pair[1]) })
 	c := testConn(t, pair[1])
 	begin = func(thread uint32) *request {
-		r := c.request()
+		r := c.getRequest()
 		t.Cleanup(r.free)
 		r.conn, r.in = c, r.short.Body()
 		args[fuse.InHeader](r).Pid = thread
-		r.begin()
+		r.noteChangeCounts()
 		return r
 	}
 	return begin, func() (fuse.NotifyInvalInodeOut, bool) {
@@ -56,28 +56,28 @@ func TestTold(t *testing.T) {
 	}
 	const one, other = 100, 200
 
-	begin(one).keep(attr(meta.TypeDir))
-	begin(one).changed(true, dir)
+	begin(one).attrTimeout(attr(meta.TypeDir))
+	begin(one).noteChange(true, dir)
 	wantNotified("nobody else knows of it", false)
 
-	begin(other).keep(attr(meta.TypeDir))
-	begin(one).keep(attr(meta.TypeDir))
-	begin(one).changed(true, dir)
+	begin(other).attrTimeout(attr(meta.TypeDir))
+	begin(one).attrTimeout(attr(meta.TypeDir))
+	begin(one).noteChange(true, dir)
 	wantNotified("another thread may not have taken in its answer", true)
-	begin(one).changed(true, dir)
+	begin(one).noteChange(true, dir)
 	wantNotified("nobody was told since", false)
 
-	begin(0).keep(attr(meta.TypeDir))
-	begin(0).changed(true, dir)
+	begin(0).attrTimeout(attr(meta.TypeDir))
+	begin(0).noteChange(true, dir)
 	wantNotified("threads of another namespace, which have no number", true)
 
 	under := begin(other)
-	begin(one).changed(true, dir)
+	begin(one).noteChange(true, dir)
 	wantNotified("nobody has been told yet", false)
-	if trust := under.keep(attr(meta.TypeDir)); trust != 0 {
+	if trust := under.attrTimeout(attr(meta.TypeDir)); trust != 0 {
 		t.Errorf("attributes from before the change may be kept for %v", trust)
 	}
-	if trust := under.keep(attr(meta.TypeFile)); trust != time.Second {
+	if trust := under.attrTimeout(attr(meta.TypeFile)); trust != time.Second {
 		t.Errorf("attributes of files, of which no name has moved, may be kept for %v", trust)
 	}
 }
@@ -86,20 +86,20 @@ func TestTold(t *testing.T) {
 // them.
 func TestListedOnce(t *testing.T) {
 	h := newHandles("", nil)
-	first, flags := h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
+	first, flags := h.addDir(new(call), ops.File{Ino: 7}, cachedListing{content: 1})
 	if flags != fuse.FOPEN_CACHE_DIR {
 		t.Errorf("the first handle has flags %#x", flags)
 	}
-	second, flags := h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
+	second, flags := h.addDir(new(call), ops.File{Ino: 7}, cachedListing{content: 1})
 	if flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the second handle has flags %#x, want those that leave the first alone", flags)
 	}
 	h.removeDir(second)
-	if _, flags = h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1}); flags != fuse.FOPEN_KEEP_CACHE {
+	if _, flags = h.addDir(new(call), ops.File{Ino: 7}, cachedListing{content: 1}); flags != fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("the third handle has flags %#x", flags)
 	}
 	h.removeDir(first)
-	_, flags = h.addDir(new(call), ops.File{Ino: 7}, listing{content: 1})
+	_, flags = h.addDir(new(call), ops.File{Ino: 7}, cachedListing{content: 1})
 	if flags != fuse.FOPEN_CACHE_DIR|fuse.FOPEN_KEEP_CACHE {
 		t.Errorf("a handle after the first has flags %#x", flags)
 	}

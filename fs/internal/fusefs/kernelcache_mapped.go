@@ -20,10 +20,10 @@ import (
 // syncBatch is how many files one process syncs.
 const syncBatch = 1000
 
-// syncer makes the kernel write back dirty mappings. It starts processes that sync the mapped
-// files. These processes find each file in the root directory under a hidden name: prefix and the
-// inode number.
-type syncer struct {
+// mappingSyncer makes the kernel write back dirty mappings. It starts processes that sync the
+// mapped files. These processes find each file in the root directory under a hidden name: prefix
+// and the inode number.
+type mappingSyncer struct {
 	handles *handles
 	dir     string // where the volume was mounted
 	prefix  string // of the hidden names
@@ -33,8 +33,8 @@ type syncer struct {
 	synced map[uint32][]lcfs.Ino
 }
 
-func newSyncer(dir string, h *handles) *syncer {
-	return &syncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-", synced: map[uint32][]lcfs.Ino{}}
+func newSyncer(dir string, h *handles) *mappingSyncer {
+	return &mappingSyncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-", synced: map[uint32][]lcfs.Ino{}}
 }
 
 // writeBack waits until the kernel has written back all dirty mappings. The pages arrive as dirty
@@ -44,7 +44,7 @@ func newSyncer(dir string, h *handles) *syncer {
 // only a container still has the mount. For each file that is not synced, writeBack makes the
 // kernel drop the pages. That is the second choice: the kernel writes one page at a time, and
 // programs have to read the file again.
-func (s *syncer) writeBack(ctx context.Context, c *conn) error {
+func (s *mappingSyncer) writeBack(ctx context.Context, c *conn) error {
 	ctx.Done() // if ctx is a request, another reader must answer the writes
 	for batch := range slices.Chunk(s.handles.listMappable(), syncBatch) {
 		synced := s.syncFiles(ctx, batch)
@@ -65,8 +65,8 @@ func (s *syncer) writeBack(ctx context.Context, c *conn) error {
 // must not wait for the kernel while the kernel waits for its answers, because it could then not be
 // killed. The other process is told of no loss, because the loss would then count as reported and
 // programs would miss it.
-func (s *syncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
-	if device(s.dir) != s.handles.dev {
+func (s *mappingSyncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
+	if deviceAt(s.dir) != s.handles.dev {
 		return nil
 	}
 	var paths []string
@@ -84,9 +84,9 @@ func (s *syncer) syncFiles(ctx context.Context, files []lcfs.Ino) []lcfs.Ino {
 	return s.synced[uint32(cmd.Process.Pid)]
 }
 
-// find returns the file that a hidden name stands for. The names pass by the permissions of
-// directories, so they work only for processes that this one has started.
-func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
+// findHiddenName returns the file that a hidden name stands for. The names pass by the permissions
+// of directories, so they work only for processes that this one has started.
+func (s *mappingSyncer) findHiddenName(r *request, name string) (ino lcfs.Ino, ok bool) {
 	number, ok := strings.CutPrefix(name, s.prefix)
 	if !ok || r.ino() != lcfs.RootIno || !caller.IsChild(r.thread) {
 		return 0, false
@@ -97,11 +97,11 @@ func (s *syncer) find(r *request, name string) (ino lcfs.Ino, ok bool) {
 	}
 	s.mu.Unlock()
 	n, err := strconv.ParseUint(number, 10, 64)
-	return lcfs.Ino(n), err == nil && s.handles.mappable(lcfs.Ino(n))
+	return lcfs.Ino(n), err == nil && s.handles.isMappable(lcfs.Ino(n))
 }
 
 // noteSync records the file of an FSYNC if a process of syncFiles asks, and reports that.
-func (s *syncer) noteSync(r *request) bool {
+func (s *mappingSyncer) noteSync(r *request) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	files, ours := s.synced[r.thread]
@@ -146,11 +146,11 @@ func init() {
 	os.Exit(0)
 }
 
-// mayKeep reports whether the kernel may keep its pages of a file that is being opened. If not, the
-// kernel first writes them back, so that a program that copies the file finds the bytes that
-// mappings have stored in its holes.
-func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
-	if !f.handles.mappable(ino) {
+// mayKeepPages reports whether the kernel may keep its pages of a file that is being opened. If
+// not, the kernel first writes them back, so that a program that copies the file finds the bytes
+// that mappings have stored in its holes.
+func (f *files) mayKeepPages(ctx context.Context, ino lcfs.Ino) bool {
+	if !f.handles.isMappable(ino) {
 		return true
 	}
 	holes, err := f.vol.HasHoles(ctx, ino)
@@ -161,10 +161,10 @@ func (f *files) mayKeep(ctx context.Context, ino lcfs.Ino) bool {
 // Through a handle that may itself have a writable mapping, it reports no holes at all. Nor does it
 // on an older kernel, which counts a page as written back before the mount has got the bytes.
 func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error) {
-	if !f.handles.mappable(r.ino()) {
+	if !f.handles.isMappable(r.ino()) {
 		return f.vol.Seek(r.call, r.ino(), off, hole)
 	}
-	if !f.handles.open(fh).maps && r.conn.isRecent() {
+	if !f.handles.get(fh).maps && r.conn.isRecentKernel() {
 		return f.seekMapped(r, off, hole)
 	}
 	a, err := f.vol.GetAttr(r.call, r.ino())

@@ -28,8 +28,8 @@ import (
 // to drop an entry detaches the mounts below it. So the mount acts at the thread's next request,
 // when the entry has moved or the call has let go of its locks.
 
-// move is a directory that a lookup has found under another parent.
-type move struct {
+// dirMove is a directory that a lookup has found under another parent.
+type dirMove struct {
 	ino   lcfs.Ino
 	from  place // zero if unknown
 	to    place
@@ -50,11 +50,11 @@ func (fs *filesystem) awaitMove(r *request) {
 			return
 		}
 		fs.places.endMove(m) // the call has got past its lookups
-	case r.ino() == m.ino && caller.WorkingNode(r.thread, fs.files.handles.dev) != m.ino:
+	case r.ino() == m.ino && fs.workingNode(r) != m.ino:
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
-	case r.opcode == opLookup && m.to == place{r.ino(), name[fuse.InHeader](r)} && caller.MayBeRenaming(r.thread):
+	case r.opcode == opLookup && m.to == place{r.ino(), nameAfter[fuse.InHeader](r)} && caller.MayBeRenaming(r.thread):
 		// the kernel had another object under the name, and asks again; only in a rename does the
 		// thread hold the locks for which clearMove waits
 		return
@@ -77,14 +77,14 @@ func (fs *filesystem) awaitMove(r *request) {
 // clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then
 // forgets the directory, unless a program uses it. In that case only a lookup that holds no lock
 // can move the entry. Another process makes that lookup, for the reason that syncFiles gives.
-func (fs *filesystem) clearMove(c *conn, m *move) {
+func (fs *filesystem) clearMove(c *conn, m *dirMove) {
 	defer close(m.done)
 	if m.from.dir != 0 && !fs.places.isTaken(m.from) {
 		c.dropEntry(m.from.dir, m.from.name)
 	}
 	fs.places.endMove(m)
 	below, point := fs.places.pathOf(m.ino), fs.syncer.dir
-	if !c.knows(m.ino) || below == "" || device(point) != fs.files.handles.dev {
+	if !c.kernelHasInode(m.ino) || below == "" || deviceAt(point) != fs.files.handles.dev {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -10,59 +10,59 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxContent bounds handles.content, not counting open files. The kernel has to read the pages of
+// maxCaches bounds handles.caches, not counting open files. The kernel has to read the pages of
 // an evicted file again.
-const maxContent = 1 << 16
+const maxCaches = 1 << 16
 
-// content describes the kernel's cache of one inode: the pages of a file, or the names of a
+// inodeCache describes the kernel's cache of one inode: the pages of a file, or the names of a
 // directory.
-type content struct {
-	state   uint64 // ops.File.Content when the kernel began to cache
-	told    shown
-	reach   atomic.Int64    // the kernel has no page of a file from this offset on
-	readers []*reader       // threads that have read the file
-	telling sync.Mutex      // held while the kernel is notified that another mount has changed the file
-	refused atomic.Int64    // refused writes whose pages dropRefused has yet to drop
-	record  handover.Record // zero for a directory. Words: the inode, told.size.
+type inodeCache struct {
+	state     uint64 // ops.File.Content when the kernel began to cache
+	reported  fileVersion
+	cachedEnd atomic.Int64    // the kernel has no page of a file from this offset on
+	readers   []*fileReader   // threads that have read the file
+	notifying sync.Mutex      // held while the kernel is notified that another mount has changed the file
+	refused   atomic.Int64    // refused writes whose pages dropRefusedPages has yet to drop
+	record    handover.Record // zero for a directory. Words: the inode, reported.size.
 }
 
-// tell sets told. handles.mu is held.
-func (c *content) tell(now shown) {
-	c.told = now
+// setReported is called with handles.mu held.
+func (c *inodeCache) setReported(now fileVersion) {
+	c.reported = now
 	c.record.Set(1, uint64(now.size))
 }
 
-// shown is the version and size of a file as reported to the kernel.
-type shown struct {
+// fileVersion is the version and size of a file as reported to the kernel.
+type fileVersion struct {
 	read uint64 // ops.Attr.Read
 	size int64
 }
 
-// same reports whether the kernel's cache of an inode is still valid. If not, same records that the
-// kernel begins a new cache. mu is held.
-func (h *handles) same(ino lcfs.Ino, state uint64, told shown) bool {
-	c := h.content[ino]
+// keepOrRestartCache reports whether the kernel's cache of an inode is still valid. If not, it
+// records that the kernel begins a new cache. mu is held.
+func (h *handles) keepOrRestartCache(ino lcfs.Ino, state uint64, told fileVersion) bool {
+	c := h.caches[ino]
 	if c != nil && c.state == state {
 		return true
 	}
 	if c == nil {
-		if len(h.content) >= maxContent+len(h.files) {
+		if len(h.caches) >= maxCaches+len(h.files) {
 			h.forgetClosed()
 		}
-		c = &content{told: told}
-		h.content[ino] = c
+		c = &inodeCache{reported: told}
+		h.caches[ino] = c
 	}
 	c.state = state
 	return false
 }
 
-// forgetClosed evicts the inodes that are not open files from content. mu is held.
+// forgetClosed evicts the inodes that are not open files from caches. mu is held.
 func (h *handles) forgetClosed() {
 	open := map[lcfs.Ino]bool{}
 	for _, f := range h.files {
 		open[f.Ino] = true
 	}
-	maps.DeleteFunc(h.content, func(ino lcfs.Ino, c *content) bool {
+	maps.DeleteFunc(h.caches, func(ino lcfs.Ino, c *inodeCache) bool {
 		if !open[ino] {
 			c.record.Drop()
 		}
@@ -70,21 +70,21 @@ func (h *handles) forgetClosed() {
 	})
 }
 
-// refresh makes the kernel drop its pages of a file that another mount has changed, and tells the
-// kernel the new size. It runs before each answer with the file's attributes.
+// refreshPages makes the kernel drop its pages of a file that another mount has changed, and tells
+// the kernel the new size. It runs before each answer with the file's attributes.
 //
 // The kernel drops pages by itself if an answer has another size or mtime than it knows. That is
 // not enough: the mtime can be set back, and the kernel adopts a larger size before it drops the
 // pages. A program that reads in between gets the zeros behind the old end of the last page. So
-// does a program that has found the page earlier: see leavePages.
+// does a program that has found the page earlier: see awaitReaders.
 //
 // The kernel ignores the attributes in an answer if, since its request, it has written to the file
-// or got a notification about it. So refresh sends the larger size in a notification, too. Only an
-// answer can lower the size, so a shorter file gets no notification. refresh must therefore know
-// every size that the kernel has: see cut and grow.
-func (h *handles) refresh(r *request, a *ops.Attr) {
-	now := shown{a.Read, a.Size}
-	c, before, old := h.told(a.Ino, now)
+// or got a notification about it. So refreshPages sends the larger size in a notification, too.
+// Only an answer can lower the size, so a shorter file gets no notification. refreshPages must
+// therefore know every size that the kernel has: see noteTruncation and noteGrowth.
+func (h *handles) refreshPages(r *request, a *ops.Attr) {
+	now := fileVersion{a.Read, a.Size}
+	c, before, old := h.checkPages(a.Ino, now)
 	if c == nil || before == now || !a.IsFile() {
 		return
 	}
@@ -93,70 +93,72 @@ func (h *handles) refresh(r *request, a *ops.Attr) {
 	}
 	if now.size >= before.size && (old || a.Trust == 0) { // otherwise the kernel itself has extended the file
 		r.Done() // pages that are being read are locked, so another reader must answer those reads
-		c.telling.Lock()
-		defer c.telling.Unlock()
-		if c, before, old = h.told(a.Ino, now); c == nil || before == now {
+		c.notifying.Lock()
+		defer c.notifying.Unlock()
+		if c, before, old = h.checkPages(a.Ino, now); c == nil || before == now {
 			return
 		}
 		if old {
 			r.conn.invalidate(a.Ino, 0)
 		}
 		if now.size > before.size {
-			h.leavePages(r, a.Ino)
-			r.conn.extend(a.Ino, now.size)
+			h.awaitReaders(r, a.Ino)
+			r.conn.raiseSize(a.Ino, now.size)
 		}
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c.told == before { // otherwise another request has told the kernel something else meanwhile
-		c.tell(now)
+	if c.reported == before { // otherwise another request has told the kernel something else meanwhile
+		c.setReported(now)
 	}
 }
 
-// told returns the record of the kernel's cache of a file (nil if there is none) and the state last
-// reported to the kernel. old says whether the cached pages are stale for a file in the state now.
-func (h *handles) told(ino lcfs.Ino, now shown) (c *content, before shown, old bool) {
+// checkPages returns the record of the kernel's cache of a file (nil if there is none) and the
+// state last reported to the kernel. old says whether the cached pages are stale for a file in the
+// state now.
+func (h *handles) checkPages(ino lcfs.Ino, now fileVersion) (c *inodeCache, before fileVersion, old bool) {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if c = h.content[ino]; c == nil {
+	if c = h.caches[ino]; c == nil {
 		return nil, before, false
 	}
-	return c, c.told, now.read != c.told.read || h.bypassed[ino] > 0
+	return c, c.reported, now.read != c.reported.read || h.bypassed[ino] > 0
 }
 
-// cut records that a program has truncated a file to size. The kernel knows that size already.
-func (h *handles) cut(r *request, ino lcfs.Ino, size int64) {
-	h.resizes.cut(r, ino)
+// noteTruncation records that a program has truncated a file to size. The kernel knows that size
+// already.
+func (h *handles) noteTruncation(r *request, ino lcfs.Ino, size int64) {
+	h.resizes.noteTruncation(r, ino)
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c := h.content[ino]; c != nil {
-		c.tell(shown{c.told.read, min(c.told.size, size)})
+	if c := h.caches[ino]; c != nil {
+		c.setReported(fileVersion{c.reported.read, min(c.reported.size, size)})
 	}
 }
 
-// grow records that the answer to a program's change raises the kernel's size of a file to end, if
-// the file was shorter.
-func (h *handles) grow(ino lcfs.Ino, end uint64) {
+// noteGrowth records that the answer to a program's change raises the kernel's size of a file to
+// end, if the file was shorter.
+func (h *handles) noteGrowth(ino lcfs.Ino, end uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if c := h.content[ino]; c != nil && c.told.size < int64(end) {
-		c.tell(shown{c.told.read, int64(end)})
+	if c := h.caches[ino]; c != nil && c.reported.size < int64(end) {
+		c.setReported(fileVersion{c.reported.read, int64(end)})
 	}
 }
 
-// dropRefused makes the kernel drop its pages of a file after a write has failed or was short. The
-// kernel has put all bytes of the write into the pages, and may keep them.
+// dropRefusedPages makes the kernel drop its pages of a file after a write has failed or was short.
+// The kernel has put all bytes of the write into the pages, and may keep them.
 //
 // The write may hold a page locked until its answer, so another goroutine sends the notification.
 // The next read or open does not depend on that goroutine: it finds the pages marked as stale.
-func (h *handles) dropRefused(conn *conn, ino lcfs.Ino) {
+func (h *handles) dropRefusedPages(conn *conn, ino lcfs.Ino) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	c := h.content[ino]
+	c := h.caches[ino]
 	if c == nil {
 		return
 	}
-	c.state, c.told.read = unknown, unknown
+	c.state, c.reported.read = unknown, unknown
 	if c.refused.Add(1) == 1 {
 		conn.running.Go(func() {
 			for n := int64(1); n > 0; n = c.refused.Add(-n) {
@@ -166,26 +168,26 @@ func (h *handles) dropRefused(conn *conn, ino lcfs.Ino) {
 	}
 }
 
-// bypass runs a write that does not go through the kernel's pages of a file, and makes the kernel
-// drop the pages from off on. Linux 6.1 would keep them. Linux 6.12 drops them after the answer,
-// but other programs may learn the new size before that.
-func (f *files) bypass(r *request, ino lcfs.Ino, off int64, write func() error) error {
-	f.handles.bypasses(ino, 1)
-	defer f.handles.bypasses(ino, -1)
+// writeBypassingCache runs a write that does not go through the kernel's pages of a file, and makes
+// the kernel drop the pages from off on. Linux 6.1 would keep them. Linux 6.12 drops them after the
+// answer, but other programs may learn the new size before that.
+func (f *files) writeBypassingCache(r *request, ino lcfs.Ino, off int64, write func() error) error {
+	f.handles.countBypass(ino, 1)
+	defer f.handles.countBypass(ino, -1)
 	err := write()
-	if c := f.handles.contentOf(ino); c == nil {
+	if c := f.handles.cacheOf(ino); c == nil {
 		return err
-	} else if !c.dropsFrom(off) { // as in a new file: this saves the way through the holder
+	} else if !c.lowerCachedEnd(off) { // as in a new file: this saves the way through the holder
 		r.conn.invalidate(ino, -1)
 		return err
 	}
-	r.Done() // as in refresh
+	r.Done() // as in refreshPages
 	r.conn.invalidate(ino, off)
-	f.handles.leavePages(r, ino)
+	f.handles.awaitReaders(r, ino)
 	return err
 }
 
-func (h *handles) bypasses(ino lcfs.Ino, by int) {
+func (h *handles) countBypass(ino lcfs.Ino, by int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.bypassed[ino] += by; h.bypassed[ino] == 0 {
@@ -193,30 +195,32 @@ func (h *handles) bypasses(ino lcfs.Ino, by int) {
 	}
 }
 
-// contentOf returns nil if the kernel has no pages of a file.
-func (h *handles) contentOf(ino lcfs.Ino) *content {
+// cacheOf returns nil if the kernel has no pages of a file.
+func (h *handles) cacheOf(ino lcfs.Ino) *inodeCache {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	return h.content[ino]
+	return h.caches[ino]
 }
 
 // largestPage bounds the size of the kernel's pages, and of its folios.
 const largestPage = 2 << 20
 
-// fills is called before a read or write that may put the bytes before end into the kernel's pages.
-func (h *handles) fills(ino lcfs.Ino, end uint64) {
-	c, reach := h.contentOf(ino), int64(min(end, lcfs.MaxFileSize))+largestPage
+// noteCachedEnd is called before a read or write that may put the bytes before end into the
+// kernel's pages.
+func (h *handles) noteCachedEnd(ino lcfs.Ino, end uint64) {
+	c, reach := h.cacheOf(ino), int64(min(end, lcfs.MaxFileSize))+largestPage
 	for c != nil {
-		if old := c.reach.Load(); old >= reach || c.reach.CompareAndSwap(old, reach) {
+		if old := c.cachedEnd.Load(); old >= reach || c.cachedEnd.CompareAndSwap(old, reach) {
 			return
 		}
 	}
 }
 
-// dropsFrom reports whether the kernel may have pages from off on. If so, the caller drops them.
-func (c *content) dropsFrom(off int64) bool {
+// lowerCachedEnd reports whether the kernel may have pages from off on. If so, the caller drops
+// them.
+func (c *inodeCache) lowerCachedEnd(off int64) bool {
 	for {
-		if old := c.reach.Load(); old <= off || c.reach.CompareAndSwap(old, off) {
+		if old := c.cachedEnd.Load(); old <= off || c.cachedEnd.CompareAndSwap(old, off) {
 			return old > off
 		}
 	}

@@ -21,11 +21,11 @@ func TestRefresh(t *testing.T) {
 	file := func(read uint64, size, mtime int64) *ops.Attr {
 		return &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size, Mtime: mtime}, Read: read}
 	}
-	h.refresh(begin(1), file(1, 1, 1))
+	h.refreshPages(begin(1), file(1, 1, 1))
 	if _, ok := notified(); ok {
 		t.Error("the kernel has no pages of a file that was never open")
 	}
-	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.addFile(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	for _, c := range []struct {
 		what string
 		is   *ops.Attr
@@ -40,7 +40,7 @@ func TestRefresh(t *testing.T) {
 		{"another one has made the file shorter: the answer has to count", file(4, 5, 4), false},
 		{"and longer again", file(5, 7, 5), true},
 	} {
-		h.refresh(begin(1), c.is)
+		h.refreshPages(begin(1), c.is)
 		if out, got := notified(); got != c.want || got && (out.Ino != 7 || out.Off != 0) {
 			t.Errorf("%s: the kernel has to drop its pages: %v, %+v", c.what, got, out)
 		}
@@ -51,13 +51,13 @@ func TestRefresh(t *testing.T) {
 func TestForgetClosed(t *testing.T) {
 	h := newHandles("", nil)
 	var out fuse.OpenOut
-	h.add(new(call), ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
-	for ino := range lcfs.Ino(maxContent + 10) {
-		h.add(new(call), ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
-		h.remove(out.Fh)
+	h.addFile(new(call), ops.File{Ino: 1, Content: 1}, unix.O_RDWR, false, &out)
+	for ino := range lcfs.Ino(maxCaches + 10) {
+		h.addFile(new(call), ops.File{Ino: 2 + ino, Content: 1}, unix.O_RDWR, false, &out)
+		h.removeFile(out.Fh)
 	}
-	if n := len(h.content); n > maxContent+1 || h.content[1] == nil {
-		t.Errorf("%d are left, the open one among them: %v", n, h.content[1] != nil)
+	if n := len(h.caches); n > maxCaches+1 || h.caches[1] == nil {
+		t.Errorf("%d are left, the open one among them: %v", n, h.caches[1] != nil)
 	}
 }
 
@@ -65,15 +65,15 @@ func TestForgetClosed(t *testing.T) {
 func TestBypass(t *testing.T) {
 	f := &files{handles: newHandles("", nil)}
 	begin, notified := playKernel(t)
-	f.handles.add(new(call), ops.File{Ino: 7, Content: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	f.handles.addFile(new(call), ops.File{Ino: 7, Content: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
 	appendAt := func(what string, off, want int64) {
-		_ = f.bypass(begin(1), 7, off, func() error { return nil })
+		_ = f.writeBypassingCache(begin(1), 7, off, func() error { return nil })
 		if out, _ := notified(); out.Ino != 7 || out.Off != want {
 			t.Errorf("%s: the kernel is told %+v, want offset %d", what, out, want)
 		}
 	}
 	appendAt("a new file", 0, -1)
-	f.handles.fills(7, 10)
+	f.handles.noteCachedEnd(7, 10)
 	appendAt("after a read", 10, 10)
 	appendAt("once more", 20, -1)
 	appendAt("after a truncation", 5, 5)
@@ -84,14 +84,14 @@ func TestBypass(t *testing.T) {
 func TestInheritedSize(t *testing.T) {
 	memory := handovertest.New(t)
 	h := newHandles("", memory.Memory)
-	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.addFile(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 100}, unix.O_RDWR, false, new(fuse.OpenOut))
 	for size, want := range map[int64]int{50: 0, 100: 1, 150: 2} { // to drop the pages; to raise the size
 		next := newHandles("", memory.Heir(t).Memory)
 		next.inheritPages(map[lcfs.Ino]bool{7: true})
 		begin, notified := playKernel(t)
 		r, counter := begin(1), &notifications{}
 		r.conn.holder = counter
-		next.refresh(r, &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size}, Read: 1})
+		next.refreshPages(r, &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size}, Read: 1})
 		if _, direct := notified(); counter.n != want || direct {
 			t.Errorf("size %d: %d notifications, want %d; one bypasses the holder: %v", size, counter.n, want, direct)
 		}

@@ -14,8 +14,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxPlaces bounds places; beyond it, directories are evicted. It also bounds the moves and the
-// threads that places tracks.
+// maxPlaces bounds dirPlaces; beyond it, directories are evicted. It also bounds the moves and the
+// threads that dirPlaces tracks.
 const maxPlaces = 1 << 14
 
 // place is a name in a directory.
@@ -24,37 +24,37 @@ type place struct {
 	name string
 }
 
-// places records under which name the kernel has got each directory; see kernelcache_moved.go. The
-// next process begins without these records. mu guards all fields.
-type places struct {
+// dirPlaces records under which name the kernel has got each directory; see kernelcache_moved.go.
+// The next process begins without these records. mu guards all fields.
+type dirPlaces struct {
 	mu      sync.Mutex
 	of      map[lcfs.Ino]place
-	at      map[place]lcfs.Ino // the inverse of of
-	unused  map[lcfs.Ino]bool  // the directories in of that the kernel has forgotten
-	moves   map[lcfs.Ino]*move // the directories that the kernel may still have in an old place
-	threads map[uint32]*move   // the threads whose lookups have found such a directory
-	met     atomic.Bool        // false if threads is empty; every request reads it, without mu
-	guessed time.Time          // the guesses up to this time are taken; see takeGuess
+	at      map[place]lcfs.Ino    // the inverse of of
+	unused  map[lcfs.Ino]bool     // the directories in of that the kernel has forgotten
+	moves   map[lcfs.Ino]*dirMove // the directories that the kernel may still have in an old place
+	threads map[uint32]*dirMove   // the threads whose lookups have found such a directory
+	met     atomic.Bool           // false if threads is empty; every request reads it, without mu
+	guessed time.Time             // the guesses up to this time are taken; see takeGuess
 }
 
-func newPlaces() *places {
-	return &places{of: map[lcfs.Ino]place{}, at: map[place]lcfs.Ino{}, moves: map[lcfs.Ino]*move{},
-		unused: map[lcfs.Ino]bool{}, threads: map[uint32]*move{}}
+func newPlaces() *dirPlaces {
+	return &dirPlaces{of: map[lcfs.Ino]place{}, at: map[place]lcfs.Ino{}, moves: map[lcfs.Ino]*dirMove{},
+		unused: map[lcfs.Ino]bool{}, threads: map[uint32]*dirMove{}}
 }
 
 // noteAnswer runs after each request that has succeeded, and records where its answer puts a
 // directory. Directories in snapshots never move.
-func (p *places) noteAnswer(r *request) {
+func (p *dirPlaces) noteAnswer(r *request) {
 	out := (*fuse.EntryOut)(unsafe.Pointer(&r.payload(page)[0]))
 	switch in := args[fuse.RenameIn](r); r.opcode {
 	case opLookup:
 		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.Is(ino) {
-			if name := name[fuse.InHeader](r); name != "." && name != ".." {
+			if name := nameAfter[fuse.InHeader](r); name != "." && name != ".." {
 				p.noteLookup(r, name, ino)
 			}
 		}
 	case opMkdir:
-		p.noteEntry(place{r.ino(), name[fuse.MkdirIn](r)}, lcfs.Ino(out.NodeId))
+		p.noteEntry(place{r.ino(), nameAfter[fuse.MkdirIn](r)}, lcfs.Ino(out.NodeId))
 	case opRename:
 		p.noteRename(r, unsafe.Offsetof(in.Flags), false)
 	case opRename2:
@@ -63,7 +63,7 @@ func (p *places) noteAnswer(r *request) {
 }
 
 // noteLookup records the answer to a lookup that has found a directory.
-func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
+func (p *dirPlaces) noteLookup(r *request, name string, ino lcfs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.moves)+len(p.threads) >= maxPlaces { // most of these threads have exited
@@ -71,8 +71,8 @@ func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
 		clear(p.threads)
 	}
 	old := p.of[ino]
-	if old.dir != r.ino() && r.conn.knows(ino) {
-		p.moves[ino] = &move{ino: ino, from: old, to: place{r.ino(), name}, done: make(chan struct{})}
+	if old.dir != r.ino() && r.conn.kernelHasInode(ino) {
+		p.moves[ino] = &dirMove{ino: ino, from: old, to: place{r.ino(), name}, done: make(chan struct{})}
 	}
 	if m := p.moves[ino]; m != nil {
 		p.threads[r.thread] = m
@@ -83,7 +83,7 @@ func (p *places) noteLookup(r *request, name string, ino lcfs.Ino) {
 
 // noteEntry records a directory that the kernel gets from a listing or from mkdir. A listing does
 // not fail if the kernel cannot move the directory, so a move waits for the next lookup.
-func (p *places) noteEntry(at place, ino lcfs.Ino) {
+func (p *dirPlaces) noteEntry(at place, ino lcfs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if old, known := p.of[ino]; !known || old.dir == at.dir {
@@ -92,10 +92,10 @@ func (p *places) noteEntry(at place, ino lcfs.Ino) {
 }
 
 // noteRename records a rename by a program of this mount. The request has its names at that offset.
-func (p *places) noteRename(r *request, names uintptr, exchange bool) {
+func (p *dirPlaces) noteRename(r *request, names uintptr, exchange bool) {
 	from, to := place{dir: r.ino()}, place{dir: lcfs.Ino(args[fuse.RenameIn](r).Newdir)}
-	from.name, names = r.text(names)
-	to.name, _ = r.text(names)
+	from.name, names = r.stringAt(names)
+	to.name, _ = r.stringAt(names)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	moved, other := p.at[from], p.at[to]
@@ -108,7 +108,7 @@ func (p *places) noteRename(r *request, names uintptr, exchange bool) {
 }
 
 // put gives a directory its place, and takes that place from any other directory. mu is held.
-func (p *places) put(ino lcfs.Ino, at place) {
+func (p *dirPlaces) put(ino lcfs.Ino, at place) {
 	if delete(p.unused, ino); p.of[ino] == at {
 		return
 	}
@@ -122,7 +122,7 @@ func (p *places) put(ino lcfs.Ino, at place) {
 
 // noteForget makes a directory the first choice for eviction. Its place stays until then, because
 // a FORGET may be read after a later lookup.
-func (p *places) noteForget(ino lcfs.Ino) {
+func (p *dirPlaces) noteForget(ino lcfs.Ino) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, known := p.of[ino]; known {
@@ -131,7 +131,7 @@ func (p *places) noteForget(ino lcfs.Ino) {
 }
 
 // evictPlace removes one place. mu is held.
-func (p *places) evictPlace() {
+func (p *dirPlaces) evictPlace() {
 	for ino := range p.unused {
 		p.remove(ino)
 		return
@@ -142,21 +142,21 @@ func (p *places) evictPlace() {
 	}
 }
 
-func (p *places) remove(ino lcfs.Ino) {
+func (p *dirPlaces) remove(ino lcfs.Ino) {
 	delete(p.at, p.of[ino])
 	delete(p.of, ino)
 	delete(p.unused, ino)
 }
 
 // isTaken reports whether the kernel has got a directory under a name.
-func (p *places) isTaken(at place) bool {
+func (p *dirPlaces) isTaken(at place) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.at[at] != 0
 }
 
 // pathOf returns the path from the root to a directory, or "" if a part of it is unknown.
-func (p *places) pathOf(ino lcfs.Ino) (below string) {
+func (p *dirPlaces) pathOf(ino lcfs.Ino) (below string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for range len(p.of) + 1 { // old records may form a circle
@@ -172,7 +172,7 @@ func (p *places) pathOf(ino lcfs.Ino) (below string) {
 }
 
 // moveOf returns the move that a thread has met, or nil.
-func (p *places) moveOf(thread uint32) *move {
+func (p *dirPlaces) moveOf(thread uint32) *dirMove {
 	if !p.met.Load() {
 		return nil
 	}
@@ -184,7 +184,7 @@ func (p *places) moveOf(thread uint32) *move {
 // takeGuess reports whether the mount may treat a directory without a known place as moved. Such a
 // directory has seldom moved, and each guess starts a process. So there is one guess for each
 // second, and the mount saves those of a minute.
-func (p *places) takeGuess(now time.Time) bool {
+func (p *dirPlaces) takeGuess(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if oldest := now.Add(-time.Minute); p.guessed.Before(oldest) {
@@ -198,7 +198,7 @@ func (p *places) takeGuess(now time.Time) bool {
 }
 
 // endMove keeps further lookups from meeting a move.
-func (p *places) endMove(m *move) {
+func (p *dirPlaces) endMove(m *dirMove) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.moves[m.ino] == m {
@@ -207,7 +207,7 @@ func (p *places) endMove(m *move) {
 }
 
 // releaseThread undoes the record that a thread has met a move.
-func (p *places) releaseThread(thread uint32) {
+func (p *dirPlaces) releaseThread(thread uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.threads, thread)

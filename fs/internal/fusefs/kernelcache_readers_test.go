@@ -49,15 +49,16 @@ func TestReaderWithoutProcessor(t *testing.T) {
 	file := func(size int64) *ops.Attr {
 		return &ops.Attr{Inode: meta.Inode{Ino: 7, Mode: meta.TypeFile, Size: size}, Read: uint64(size)}
 	}
-	h.add(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
-	h.reader(7, uint32(reader.Process.Pid))
+	h.addFile(new(call), ops.File{Ino: 7, Content: 1, Read: 1, Size: 1}, unix.O_RDWR, false, new(fuse.OpenOut))
+	h.trackReader(7, uint32(reader.Process.Pid))
 	grown, early := make(chan struct{}), false
 	go func() {
 		began, before := time.Now(), caller.StateOf(uint32(reader.Process.Pid))
-		h.refresh(begin(1), file(2))
+		h.refreshPages(begin(1), file(2))
 		// on a busy machine, the wait may have come to one of its limits
 		now := caller.StateOf(uint32(reader.Process.Pid))
-		early = before.Runnable && now.Runnable && now.CPUTime-before.CPUTime < turn && time.Since(began) < maxTurn
+		early = before.Runnable && now.Runnable && now.CPUTime-before.CPUTime < copyTime &&
+			time.Since(began) < maxReaderWait
 		close(grown)
 	}()
 	for out, dropped := notified(); !dropped || out.Ino != 7; out, dropped = notified() {
@@ -98,7 +99,7 @@ func TestManyReaders(t *testing.T) {
 	}
 	child := exec.Command("true")
 	must(t, child.Start())
-	h, c := newHandles("", nil), &content{}
+	h, c := newHandles("", nil), &inodeCache{}
 	for range maxReaders - 1 {
 		h.addReader(c, uint32(os.Getpid()))
 	}

@@ -18,7 +18,7 @@ import (
 func (s *Server) reviewRemoved() {
 	if s.serving.TryRLock() {
 		defer s.serving.RUnlock()
-		ops.ReviewKernelHolds(s.fs.vol, s.conn.uses)
+		ops.ReviewKernelHolds(s.fs.vol, s.conn.isInUse)
 	}
 }
 
@@ -28,9 +28,9 @@ func (s *Server) releaseRemoved() {
 	ops.EndKernelHolds(s.fs.vol)
 }
 
-// uses reports whether a program still uses a removed inode. It first has the kernel drop the
+// isInUse reports whether a program still uses a removed inode. It first has the kernel drop the
 // inode's unused names. Linux before 6.18 cannot do that, and might keep a name for weeks. There a
 // regular file counts as unused, so that its space becomes free.
-func (c *conn) uses(ino lcfs.Ino, file bool) bool {
-	return (c.pruneNames(ino) || !file) && c.knows(ino)
+func (c *conn) isInUse(ino lcfs.Ino, file bool) bool {
+	return (c.pruneNames(ino) || !file) && c.kernelHasInode(ino)
 }

@@ -10,17 +10,17 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// maxUnowned bounds the entries of resizes that no RELEASE removes.
+// maxUnowned bounds the entries of resizeTracker that no RELEASE removes.
 const maxUnowned = 1 << 12
 
-// resizes records the calls of this mount's programs that may have made a file longer.
+// resizeTracker records the calls of this mount's programs that may have made a file longer.
 //
 // The kernel adopts the new size when the call returns, and ignores other sizes until then. But
 // stat shows a program the size in the mount's answer all the same. If that program maps the file,
 // it gets SIGBUS behind the kernel's end. So the mount raises the kernel's size before such an
 // answer, unless it knows that the call has returned. The kernel runs one such call at a time for
 // each file.
-type resizes struct {
+type resizeTracker struct {
 	mu      sync.Mutex
 	last    map[lcfs.Ino]resize // guarded by mu
 	unowned int                 // entries added without a handle since the last sweep; guarded by mu
@@ -38,7 +38,7 @@ type resize struct {
 }
 
 // begin is called before a request changes a file through the handle fh.
-func (s *resizes) begin(r *request, ino lcfs.Ino, fh uint64) {
+func (s *resizeTracker) begin(r *request, ino lcfs.Ino, fh uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if fh == 0 {
@@ -56,7 +56,7 @@ func (s *resizes) begin(r *request, ino lcfs.Ino, fh uint64) {
 }
 
 // release is called when the kernel has closed a handle, so the calls through it have returned.
-func (s *resizes) release(ino lcfs.Ino, fh uint64) {
+func (s *resizeTracker) release(ino lcfs.Ino, fh uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.last[ino].fh == fh {
@@ -64,9 +64,9 @@ func (s *resizes) release(ino lcfs.Ino, fh uint64) {
 	}
 }
 
-// cut is called between a truncation and its answer. It keeps an earlier size from reaching the
-// kernel after that answer.
-func (s *resizes) cut(r *request, ino lcfs.Ino) {
+// noteTruncation is called between a truncation and its answer. It keeps an earlier size from
+// reaching the kernel after that answer.
+func (s *resizeTracker) noteTruncation(r *request, ino lcfs.Ino) {
 	if !s.raising.TryLock() {
 		r.Done()
 		s.raising.Lock()
@@ -81,26 +81,26 @@ func (s *resizes) cut(r *request, ino lcfs.Ino) {
 	}
 }
 
-// raise is called before an answer that shows a program the size of a file. cuts is the count of
-// truncations before the mount got the attributes.
-func (s *resizes) raise(r *request, a *ops.Attr, cuts uint64) {
-	if !a.IsFile() || !s.lags(r, a, cuts) {
+// raiseKernelSize is called before an answer that shows a program the size of a file. cuts is the
+// count of truncations before the mount got the attributes.
+func (s *resizeTracker) raiseKernelSize(r *request, a *ops.Attr, cuts uint64) {
+	if !a.IsFile() || !s.kernelMayLag(r, a, cuts) {
 		return
 	}
 	r.Done() // the notification may wait for the page of a write that another reader must answer
 	s.raising.RLock()
 	defer s.raising.RUnlock()
-	if !s.lags(r, a, cuts) {
+	if !s.kernelMayLag(r, a, cuts) {
 		return
 	}
 	sent, c, ino, size := make(chan struct{}), r.conn, a.Ino, a.Size
 	c.running.Go(func() {
-		c.extend(ino, size)
+		c.raiseSize(ino, size)
 		close(sent)
 	})
 	select {
 	case <-sent:
-	case <-time.After(maxTurn): // the kernel has raised the size, and waits for the page of a stalled write
+	case <-time.After(maxReaderWait): // the kernel has raised the size, and waits for the page of a stalled write
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -110,8 +110,8 @@ func (s *resizes) raise(r *request, a *ops.Attr, cuts uint64) {
 	}
 }
 
-// lags reports whether the kernel may have a smaller size than a.
-func (s *resizes) lags(r *request, a *ops.Attr, cuts uint64) bool {
+// kernelMayLag reports whether the kernel may have a smaller size than a.
+func (s *resizeTracker) kernelMayLag(r *request, a *ops.Attr, cuts uint64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e, found := s.last[a.Ino]

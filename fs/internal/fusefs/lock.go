@@ -14,15 +14,14 @@ import (
 type fileLocks struct {
 	vol     *ops.Volume
 	handles *handles
-	owners  *owners
+	owners  *lockOwners
 }
 
 func newFileLocks(vol *ops.Volume, h *handles) *fileLocks {
 	return &fileLocks{vol: vol, handles: h, owners: newOwners(h, vol.DropLocks)}
 }
 
-// lock returns the lock that the request describes.
-func (r *request) lock() locks.Lock {
+func (r *request) requestedLock() locks.Lock {
 	in := args[fuse.LkIn](r)
 	start, end := min(in.Lk.Start, locks.End-1), min(in.Lk.End, locks.End-1)
 	return locks.Lock{Ino: r.ino(), Flock: in.LkFlags&fuse.LK_FLOCK != 0, Owner: locks.Owner{ID: in.Owner},
@@ -30,22 +29,22 @@ func (r *request) lock() locks.Lock {
 		Range: lcfs.Range{Off: int64(start), Len: int64(end-start) + 1}, Write: in.Lk.Typ == unix.F_WRLCK}
 }
 
-// test returns the lock that answers a getlk, or nil. With F_UNLCK, which only F_OFD_GETLK accepts,
-// a program asks for its own lock.
-func (f *fileLocks) test(r *request) (*locks.Lock, error) {
-	l := r.lock()
-	conflict := f.prepare(r, l)
+// testLock returns the lock that answers a getlk, or nil. With F_UNLCK, which only F_OFD_GETLK
+// accepts, a program asks for its own lock.
+func (f *fileLocks) testLock(r *request) (*locks.Lock, error) {
+	l := r.requestedLock()
+	conflict := f.prepareRequest(r, l)
 	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
 		return f.vol.FindLock(l), nil
 	}
 	if conflict {
-		r.heardCloses()
+		r.awaitCloses()
 	}
 	return f.vol.TestLock(r.call, l)
 }
 
 func (f *fileLocks) getlk(r *request) error {
-	other, err := f.test(r)
+	other, err := f.testLock(r)
 	if err != nil {
 		return err
 	}
@@ -65,12 +64,12 @@ func (f *fileLocks) getlk(r *request) error {
 }
 
 func (f *fileLocks) setlk(r *request) error {
-	in, l := args[fuse.LkIn](r), r.lock()
+	in, l := args[fuse.LkIn](r), r.requestedLock()
 	if in.Lk.Typ == unix.F_UNLCK {
-		r.party = f.handles.open(in.Fh).party
+		r.party = f.handles.get(in.Fh).party
 		return f.vol.Unlock(r.call, l)
 	}
-	return f.lock(r, l, false)
+	return f.takeLock(r, l, false)
 }
 
 func (f *fileLocks) setlkw(r *request) error {
@@ -79,15 +78,15 @@ func (f *fileLocks) setlkw(r *request) error {
 	}
 	r.eager = true
 	defer func() {
-		if !r.waited() { // after a wait, the next request gets a new call anyway
+		if !r.hasWaited() { // after a wait, the next request gets a new call anyway
 			r.eager = false
 		}
 	}()
-	return f.lock(r, r.lock(), true)
+	return f.takeLock(r, r.requestedLock(), true)
 }
 
-func (f *fileLocks) lock(r *request, l locks.Lock, wait bool) error {
-	fh, conflict := args[fuse.LkIn](r).Fh, f.prepare(r, l)
+func (f *fileLocks) takeLock(r *request, l locks.Lock, wait bool) error {
+	fh, conflict := args[fuse.LkIn](r).Fh, f.prepareRequest(r, l)
 	if r.Err() != nil {
 		return unix.EINTR // a release may still be under way, and would take the new lock with it
 	}
@@ -95,10 +94,10 @@ func (f *fileLocks) lock(r *request, l locks.Lock, wait bool) error {
 		return err
 	}
 	if conflict && !wait {
-		r.heardCloses()
+		r.awaitCloses()
 	}
 	err := f.vol.Lock(r.call, l, wait)
-	if err == nil && r.waited() {
+	if err == nil && r.hasWaited() {
 		// Another thread may have closed a descriptor meanwhile, which has removed the owner. The
 		// lock stands, so the program must get no error.
 		_ = f.owners.noteRequest(r.call, fh, l, r.thread)
@@ -106,10 +105,11 @@ func (f *fileLocks) lock(r *request, l locks.Lock, wait bool) error {
 	return err
 }
 
-// prepare sets the request's party, and releases the locks that have ended and that matter for l:
-// those of its owner, and those in its way. It reports whether a lock of this mount is in the way.
-func (f *fileLocks) prepare(r *request, l locks.Lock) (conflict bool) {
-	r.party = f.handles.open(args[fuse.LkIn](r).Fh).party
+// prepareRequest sets the request's party, and releases the locks that have ended and that matter
+// for l: those of its owner, and those in its way. It reports whether a lock of this mount is in
+// the way.
+func (f *fileLocks) prepareRequest(r *request, l locks.Lock) (conflict bool) {
+	r.party = f.handles.get(args[fuse.LkIn](r).Fh).party
 	f.owners.checkOwner(r.call, l.Ino, l.ID)
 	for {
 		other, found := f.vol.OwnLock(l)

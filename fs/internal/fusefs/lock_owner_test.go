@@ -16,7 +16,7 @@ import (
 
 // openTwice returns a table of owners with one owner: this process, which has a file open twice.
 // The first descriptor is closed.
-func openTwice(t *testing.T, drop func(context.Context, lcfs.Ino, uint64) error) (*owners, lcfs.Ino) {
+func openTwice(t *testing.T, drop func(context.Context, lcfs.Ino, uint64) error) (*lockOwners, lcfs.Ino) {
 	name := t.TempDir() + "/file"
 	var files caller.Descriptors
 	for i := range 2 {
@@ -33,11 +33,11 @@ func openTwice(t *testing.T, drop func(context.Context, lcfs.Ino, uint64) error)
 	if err := unix.Stat(name, &st); err != nil {
 		t.Fatal(err)
 	}
-	files.PID, files.File, files.Dev = uint32(os.Getpid()), lcfs.Ino(st.Ino), device(name)
+	files.PID, files.File, files.Dev = uint32(os.Getpid()), lcfs.Ino(st.Ino), deviceAt(name)
 	table := newOwners(newHandles(files.Dev, nil), drop)
 	o, _ := table.findOrAdd(1, &openFile{File: ops.File{Ino: files.File}}, 1, false)
-	table.watch(o, files)
-	o.give()
+	table.setDescriptors(o, files)
+	o.releaseTurn()
 	return table, files.File
 }
 
@@ -61,8 +61,8 @@ func TestDropInterrupted(t *testing.T) {
 	table.checkOwner(ctx, ino, 1)
 	table.checkOwner(t.Context(), ino+1, 1)
 	table.checkProgram(t.Context(), ino, uint32(os.Getppid())) // another program opens the file
-	table.handles.add(new(call), ops.File{Ino: ino}, unix.O_WRONLY, false, new(fuse.OpenOut))
-	table.handles.remove(1)
+	table.handles.addFile(new(call), ops.File{Ino: ino}, unix.O_WRONLY, false, new(fuse.OpenOut))
+	table.handles.removeFile(1)
 	table.checkAll(t.Context())
 	close(reachable)
 	<-done

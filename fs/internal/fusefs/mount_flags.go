@@ -6,13 +6,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// flag is an option of mount(8) that the kernel implements for every filesystem. It holds the bits
-// of mount(2) that the option sets and clears.
-type flag struct{ set, clear uintptr }
+// mountFlag is an option of mount(8) that the kernel implements for every filesystem. It holds the
+// bits of mount(2) that the option sets and clears.
+type mountFlag struct{ set, clear uintptr }
 
 const atimes = unix.MS_NOATIME | unix.MS_RELATIME | unix.MS_STRICTATIME
 
-var flags = map[string]flag{
+var flags = map[string]mountFlag{
 	"ro": {set: unix.MS_RDONLY}, "rw": {clear: unix.MS_RDONLY},
 	"nosuid": {set: unix.MS_NOSUID}, "suid": {clear: unix.MS_NOSUID},
 	"nodev": {set: unix.MS_NODEV}, "dev": {clear: unix.MS_NODEV},
@@ -45,8 +45,8 @@ func isLabel(option string) bool {
 	return false
 }
 
-// forKernel converts options to the arguments of mount(2). The defaults are nosuid and nodev.
-func forKernel(options []string) (bits uintptr, data string) {
+// toMountArgs converts options to the arguments of mount(2). The defaults are nosuid and nodev.
+func toMountArgs(options []string) (bits uintptr, data string) {
 	bits = unix.MS_NOSUID | unix.MS_NODEV
 	for _, o := range options {
 		if isLabel(o) {
@@ -60,6 +60,6 @@ func forKernel(options []string) (bits uintptr, data string) {
 
 // Remount replaces the options of the mount at dir. The mount's process need not know them.
 func Remount(dir string, options []string) error {
-	bits, _ := forKernel(options)
+	bits, _ := toMountArgs(options)
 	return unix.Mount("", dir, "", unix.MS_REMOUNT|bits, "")
 }

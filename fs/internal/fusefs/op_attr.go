@@ -16,11 +16,11 @@ import (
 func (fs *filesystem) getattr(r *request) error {
 	forRead := args[fuse.GetAttrIn](r).Flags()&fuse.FUSE_GETATTR_FH != 0
 	if forRead {
-		defer fs.files.handles.asking(r.ino(), r.thread)()
+		defer fs.files.handles.noteGetattr(r.ino(), r.thread)()
 	}
 	a, err := fs.stat(r, !forRead)
 	if err == nil {
-		r.attr(&a)
+		r.answerAttr(&a)
 	}
 	return err
 }
@@ -30,20 +30,19 @@ func (fs *filesystem) getattr(r *request) error {
 func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
 	resizes := &fs.files.handles.resizes
 	cuts := resizes.cuts.Load()
-	a, err := fs.cut.stat(r, fs.at(r.ino()))
+	a, err := fs.cutOff.stat(r, fs.treeOf(r.ino()))
 	if err == nil {
-		fs.dropOld(r, &a)
+		fs.dropStaleCache(r, &a)
 		if shown {
-			resizes.raise(r, &a, cuts)
+			resizes.raiseKernelSize(r, &a, cuts)
 		}
 	}
 	return a, err
 }
 
-// attr answers with attributes.
-func (r *request) attr(a *ops.Attr) {
+func (r *request) answerAttr(a *ops.Attr) {
 	out := result[fuse.AttrOut](r)
-	out.SetTimeout(r.keep(a))
+	out.SetTimeout(r.attrTimeout(a))
 	r.fillAttr(a, &out.Attr)
 }
 
@@ -56,16 +55,16 @@ func (fs *filesystem) statx(r *request) error {
 	var basic fuse.Attr
 	r.fillAttr(&a, &basic)
 	out := result[fuse.StatxOut](r)
-	out.SetTimeout(r.keep(&a))
+	out.SetTimeout(r.attrTimeout(&a))
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
 	out.Ino, out.Mode, out.Nlink, out.Uid, out.Gid = basic.Ino, uint16(basic.Mode), basic.Nlink, basic.Uid, basic.Gid
 	out.Size, out.Blocks, out.Blksize = basic.Size, basic.Blocks, basic.Blksize
 	dev := uint64(basic.Rdev)
 	out.RdevMajor, out.RdevMinor = unix.Major(dev), unix.Minor(dev)
-	out.Atime.Sec, out.Atime.Nsec = split(a.Atime)
-	out.Btime.Sec, out.Btime.Nsec = split(a.Btime)
-	out.Ctime.Sec, out.Ctime.Nsec = split(a.Ctime)
-	out.Mtime.Sec, out.Mtime.Nsec = split(a.Mtime)
+	out.Atime.Sec, out.Atime.Nsec = splitTime(a.Atime)
+	out.Btime.Sec, out.Btime.Nsec = splitTime(a.Btime)
+	out.Ctime.Sec, out.Ctime.Nsec = splitTime(a.Ctime)
+	out.Mtime.Sec, out.Mtime.Nsec = splitTime(a.Mtime)
 	return nil
 }
 
@@ -89,27 +88,27 @@ func (fs *filesystem) setattr(r *request) error {
 		fh, _ := in.GetFh()
 		fs.files.handles.resizes.begin(r, r.ino(), fh)
 	}
-	c.Atime = timeOf(in, fuse.FATTR_ATIME, fuse.FATTR_ATIME_NOW, in.Atime, in.Atimensec)
-	c.Mtime = timeOf(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
+	c.Atime = timeToSet(in, fuse.FATTR_ATIME, fuse.FATTR_ATIME_NOW, in.Atime, in.Atimensec)
+	c.Mtime = timeToSet(in, fuse.FATTR_MTIME, fuse.FATTR_MTIME_NOW, in.Mtime, in.Mtimensec)
 	c.DropPrivileges = in.Valid&fuse.FATTR_KILL_SUIDGID != 0
 	a, err := fs.vol.SetAttr(r.call, r.ino(), c)
 	if err != nil {
 		return err
 	}
 	if c.Size != nil {
-		fs.files.handles.cut(r, a.Ino, a.Size)
+		fs.files.handles.noteTruncation(r, a.Ino, a.Size)
 	}
-	if c.Size == nil || !fs.files.handles.mappable(a.Ino) {
+	if c.Size == nil || !fs.files.handles.isMappable(a.Ino) {
 		// otherwise the kernel may have pages to write back, and holds them until this answer
-		fs.dropOld(r, &a)
+		fs.dropStaleCache(r, &a)
 	} else {
-		fs.files.handles.grow(a.Ino, uint64(a.Size))
+		fs.files.handles.noteGrowth(a.Ino, uint64(a.Size))
 	}
-	r.attr(&a)
+	r.answerAttr(&a)
 	return nil
 }
 
-func timeOf(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *int64 {
+func timeToSet(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *int64 {
 	const most = math.MaxInt64/1_000_000_000 - 1 // seconds, in the year 2262
 	t := min(max(int64(sec), -most), most)*1e9 + int64(nsec)
 	switch {
@@ -123,13 +122,13 @@ func timeOf(in *fuse.SetAttrIn, set, now uint32, sec uint64, nsec uint32) *int64
 
 func (fs *filesystem) getxattr(r *request) error {
 	r.brief = r.ino() == lcfs.RootIno
-	name := name[fuse.GetXAttrIn](r)
-	value, err := fs.at(r.ino()).GetXattr(r.call, r.ino(), name)
-	return r.fit(r.conn.owners.LocalXattr(name, value), fs.cut.explain(err))
+	name := nameAfter[fuse.GetXAttrIn](r)
+	value, err := fs.treeOf(r.ino()).GetXattr(r.call, r.ino(), name)
+	return r.answerXattr(r.conn.owners.LocalXattr(name, value), fs.cutOff.adjustError(err))
 }
 
-// fit answers with a value, or only with its length if the request's size is 0.
-func (r *request) fit(value []byte, err error) error {
+// answerXattr answers with a value, or only with its length if the request's size is 0.
+func (r *request) answerXattr(value []byte, err error) error {
 	size := args[fuse.GetXAttrIn](r).Size
 	switch {
 	case err != nil:
@@ -146,12 +145,12 @@ func (r *request) fit(value []byte, err error) error {
 
 func (fs *filesystem) listxattr(r *request) error {
 	r.brief = r.ino() == lcfs.RootIno
-	list, err := fs.at(r.ino()).ListXattr(r.call, r.ino())
+	list, err := fs.treeOf(r.ino()).ListXattr(r.call, r.ino())
 	var all []byte
 	if len(list) > 0 {
 		all = []byte(strings.Join(list, "\x00") + "\x00")
 	}
-	return r.fit(all, fs.cut.explain(err))
+	return r.answerXattr(all, fs.cutOff.adjustError(err))
 }
 
 func (fs *filesystem) setxattr(r *request) error {
@@ -160,28 +159,28 @@ func (fs *filesystem) setxattr(r *request) error {
 	if r.conn.longSetxattr {
 		behind = unsafe.Sizeof(*in)
 	}
-	name, at := r.text(behind)
+	name, at := r.stringAt(behind)
 	if uint64(at)+uint64(in.Size) > uint64(r.length()) {
 		return unix.EINVAL
 	}
 	// not nil: a nil value removes the attribute
 	value := r.conn.owners.StoredXattr(name, append(make([]byte, 0, in.Size), r.in[at:][:in.Size]...))
 	if r.conn.longSetxattr && in.SetXAttrFlags&fuse.SETXATTR_ACL_KILL_SGID != 0 {
-		return r.labelled(fs.vol.SetACL(r.call, r.ino(), name, value, true))
+		return r.noteXattrChange(fs.vol.SetACL(r.call, r.ino(), name, value, true))
 	}
-	return r.labelled(fs.vol.SetXattr(r.call, r.ino(), name, value, in.Flags))
+	return r.noteXattrChange(fs.vol.SetXattr(r.call, r.ino(), name, value, in.Flags))
 }
 
 func (fs *filesystem) removexattr(r *request) error {
-	return r.labelled(fs.vol.SetXattr(r.call, r.ino(), name[fuse.InHeader](r), nil, 0))
+	return r.noteXattrChange(fs.vol.SetXattr(r.call, r.ino(), nameAfter[fuse.InHeader](r), nil, 0))
 }
 
-// labelled is called after a change of extended attributes, which also changes the inode's other
-// attributes.
-func (r *request) labelled(err error) error {
+// noteXattrChange is called after a change of extended attributes, which also changes the inode's
+// other attributes.
+func (r *request) noteXattrChange(err error) error {
 	if err == nil {
-		r.changed(false)
-		r.changed(true, r.ino())
+		r.noteChange(false)
+		r.noteChange(true, r.ino())
 	}
 	return err
 }
@@ -194,7 +193,7 @@ func (fs *filesystem) statfs(r *request) error {
 	}
 	f, err := fs.vol.StatFSOf(r.call, ino)
 	if err != nil {
-		return fs.cut.explain(err)
+		return fs.cutOff.adjustError(err)
 	}
 	const unit = 4096
 	out := result[fuse.StatfsOut](r)
@@ -214,13 +213,13 @@ func (r *request) fillAttr(a *ops.Attr, out *fuse.Attr) {
 	if a.IsDir() {
 		out.Size, out.Blocks = 4096, 8
 	}
-	out.Atime, out.Atimensec = split(a.Atime)
-	out.Mtime, out.Mtimensec = split(a.Mtime)
-	out.Ctime, out.Ctimensec = split(a.Ctime)
+	out.Atime, out.Atimensec = splitTime(a.Atime)
+	out.Mtime, out.Mtimensec = splitTime(a.Mtime)
+	out.Ctime, out.Ctimensec = splitTime(a.Ctime)
 }
 
-// split returns seconds and nanoseconds of a time, which may lie before 1970.
-func split(ns int64) (uint64, uint32) {
+// splitTime returns seconds and nanoseconds of a time, which may lie before 1970.
+func splitTime(ns int64) (uint64, uint32) {
 	sec, rest := ns/1e9, ns%1e9
 	if rest < 0 {
 		sec, rest = sec-1, rest+1e9
@@ -234,6 +233,6 @@ func (r *request) fillEntry(a *ops.Attr, out *fuse.EntryOut) {
 		out.Generation = 0 // the generation that the kernel gave the root when it mounted
 	}
 	out.SetEntryTimeout(a.Trust)
-	out.SetAttrTimeout(r.keep(a))
+	out.SetAttrTimeout(r.attrTimeout(a))
 	r.fillAttr(a, &out.Attr)
 }

@@ -15,25 +15,25 @@ func (f *files) copyRange(r *request) error {
 	return f.copyFrom(r, ops.Source{Ino: r.ino(), FID: f.handles.file(in.FhIn).FID})
 }
 
-// copyPast is like copyRange, for a source file in a snapshot.
-func (fs *filesystem) copyPast(r *request) error {
-	a, err := fs.past.GetAttr(r.call, r.ino())
+// copyFromSnapshot is like copyRange, for a source file in a snapshot.
+func (fs *filesystem) copyFromSnapshot(r *request) error {
+	a, err := fs.snapshots.GetAttr(r.call, r.ino())
 	if err != nil {
 		return err
 	}
-	return fs.copyFrom(r, ops.Source{Ino: r.ino(), FID: a.FID, Extents: fs.past.Extents})
+	return fs.copyFrom(r, ops.Source{Ino: r.ino(), FID: a.FID, Extents: fs.snapshots.Extents})
 }
 
 func (f *files) copyFrom(r *request, from ops.Source) error {
 	in := args[fuse.CopyFileRangeIn](r)
-	to := f.handles.open(in.FhOut)
+	to := f.handles.get(in.FhOut)
 	r.party = to.party
 	if err := f.dropPrivileges(r, to.Ino, !f.keepsSetID(r, to.Ino), true); err != nil {
 		return err
 	}
 	f.handles.resizes.begin(r, to.Ino, in.FhOut)
 	var n int64
-	err := f.bypass(r, to.Ino, int64(in.OffOut), func() (err error) {
+	err := f.writeBypassingCache(r, to.Ino, int64(in.OffOut), func() (err error) {
 		n, err = f.vol.Copy(r.call, from, int64(in.OffIn), to.File, int64(in.OffOut),
 			int64(min(in.Len, lcfs.MaxFileSize)))
 		return err
@@ -42,7 +42,7 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 		err = f.vol.FsyncFile(r.call, to.File)
 	}
 	if err == nil && n > 0 {
-		f.handles.grow(to.Ino, in.OffOut+uint64(n))
+		f.handles.noteGrowth(to.Ino, in.OffOut+uint64(n))
 	}
 	result[fuse.WriteOut](r).Size = uint32(n)
 	return err

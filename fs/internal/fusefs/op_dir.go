@@ -24,7 +24,7 @@ type dirs struct {
 	vol *ops.Volume
 	trees
 	handles *handles
-	places  *places
+	places  *dirPlaces
 }
 
 // dirHandle is an open directory.
@@ -41,13 +41,13 @@ type dirHandle struct {
 
 // opendir may let the kernel cache the names wherever it may cache attributes. The kernel uses the
 // cached names as long as the directory's mtime stays the same, and asks for the mtime when the
-// attributes have expired. The mtime can be set back, though: see dropOld.
+// attributes have expired. The mtime can be set back, though: see dropStaleCache.
 func (d *dirs) opendir(r *request) error {
-	if err := d.handles.admit(r, ops.FindProject(r.call, d.vol, r.ino())); err != nil {
+	if err := d.handles.admitOpen(r, ops.FindProject(r.call, d.vol, r.ino())); err != nil {
 		return err
 	}
 	out := result[fuse.OpenOut](r)
-	dir, now := d.vol.OpenDir(r.ino()), listing{content: d.vol.Listing(r.ino())}
+	dir, now := d.vol.OpenDir(r.ino()), cachedListing{content: d.vol.Listing(r.ino())}
 	if now.content != 0 { // a lease covers the directory, and the kernel has just checked its rights
 		if a, err := d.vol.GetAttr(r.call, r.ino()); err == nil {
 			now.rights = rightsOf(&a)
@@ -57,16 +57,19 @@ func (d *dirs) opendir(r *request) error {
 	return nil
 }
 
-// dropOld makes the kernel drop the cached names of a directory, or the pages of a file, if another
-// mount may have changed them. It runs before each answer with attributes.
+// dropStaleCache makes the kernel drop the cached names of a directory, or the pages of a file, if
+// another mount may have changed them. It runs before each answer with attributes.
 //
 // After a notification the kernel ignores the answer, and checks permissions against the mode and
 // owner that it had. So a directory gets one notification for each change, and none together with
 // new rights. Where no lease vouches for its names, its ctime shows the changes.
-func (d *dirs) dropOld(r *request, a *ops.Attr) {
+func (d *dirs) dropStaleCache(r *request, a *ops.Attr) {
 	if !a.IsDir() {
-		d.handles.refresh(r, a)
-	} else if d.handles.stale(a, func(dir lcfs.Ino) uint64 { return cmp.Or(d.vol.Listing(dir), uint64(a.Ctime)) }) {
+		d.handles.refreshPages(r, a)
+		return
+	}
+	state := func(dir lcfs.Ino) uint64 { return cmp.Or(d.vol.Listing(dir), uint64(a.Ctime)) }
+	if stale := d.handles.noteDirAttr(a, state); stale {
 		r.conn.invalidateNames(a.Ino)
 	}
 }
@@ -114,9 +117,9 @@ func cookieAt(off uint64) uint64 {
 	return (off+1)<<32 - 1
 }
 
-// rest returns the next entries after the request's offset, or none at the end. At offset 0 it
-// reads the directory again, as rewinddir(3) requires.
-func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) (list []metadata.Entry, err error) {
+// nextEntries returns the next entries after the request's offset, or none at the end. At offset 0
+// it reads the directory again, as rewinddir(3) requires.
+func (d *dirs) nextEntries(ctx context.Context, in *fuse.ReadIn) (list []metadata.Entry, err error) {
 	h, cookie := d.handles.dir(in.Fh), cookieAt(in.Offset)
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -136,7 +139,7 @@ func (d *dirs) rest(ctx context.Context, in *fuse.ReadIn) (list []metadata.Entry
 		if list := w.Behind(cookie); len(list) > 0 || w.End {
 			return list, nil
 		}
-		if err := d.at(h.Ino).Next(ctx, h.Ino, w); err != nil {
+		if err := d.treeOf(h.Ino).Next(ctx, h.Ino, w); err != nil {
 			return nil, err
 		}
 		setOffsets(w)
@@ -163,7 +166,7 @@ func (d *dirs) keepPage(h *dirHandle) (ok bool) {
 
 func (d *dirs) readdir(r *request) error {
 	in := args[fuse.ReadIn](r)
-	list, err := d.rest(r.call, in)
+	list, err := d.nextEntries(r.call, in)
 	out := fuse.NewDirEntryList(r.payload(in.Size), in.Offset)
 	for _, e := range list {
 		if !out.AddDirEntry(entryOf(e)) {
@@ -187,16 +190,16 @@ const listTries = 10
 // has gone, its inode may have another name that the listing lacks, so the directory is read again.
 func (d *dirs) readdirplus(r *request) (err error) {
 	for n, again := 0, true; again && err == nil; n++ {
-		again, err = d.listPlus(r, n < listTries)
+		again, err = d.tryReaddirplus(r, n < listTries)
 	}
 	return err
 }
 
-// listPlus makes one attempt to answer readdirplus. If may is set, it can return again instead of
-// an answer.
-func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
+// tryReaddirplus makes one attempt to answer readdirplus. If may is set, it can return again
+// instead of an answer.
+func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
 	in := args[fuse.ReadIn](r)
-	list, err := d.rest(r.call, in)
+	list, err := d.nextEntries(r.call, in)
 	if err != nil {
 		return false, err
 	}
@@ -209,11 +212,11 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 			}
 			list = list[1:]
 		}
-		part := list[:fitting(list, int(min(in.Size, maxWrite))-len(out.Bytes()))]
+		part := list[:countFitting(list, int(min(in.Size, maxWrite))-len(out.Bytes()))]
 		if list = list[len(part):]; len(part) == 0 {
 			return false, nil
 		}
-		attrs, err := d.at(r.ino()).Present(r.call, r.ino(), part)
+		attrs, err := d.treeOf(r.ino()).Present(r.call, r.ino(), part)
 		if err != nil {
 			return false, err
 		}
@@ -222,9 +225,9 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 				out.AddDirLookupEntry(entryOf(e))
 			} else if a.Ino != 0 {
 				e.Ino, e.Type = a.Ino, uint8(a.Mode>>12)
-				d.dropOld(r, a)
+				d.dropStaleCache(r, a)
 				if entry := out.AddDirLookupEntry(entryOf(e)); snapshotfs.Is(r.ino()) {
-					r.fillPast(a, d.past.Node(r.ino(), a), entry)
+					r.fillSnapshotEntry(a, d.snapshots.Node(r.ino(), a), entry)
 				} else {
 					r.fillEntry(a, entry)
 					if a.IsDir() {
@@ -243,16 +246,16 @@ func (d *dirs) listPlus(r *request, may bool) (again bool, err error) {
 	}
 }
 
-// maxTold is the most names in one answer of readdirplus. A program can ask for more than the
-// masters return at once.
-const maxTold = 1000
+// maxPlusEntries is the most names in one answer of readdirplus. A program can ask for more than
+// the masters return at once.
+const maxPlusEntries = 1000
 
-// fitting counts how many of the first entries fit, with their attributes, into room bytes.
-func fitting(list []metadata.Entry, room int) (n int) {
+// countFitting counts how many of the first entries fit, with their attributes, into room bytes.
+func countFitting(list []metadata.Entry, room int) (n int) {
 	// struct fuse_direntplus, without the name
 	const fixed = int(unsafe.Sizeof(fuse.EntryOut{})) + 24
 	for _, e := range list {
-		if room -= (fixed + len(e.Name) + 7) &^ 7; room < 0 || n == maxTold || e.Plain {
+		if room -= (fixed + len(e.Name) + 7) &^ 7; room < 0 || n == maxPlusEntries || e.Plain {
 			break
 		}
 		n++

@@ -13,7 +13,7 @@ import (
 // hasDirSync reports whether options of mount(8) ask for durable names. The kernel accepts these
 // options for FUSE, but leaves that work to the filesystem.
 func hasDirSync(options []string) bool {
-	bits, _ := forKernel(options)
+	bits, _ := toMountArgs(options)
 	return bits&(unix.MS_DIRSYNC|unix.MS_SYNCHRONOUS) != 0
 }
 

@@ -14,158 +14,160 @@ import (
 
 func (r *request) ino() lcfs.Ino { return lcfs.Ino(args[fuse.InHeader](r).NodeId) }
 
-func (r *request) caller(umask uint32) ops.Caller {
+func (r *request) creator(umask uint32) ops.Caller {
 	h := args[fuse.InHeader](r)
 	return r.conn.owners.StoredCaller(ops.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777})
 }
 
 func (fs *filesystem) lookup(r *request) error {
-	name := name[fuse.InHeader](r)
+	name := nameAfter[fuse.InHeader](r)
 	if fs.fault != nil {
 		_ = fs.fault.At("fuse.name." + name)
 	}
 	if name == "." || name == ".." {
-		return fs.byNumber(r, name == "..")
+		return fs.lookupByNumber(r, name == "..")
 	}
-	if ino, ok := fs.syncer.find(r, name); ok {
+	if ino, ok := fs.syncer.findHiddenName(r, name); ok {
 		a, err := fs.vol.GetAttr(r.call, ino)
 		a.Trust = 0
-		return fs.entry(r, &a, err)
+		return fs.answerEntry(r, &a, err)
 	}
 	a, err := fs.vol.Lookup(r.call, r.ino(), name)
 	if lcfs.KindOf(err) == lcfs.NotFound {
-		if ok, err := fs.snapshots(r, name); ok {
+		if ok, err := fs.lookupSnapshotsDir(r, name); ok {
 			return err
 		}
 	}
-	return fs.found(r, &a, err)
+	return fs.answerLookup(r, &a, err)
 }
 
-// byNumber answers a lookup of "." with the inode itself, and of ".." with its parent. The kernel
-// sends these lookups when a program has a file handle (open_by_handle_at(2)) for an inode that the
-// kernel has forgotten. NFS servers have such handles for all files.
-func (fs *filesystem) byNumber(r *request, above bool) error {
+// lookupByNumber answers a lookup of "." with the inode itself, and of ".." with its parent. The
+// kernel sends these lookups when a program has a file handle (open_by_handle_at(2)) for an inode
+// that the kernel has forgotten. NFS servers have such handles for all files.
+func (fs *filesystem) lookupByNumber(r *request, above bool) error {
 	a, err := fs.vol.GetAttr(r.call, r.ino())
 	if err == nil && above {
 		a, err = fs.vol.GetAttr(r.call, a.Parent)
 	}
-	return fs.entry(r, &a, err)
+	return fs.answerEntry(r, &a, err)
 }
 
-// found answers a lookup with the inode, or with how long the kernel may cache the name's absence.
-func (fs *filesystem) found(r *request, a *ops.Attr, err error) error {
+// answerLookup answers a lookup with the inode, or with how long the kernel may cache the name's
+// absence.
+func (fs *filesystem) answerLookup(r *request, a *ops.Attr, err error) error {
 	if lcfs.KindOf(err) == lcfs.NotFound && a.Trust > 0 {
 		// node 0: the name does not exist, and the kernel may cache that
 		result[fuse.EntryOut](r).SetEntryTimeout(a.Trust)
 		return nil
 	}
-	return fs.entry(r, a, err)
+	return fs.answerEntry(r, a, err)
 }
 
-// entry answers with an inode.
-func (fs *filesystem) entry(r *request, a *ops.Attr, err error) error {
+func (fs *filesystem) answerEntry(r *request, a *ops.Attr, err error) error {
 	if err == nil {
-		fs.dropOld(r, a)
+		fs.dropStaleCache(r, a)
 		r.fillEntry(a, result[fuse.EntryOut](r))
 	}
 	return err
 }
 
-// made answers with an inode that has just got a name in the directory.
-func (fs *filesystem) made(r *request, a *ops.Attr, err error) error {
-	return r.renamed(fs.entry(r, a, err), r.ino())
+// answerNewName answers with an inode that has just got a name in the directory.
+func (fs *filesystem) answerNewName(r *request, a *ops.Attr, err error) error {
+	return r.noteNameChange(fs.answerEntry(r, a, err), r.ino())
 }
 
-// renamed is called after names have changed in dirs.
-func (r *request) renamed(err error, dirs ...lcfs.Ino) error {
+// noteNameChange is called after names have changed in dirs.
+func (r *request) noteNameChange(err error, dirs ...lcfs.Ino) error {
 	if err == nil {
-		r.changed(true, dirs...)
+		r.noteChange(true, dirs...)
 	}
 	return err
 }
 
 func (fs *filesystem) mknod(r *request) error {
-	in, name := args[fuse.MknodIn](r), name[fuse.MknodIn](r)
-	if err := fs.vacant(r, name); err != nil {
+	in, name := args[fuse.MknodIn](r), nameAfter[fuse.MknodIn](r)
+	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := fs.vol.Create(r.call, r.ino(), name, in.Mode, in.Rdev, r.caller(in.Umask))
-	return fs.made(r, &a, err)
+	a, err := fs.vol.Create(r.call, r.ino(), name, in.Mode, in.Rdev, r.creator(in.Umask))
+	return fs.answerNewName(r, &a, err)
 }
 
 func (fs *filesystem) mkdir(r *request) error {
-	in, name := args[fuse.MkdirIn](r), name[fuse.MkdirIn](r)
-	if err := fs.vacant(r, name); err != nil {
+	in, name := args[fuse.MkdirIn](r), nameAfter[fuse.MkdirIn](r)
+	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
-	a, err := fs.vol.Create(r.call, r.ino(), name, meta.TypeDir|in.Mode&0o7777, 0, r.caller(in.Umask))
-	return fs.made(r, &a, err)
+	a, err := fs.vol.Create(r.call, r.ino(), name, meta.TypeDir|in.Mode&0o7777, 0, r.creator(in.Umask))
+	return fs.answerNewName(r, &a, err)
 }
 
 func (fs *filesystem) symlink(r *request) error {
-	link, end := r.text(unsafe.Sizeof(fuse.InHeader{}))
-	target, _ := r.text(end)
-	if err := fs.vacant(r, link); err != nil {
+	link, end := r.stringAt(unsafe.Sizeof(fuse.InHeader{}))
+	target, _ := r.stringAt(end)
+	if err := fs.refuseReservedName(r, link); err != nil {
 		return err
 	}
-	a, err := fs.vol.Symlink(r.call, r.ino(), link, target, r.caller(0))
-	return fs.made(r, &a, err)
+	a, err := fs.vol.Symlink(r.call, r.ino(), link, target, r.creator(0))
+	return fs.answerNewName(r, &a, err)
 }
 
 func (fs *filesystem) readlink(r *request) error {
-	target, err := fs.at(r.ino()).Readlink(r.call, r.ino())
+	target, err := fs.treeOf(r.ino()).Readlink(r.call, r.ino())
 	r.n = copy(r.payload(maxWrite), target)
 	return err
 }
 
 func (fs *filesystem) link(r *request) error {
-	file, name := lcfs.Ino(args[fuse.LinkIn](r).Oldnodeid), name[fuse.LinkIn](r)
+	file, name := lcfs.Ino(args[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
 	if snapshotfs.Is(file) {
 		return unix.EROFS
 	}
-	if err := fs.vacant(r, name); err != nil {
+	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
 	a, err := fs.vol.Link(r.call, file, r.ino(), name)
 	if err == nil {
 		ops.ReleaseForKernel(fs.vol, file)
 	}
-	return fs.made(r, &a, err)
+	return fs.answerNewName(r, &a, err)
 }
 
 func (fs *filesystem) unlink(r *request) error {
-	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Unlink(fs.files.handles.forKernel(r), r.ino(), name)), r.ino())
+	name := nameAfter[fuse.InHeader](r)
+	err := fs.vol.Unlink(fs.files.handles.kernelHoldContext(r), r.ino(), name)
+	return r.noteNameChange(fs.adjustRemoveError(r, name, err), r.ino())
 }
 
 func (fs *filesystem) rmdir(r *request) error {
-	name := name[fuse.InHeader](r)
-	return r.renamed(fs.gone(r, name, fs.vol.Rmdir(fs.files.handles.forKernel(r), r.ino(), name)), r.ino())
+	name := nameAfter[fuse.InHeader](r)
+	err := fs.vol.Rmdir(fs.files.handles.kernelHoldContext(r), r.ino(), name)
+	return r.noteNameChange(fs.adjustRemoveError(r, name, err), r.ino())
 }
 
 // rename handles the request without flags: the names begin where the flags would be.
 func (fs *filesystem) rename(r *request) error {
-	return fs.move(r, unsafe.Offsetof(fuse.RenameIn{}.Flags), 0)
+	return fs.renameWithFlags(r, unsafe.Offsetof(fuse.RenameIn{}.Flags), 0)
 }
 
 func (fs *filesystem) rename2(r *request) error {
-	return fs.move(r, unsafe.Sizeof(fuse.RenameIn{}), args[fuse.RenameIn](r).Flags)
+	return fs.renameWithFlags(r, unsafe.Sizeof(fuse.RenameIn{}), args[fuse.RenameIn](r).Flags)
 }
 
-func (fs *filesystem) move(r *request, names uintptr, flags uint32) error {
-	from, end := r.text(names)
-	to, _ := r.text(end)
+func (fs *filesystem) renameWithFlags(r *request, names uintptr, flags uint32) error {
+	from, end := r.stringAt(names)
+	to, _ := r.stringAt(end)
 	dir := lcfs.Ino(args[fuse.RenameIn](r).Newdir)
 	if snapshotfs.Is(dir) {
 		return unix.EROFS
 	}
-	if err := fs.vacant(r, to); err != nil && fs.vol.Known(dir, to) == 0 {
+	if err := fs.refuseReservedName(r, to); err != nil && fs.vol.Known(dir, to) == 0 {
 		return err
 	}
-	err := fs.vol.Rename(fs.files.handles.forKernel(r), r.ino(), from, dir, to, flags)
-	err = r.renamed(fs.gone(r, from, err), r.ino(), dir)
+	err := fs.vol.Rename(fs.files.handles.kernelHoldContext(r), r.ino(), from, dir, to, flags)
+	err = r.noteNameChange(fs.adjustRemoveError(r, from, err), r.ino(), dir)
 	if err == nil {
-		r.changed(false, fs.vol.Known(dir, to), fs.vol.Known(r.ino(), from))
+		r.noteChange(false, fs.vol.Known(dir, to), fs.vol.Known(r.ino(), from))
 	}
 	return err
 }

@@ -17,20 +17,20 @@ type files struct {
 	vol     *ops.Volume
 	handles *handles
 	locks   *fileLocks
-	syncer  *syncer
+	syncer  *mappingSyncer
 }
 
 func (f *files) create(r *request) error {
-	if err := f.admitNew(r); err != nil {
+	if err := f.admitCreate(r); err != nil {
 		return err
 	}
 	in := args[fuse.CreateIn](r)
-	a, file, err := f.vol.CreateFile(r.call, r.ino(), name[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
-		r.caller(in.Umask), in.Flags&unix.O_APPEND != 0)
+	a, file, err := f.vol.CreateFile(r.call, r.ino(), nameAfter[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
+		r.creator(in.Umask), in.Flags&unix.O_APPEND != 0)
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
 		return unix.ESTALE // the file was just created: the kernel looks the name up again and opens it
 	}
-	return r.renamed(f.created(r, &a, file, err), r.ino())
+	return r.noteNameChange(f.answerCreate(r, &a, file, err), r.ino())
 }
 
 // tmpfile is open(2) with O_TMPFILE.
@@ -39,31 +39,31 @@ func (f *files) tmpfile(r *request) error {
 	if in.Uid == noID || in.Gid == noID {
 		return unix.EOVERFLOW // the idmapping lacks the program's user, which older kernels overlook here
 	}
-	if err := f.admitNew(r); err != nil {
+	if err := f.admitCreate(r); err != nil {
 		return err
 	}
-	a, file, err := f.vol.Tmpfile(f.handles.forKernel(r), r.ino(), meta.TypeFile|in.Mode&0o7777, r.caller(in.Umask),
-		in.Flags&unix.O_APPEND != 0)
-	return f.created(r, &a, file, err)
+	a, file, err := f.vol.Tmpfile(f.handles.kernelHoldContext(r), r.ino(), meta.TypeFile|in.Mode&0o7777,
+		r.creator(in.Umask), in.Flags&unix.O_APPEND != 0)
+	return f.answerCreate(r, &a, file, err)
 }
 
-// admitNew refuses a request to create and open a file, if its party has its share of the handles.
-// A request that the previous process may have carried out goes on.
-func (f *files) admitNew(r *request) error {
-	if r.firm || !f.handles.scarce() {
+// admitCreate refuses a request to create and open a file, if its party has its share of the
+// handles. A request that the previous process may have carried out goes on.
+func (f *files) admitCreate(r *request) error {
+	if r.uninterruptible || !f.handles.isScarce() {
 		return nil
 	}
-	return f.handles.admit(r, ops.FindProject(r.call, f.vol, r.ino()))
+	return f.handles.admitOpen(r, ops.FindProject(r.call, f.vol, r.ino()))
 }
 
-// created answers with a new file that is open.
-func (f *files) created(r *request, a *ops.Attr, file ops.File, err error) error {
+// answerCreate answers with a new file that is open.
+func (f *files) answerCreate(r *request, a *ops.Attr, file ops.File, err error) error {
 	if err == nil {
 		out := result[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
 		in := args[fuse.CreateIn](r)
-		_ = f.handles.admit(r, file.Project()) // admitNew has decided
-		f.handles.add(r.call, file, in.Flags, f.handles.sight.CanInspect(r.sentUser(), r.thread), &out.OpenOut)
+		_ = f.handles.admitOpen(r, file.Project()) // admitCreate has decided
+		f.handles.addFile(r.call, file, in.Flags, f.handles.sight.CanInspect(r.uidInHeader(), r.thread), &out.OpenOut)
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func (f *files) open(r *request) error {
 	if err != nil {
 		return err
 	}
-	if err := f.handles.admit(r, file.Project()); err != nil {
+	if err := f.handles.admitOpen(r, file.Project()); err != nil {
 		f.vol.Release(r.ino())
 		return err
 	}
@@ -87,17 +87,17 @@ func (f *files) open(r *request) error {
 			return err
 		}
 		file.Size = 0
-		f.handles.cut(r, file.Ino, 0)
+		f.handles.noteTruncation(r, file.Ino, 0)
 	}
-	keep, out := f.mayKeep(r.call, r.ino()), result[fuse.OpenOut](r)
+	keep, out := f.mayKeepPages(r.call, r.ino()), result[fuse.OpenOut](r)
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
 	if locked {
 		// do it now, before the new descriptor takes the number of one that the program has closed
 		f.locks.owners.checkProgram(r.call, r.ino(), r.thread)
 	}
-	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.CanInspect(r.sentUser(), r.thread) && !locked
-	f.handles.add(r.call, file, in.Flags, seen, out)
-	f.handles.reader(file.Ino, r.thread)
+	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.CanInspect(r.uidInHeader(), r.thread) && !locked
+	f.handles.addFile(r.call, file, in.Flags, seen, out)
+	f.handles.trackReader(file.Ino, r.thread)
 	if !keep {
 		out.OpenFlags &^= fuse.FOPEN_KEEP_CACHE
 	}
@@ -106,8 +106,8 @@ func (f *files) open(r *request) error {
 
 func (f *files) readFile(r *request) (err error) {
 	in := args[fuse.ReadIn](r)
-	f.handles.reader(r.ino(), r.thread)
-	f.handles.fills(r.ino(), in.Offset+uint64(in.Size))
+	f.handles.trackReader(r.ino(), r.thread)
+	f.handles.noteCachedEnd(r.ino(), in.Offset+uint64(in.Size))
 	r.n, err = f.vol.Read(r.call, f.handles.file(in.Fh), int64(in.Offset), r.payload(in.Size))
 	return err
 }
@@ -122,10 +122,10 @@ func (f *files) write(r *request) error {
 	n, err := f.writeBytes(r, in)
 	if byCall {
 		if n > 0 {
-			f.handles.grow(r.ino(), in.Offset+uint64(n))
+			f.handles.noteGrowth(r.ino(), in.Offset+uint64(n))
 		}
 		if n < in.Size {
-			f.handles.dropRefused(r.conn, r.ino())
+			f.handles.dropRefusedPages(r.conn, r.ino())
 		}
 	}
 	result[fuse.WriteOut](r).Size = n
@@ -137,7 +137,7 @@ func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	if uint64(in.Size)+uint64(unsafe.Sizeof(*in)) > uint64(r.length()) {
 		return 0, unix.EINVAL
 	}
-	h := f.handles.open(in.Fh)
+	h := f.handles.get(in.Fh)
 	file := h.File
 	r.party = h.party
 	// the write-back of a mapped page, for which the kernel uses any handle of the file
@@ -166,9 +166,9 @@ func (f *files) writeBytes(r *request, in *fuse.WriteIn) (uint32, error) {
 	}
 	var err error
 	if direct {
-		err = f.bypass(r, file.Ino, int64(in.Offset), write)
+		err = f.writeBypassingCache(r, file.Ino, int64(in.Offset), write)
 	} else {
-		f.handles.fills(file.Ino, in.Offset+uint64(in.Size))
+		f.handles.noteCachedEnd(file.Ino, in.Offset+uint64(in.Size))
 		err = write()
 	}
 	if err != nil {
@@ -203,7 +203,7 @@ func (f *files) dropPrivileges(r *request, ino lcfs.Ino, ids, capabilities bool)
 // keepsSetID reports whether a file keeps its setuid and setgid bits when the request changes it.
 // The kernel says that only in a WRITE. Otherwise they stay if the program is known to be root's.
 func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
-	if uid, ok := r.user(); !ok || uid != 0 {
+	if uid, ok := r.senderUID(); !ok || uid != 0 {
 		return false
 	}
 	return !r.conn.idmapped || !ops.MayBeSetID(r.call, f.vol, ino) || !caller.ActsForOthers(r.thread)
@@ -213,11 +213,11 @@ func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
 func (f *files) flush(r *request) error {
 	in := args[fuse.FlushIn](r)
 	var err error
-	h := f.handles.open(in.Fh)
+	h := f.handles.get(in.Fh)
 	if !h.reads { // a read-only handle has nothing to commit
 		err = f.vol.FlushFile(r.call, h.File)
 	}
-	r.wroteBack(h)
+	r.noteWriteBack(h)
 	if e := f.vol.DropLocks(r.call, r.ino(), in.LockOwner); err == nil {
 		err = e
 	}
@@ -231,7 +231,7 @@ func (f *files) release(r *request) error {
 }
 
 func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
-	h, found := f.handles.remove(fh)
+	h, found := f.handles.removeFile(fh)
 	if !found { // the previous process has released it
 		return nil
 	}
@@ -247,17 +247,17 @@ func (f *files) fsync(r *request) error {
 	if f.syncer.noteSync(r) {
 		return nil // the kernel has already written back its dirty pages
 	}
-	h := f.handles.open(args[fuse.FsyncIn](r).Fh)
-	r.wroteBack(h)
+	h := f.handles.get(args[fuse.FsyncIn](r).Fh)
+	r.noteWriteBack(h)
 	return f.vol.FsyncFile(r.call, h.File)
 }
 
-// wroteBack is called after the kernel has written back the pages that a program may have changed
-// through a mapping. A notification during the write of a page would be too early: the kernel may
-// wait for that write before it accepts anything else about the file.
-func (r *request) wroteBack(h openFile) {
+// noteWriteBack is called after the kernel has written back the pages that a program may have
+// changed through a mapping. A notification during the write of a page would be too early: the
+// kernel may wait for that write before it accepts anything else about the file.
+func (r *request) noteWriteBack(h openFile) {
 	if h.maps {
-		r.changed(false, h.Ino)
+		r.noteChange(false, h.Ino)
 	}
 }
 
@@ -272,20 +272,19 @@ func (f *files) fallocate(r *request) error {
 		return err
 	}
 	if in.Mode&unix.FALLOC_FL_KEEP_SIZE == 0 {
-		f.handles.grow(r.ino(), in.Offset+in.Length)
+		f.handles.noteGrowth(r.ino(), in.Offset+in.Length)
 	}
-	r.changed(false, r.ino())
+	r.noteChange(false, r.ino())
 	return nil
 }
 
 // lseek finds data and holes.
 func (f *files) lseek(r *request) error {
 	in := args[fuse.LseekIn](r)
-	return r.sought(func(off int64, hole bool) (int64, error) { return f.seek(r, in.Fh, off, hole) })
+	return r.answerSeek(func(off int64, hole bool) (int64, error) { return f.seek(r, in.Fh, off, hole) })
 }
 
-// sought answers lseek with the result of seek.
-func (r *request) sought(seek func(off int64, hole bool) (int64, error)) error {
+func (r *request) answerSeek(seek func(off int64, hole bool) (int64, error)) error {
 	in := args[fuse.LseekIn](r)
 	if in.Whence != unix.SEEK_DATA && in.Whence != unix.SEEK_HOLE {
 		return unix.ENOSYS

@@ -29,8 +29,8 @@ const (
 // aloneFor is how long a waiting request keeps later ones from starting after a fault.
 const aloneFor = 100 * time.Millisecond
 
-// keep records a new mount, and gives its descriptor to the holder.
-func (s *Server) keep(cfg Config) error {
+// shareWithHolder records a new mount, and gives its descriptor to the holder.
+func (s *Server) shareWithHolder(cfg Config) error {
 	if cfg.Holder == nil {
 		return nil
 	}
@@ -56,8 +56,8 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	}
 	c.longSetxattr, c.mapsDirect = record.Word(mountLongSetxattr) != 0, record.Word(mountMapsDirect) != 0
 	c.idmapped, cfg.Debug = record.Word(mountIdmapped) != 0, record.Word(mountDebug) != 0
-	for i := range c.told.last {
-		c.told.last[i].Store(several)
+	for i := range c.receivers.last {
+		c.receivers.last[i].Store(several)
 	}
 	s := newServer(c, trees{vol, snapshots}, dir, dev, cfg)
 	s.fs.dirSync = record.Word(mountDirSync) != 0
@@ -82,8 +82,8 @@ func Inherit(vol *ops.Volume, snapshots *snapshotfs.Tree, fd int, cfg Config) (*
 	return s, nil
 }
 
-// inherited is a request that the previous process has read and not answered.
-type inherited struct {
+// inheritedRequest is a request that the previous process has read and not answered.
+type inheritedRequest struct {
 	record handover.Record
 	in     []byte
 	note   *handover.Note
@@ -91,16 +91,18 @@ type inherited struct {
 	held ops.File
 }
 
-func (in *inherited) header() *fuse.InHeader { return (*fuse.InHeader)(unsafe.Pointer(&in.in[0])) }
+func (in *inheritedRequest) header() *fuse.InHeader {
+	return (*fuse.InHeader)(unsafe.Pointer(&in.in[0]))
+}
 
 // inheritRequests returns the open requests by their numbers, and drops all other buffers.
-func (c *conn) inheritRequests() map[uint64]*inherited {
-	open := map[uint64]*inherited{}
+func (c *conn) inheritRequests() map[uint64]*inheritedRequest {
+	open := map[uint64]*inheritedRequest{}
 	records := c.buffers.shared.Inherited(handover.Request)
 	// A request may be in two records, and the copy into the smaller one may be unfinished.
 	slices.SortFunc(records, func(a, b handover.Record) int { return cmp.Compare(len(b.Body()), len(a.Body())) })
 	for _, r := range records {
-		in := &inherited{record: r, in: r.Body()[min(r.Word(0), uint64(len(r.Body()))):]}
+		in := &inheritedRequest{record: r, in: r.Body()[min(r.Word(0), uint64(len(r.Body()))):]}
 		if len(in.in) >= shortRequest {
 			if h := in.header(); expectsAnswer(h.Opcode) && open[h.Unique] == nil {
 				c.order.all.Store(max(c.order.all.Load(), h.Unique+2))
@@ -125,13 +127,13 @@ func expectsAnswer(opcode uint32) bool {
 // interrupted, the kernel sends the INTERRUPT again; the previous process may have read the first
 // one.
 func (c *conn) isOpen(unique uint64) bool {
-	err := c.askAgain(unique)
+	err := c.askForInterrupt(unique)
 	return err == nil || err == unix.EINVAL
 }
 
-// askAgain asks the kernel to repeat a request's interrupt, whose number is odd. The error is
-// EINVAL if the request is open and not interrupted. See fuse_dev_do_write.
-func (c *conn) askAgain(unique uint64) error {
+// askForInterrupt asks the kernel to repeat a request's interrupt, whose number is odd. The error
+// is EINVAL if the request is open and not interrupted. See fuse_dev_do_write.
+func (c *conn) askForInterrupt(unique uint64) error {
 	h := fuse.OutHeader{Status: -int32(unix.EAGAIN), Unique: unique | 1}
 	h.Length = uint32(unsafe.Sizeof(h))
 	_, err := unix.Write(c.fd, bytesOf(&h))
@@ -156,7 +158,7 @@ func (s *Server) Resume(fault bool) {
 			if h := in.header(); guilty[h.Unique] {
 				c.log.Error("a request has made the process fail twice, and gets EIO",
 					"opcode", h.Opcode, "ino", h.NodeId, "pid", h.Pid)
-				s.repeat(in, nil, fail)
+				s.runInherited(in, nil, failWithEIO)
 			}
 		}
 		for i := range suspects {
@@ -164,15 +166,15 @@ func (s *Server) Resume(fault bool) {
 		}
 		for _, in := range s.inherited {
 			if in.record.Exists() {
-				s.start(in, fault)
+				s.startInherited(in, fault)
 			}
 		}
 		s.inherited = nil
 	})
 }
 
-// start runs an inherited request in a goroutine, and returns when the next one may start.
-func (s *Server) start(in *inherited, fault bool) {
+// startInherited runs an inherited request in a goroutine, and returns when the next one may start.
+func (s *Server) startInherited(in *inheritedRequest, fault bool) {
 	c, unique := s.conn, in.header().Unique
 	blame := func() (r handover.Record) {
 		if fault {
@@ -186,11 +188,11 @@ func (s *Server) start(in *inherited, fault bool) {
 	c.running.Go(func() {
 		answered := false
 		defer func() {
-			if !answered { // a panic, perhaps long after start has returned
+			if !answered { // a panic, perhaps long after startInherited has returned
 				blame()
 			}
 		}()
-		s.repeat(in, waits, s.admit)
+		s.runInherited(in, waits, s.handleUnlessRefused)
 		answered = true
 		close(done)
 	})
@@ -208,21 +210,21 @@ func (s *Server) start(in *inherited, fault bool) {
 	}
 }
 
-func fail(r *request) fuse.Status {
-	r.count(r.opcode, fuse.EIO)
+func failWithEIO(r *request) fuse.Status {
+	r.addToTally(r.opcode, fuse.EIO)
 	return fuse.EIO
 }
 
-// repeat handles an inherited request with do, and answers it. It closes waits, if that is not nil,
-// when the request begins to wait.
-func (s *Server) repeat(in *inherited, waits chan struct{}, do func(*request) fuse.Status) {
+// runInherited handles an inherited request with do, and answers it. It closes waits, if that is
+// not nil, when the request begins to wait.
+func (s *Server) runInherited(in *inheritedRequest, waits chan struct{}, do func(*request) fuse.Status) {
 	c := s.conn
-	r := c.request()
+	r := c.getRequest()
 	r.in, r.spareBuffer = in.in, nil
-	c.identify(r)
-	r.note, r.begunToWait, r.firm = in.note, waits, in.held.Ino != 0
-	c.readers.Add(1) // conn.waits takes the request for a reader's
-	if settled := ops.Settled(s.fs.vol); settled != nil && r.firm {
+	c.beginCall(r)
+	r.note, r.begunToWait, r.uninterruptible = in.note, waits, in.held.Ino != 0
+	c.readers.Add(1) // conn.beginWait takes the request for a reader's
+	if settled := ops.Settled(s.fs.vol); settled != nil && r.uninterruptible {
 		r.Done()
 		select {
 		case <-settled:
@@ -230,7 +232,7 @@ func (s *Server) repeat(in *inherited, waits chan struct{}, do func(*request) fu
 		}
 	}
 	if in.note.IsUnknown() {
-		do = fail
+		do = failWithEIO
 	}
 	r.answer(do(r))
 	in.note.End()
@@ -238,11 +240,11 @@ func (s *Server) repeat(in *inherited, waits chan struct{}, do func(*request) fu
 	if in.held.Ino != 0 {
 		s.fs.vol.Release(in.held.Ino)
 	}
-	if r.waited() {
-		c.over(r.call)
+	if r.hasWaited() {
+		c.endWait(r.call)
 	} else {
 		c.readers.Add(-1)
 	}
 	r.call = &call{}
-	c.retire(r)
+	c.putRequest(r)
 }

@@ -34,16 +34,16 @@ const (
 	isSyncs
 )
 
-func bit(flag uint64, set bool) uint64 { return flag * handover.Flag(set) }
+func flagIf(flag uint64, set bool) uint64 { return flag * handover.Flag(set) }
 
 func (h *handles) recordFile(fh, request uint64, f *openFile) handover.Record {
 	return h.shared.Put(handover.Handle, f.FID[:], fh, uint64(f.Ino), request,
-		bit(isAppend, f.Append)|bit(isAlone, f.Alone)|bit(isReads, f.reads)|bit(isSilent, f.silent)|
-			bit(isMaps, f.maps)|bit(isSyncs, f.syncs), uint64(f.party.Project), uint64(f.party.User))
+		flagIf(isAppend, f.Append)|flagIf(isAlone, f.Alone)|flagIf(isReads, f.reads)|flagIf(isSilent, f.silent)|
+			flagIf(isMaps, f.maps)|flagIf(isSyncs, f.syncs), uint64(f.party.Project), uint64(f.party.User))
 }
 
 func (h *handles) recordDir(fh, request uint64, d *dirHandle) handover.Record {
-	return h.shared.Put(handover.Handle, nil, fh, uint64(d.Ino), request, isDir|bit(isKeeping, d.keeps),
+	return h.shared.Put(handover.Handle, nil, fh, uint64(d.Ino), request, isDir|flagIf(isKeeping, d.keeps),
 		uint64(d.party.Project), uint64(d.party.User))
 }
 
@@ -69,7 +69,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			if ops.Reopen(vol, &f.File); f.reads {
 				f.Heard.Reads()
 			}
-			h.insert(fh, f)
+			h.insertFile(fh, f)
 			opened[ino] = true
 		case snapshotfs.Is(ino):
 			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, party: party, record: r}
@@ -79,7 +79,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 				record: r}
 			h.pool.Add(party, 1)
 			if h.dirs[fh].keeps {
-				h.listed[ino] = listing{content: unknown}
+				h.listed[ino] = cachedListing{content: unknown}
 			}
 		}
 	}
@@ -91,8 +91,8 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 func (h *handles) inheritPages(opened map[lcfs.Ino]bool) {
 	for _, r := range h.shared.Inherited(handover.Pages) {
 		if ino := lcfs.Ino(r.Word(0)); opened[ino] {
-			h.content[ino] = &content{state: unknown, told: shown{unknown, int64(r.Word(1))}, record: r}
-			h.fills(ino, lcfs.MaxFileSize)
+			h.caches[ino] = &inodeCache{state: unknown, reported: fileVersion{unknown, int64(r.Word(1))}, record: r}
+			h.noteCachedEnd(ino, lcfs.MaxFileSize)
 		} else {
 			r.Drop()
 		}
@@ -108,7 +108,7 @@ const (
 	ownerFlock
 )
 
-func (h *handles) recordOwner(o *owner, flock bool) handover.Record {
+func (h *handles) recordOwner(o *lockOwner, flock bool) handover.Record {
 	var body []byte
 	for _, fd := range o.files.Numbers {
 		body = binary.BigEndian.AppendUint32(body, fd)
@@ -117,7 +117,7 @@ func (h *handles) recordOwner(o *owner, flock bool) handover.Record {
 }
 
 // inherit adds the owners of the previous process. Call it after handles.inherit.
-func (t *owners) inherit() {
+func (t *lockOwners) inherit() {
 	h := t.handles
 	for _, r := range h.shared.Inherited(handover.LockOwner) {
 		fh := r.Word(ownerHandle)
@@ -131,25 +131,25 @@ func (t *owners) inherit() {
 			files.Numbers = append(files.Numbers, binary.BigEndian.Uint32(b))
 		}
 		o, isNew := t.findOrAdd(fh, &f, r.Word(ownerID), true)
-		if t.watch(o, files); o.fh != fh { // an older release has watched one program through two handles
+		if t.setDescriptors(o, files); o.fh != fh { // an older release has watched one program through two handles
 			r.Drop()
 			r = h.recordOwner(o, false)
 		}
 		o.record.Replace(r)
 		o.seen.Store(r.Word(ownerSeen))
 		if h.last = max(h.last, o.seen.Load()); isNew {
-			o.give()
+			o.releaseTurn()
 		}
 	}
 }
 
 // recordPins records the pins of a program. The body of a handover.Pins is Program.Start.
-func (l *latest) recordPins(p caller.Program, is pins) handover.Record {
+func (l *latestPins) recordPins(p caller.Program, is pins) handover.Record {
 	return l.shared.Put(handover.Pins, []byte(p.Start), uint64(p.PID), is.link, is.backup, is.tar, is.shell,
 		uint64(is.shellAt.Unix()))
 }
 
-func (l *latest) inherit() {
+func (l *latestPins) inherit() {
 	l.programs = map[caller.Program]pins{}
 	for _, r := range l.shared.Inherited(handover.Pins) {
 		p := caller.Program{PID: int(r.Word(0)), Start: string(r.Body())}

@@ -15,9 +15,9 @@ import (
 // shellReads is how long a shell keeps its snapshot after it has opened a file there by path.
 const shellReads = time.Minute
 
-// latest remembers which snapshots each program has got as the newest, so that a backup which runs
-// for hours reads one snapshot. See docs/adr/0011.
-type latest struct {
+// latestPins remembers which snapshots each program has got as the newest, so that a backup which
+// runs for hours reads one snapshot. See docs/adr/0011.
+type latestPins struct {
 	shared *handover.Memory
 
 	mu       sync.Mutex
@@ -38,14 +38,14 @@ type pins struct {
 	record handover.Record
 }
 
-func (l *latest) pins(p caller.Program) pins {
+func (l *latestPins) pinsOf(p caller.Program) pins {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.programs[p]
 }
 
-// pin changes the pins of a program, unless the program is unknown.
-func (l *latest) pin(p caller.Program, change func(*pins)) {
+// updatePins changes the pins of a program, unless the program is unknown.
+func (l *latestPins) updatePins(p caller.Program, change func(*pins)) {
 	if p == (caller.Program{}) {
 		return
 	}
@@ -71,8 +71,8 @@ func (l *latest) pin(p caller.Program, change func(*pins)) {
 	l.programs[p] = now
 }
 
-// ofShell returns the snapshot that a shell keeps at this time.
-func (p pins) ofShell(now time.Time) uint64 {
+// shellPin returns the snapshot that a shell keeps at this time.
+func (p pins) shellPin(now time.Time) uint64 {
 	if now.Sub(p.shellAt) > shellReads {
 		return 0
 	}
@@ -83,16 +83,16 @@ func (p pins) ofShell(now time.Time) uint64 {
 // a shell only goes there to start other programs, day after day, so its link leads into Backup.
 func (fs *filesystem) lookupLatest(r *request) error {
 	if caller.CommandOf(r.thread).IsShell() {
-		if a, err := fs.past.LatestInBackup(r.call); err != nil || fs.past.IsFree(r.call, snapshotfs.Backup) {
-			return fs.entry(r, &a, err)
+		if a, err := fs.snapshots.LatestInBackup(r.call); err != nil || fs.snapshots.IsFree(r.call, snapshotfs.Backup) {
+			return fs.answerEntry(r, &a, err)
 		}
 	}
 	p := caller.ProgramOf(r.thread)
-	a, number, err := fs.past.Latest(r.call, fs.latest.pins(p).link)
+	a, number, err := fs.snapshots.Latest(r.call, fs.latest.pinsOf(p).link)
 	if err == nil {
-		fs.latest.pin(p, func(p *pins) { p.link = number })
+		fs.latest.updatePins(p, func(p *pins) { p.link = number })
 	}
-	return fs.entry(r, &a, err)
+	return fs.answerEntry(r, &a, err)
 }
 
 // lookupBackup finds Backup. A shell gets the newest snapshot, unless it is reading files itself.
@@ -100,29 +100,29 @@ func (fs *filesystem) lookupLatest(r *request) error {
 // this Backup, because its absolute and relative paths must agree.
 func (fs *filesystem) lookupBackup(r *request) error {
 	p, shell := caller.ProgramOf(r.thread), caller.CommandOf(r.thread).IsShell()
-	was := fs.latest.pins(p).backup
+	was := fs.latest.pinsOf(p).backup
 	if shell {
-		was = fs.latest.pins(p).ofShell(time.Now())
-	} else if number, list := fs.past.InBackup(caller.WorkingNode(r.thread, fs.files.handles.dev)); list == r.ino() {
+		was = fs.latest.pinsOf(p).shellPin(time.Now())
+	} else if number, list := fs.snapshots.InBackup(fs.workingNode(r)); list == r.ino() {
 		was = number
 	}
-	a, node, err := fs.past.EnterBackup(r.call, r.ino(), was)
+	a, node, err := fs.snapshots.EnterBackup(r.call, r.ino(), was)
 	if err != nil {
 		return err
 	}
 	if !shell {
-		number, _ := fs.past.InBackup(node)
-		fs.latest.pin(p, func(p *pins) { p.backup = number })
+		number, _ := fs.snapshots.InBackup(node)
+		fs.latest.updatePins(p, func(p *pins) { p.backup = number })
 	}
-	r.fillPast(&a, node, result[fuse.EntryOut](r))
+	r.fillSnapshotEntry(&a, node, result[fuse.EntryOut](r))
 	return nil
 }
 
-// noteOpenDir is called when a program opens a directory of a snapshot. A program that was started
+// pinAtOpenDir is called when a program opens a directory of a snapshot. A program that was started
 // in Backup has looked nothing up, and gets its pin here. The directories that a shell opens for
 // patterns and completions do not count.
-func (fs *filesystem) noteOpenDir(r *request) error {
-	number, _ := fs.past.InBackup(r.ino())
+func (fs *filesystem) pinAtOpenDir(r *request) error {
+	number, _ := fs.snapshots.InBackup(r.ino())
 	if number == 0 {
 		return nil
 	}
@@ -131,41 +131,41 @@ func (fs *filesystem) noteOpenDir(r *request) error {
 		return nil
 	}
 	p := caller.ProgramOf(r.thread)
-	fs.latest.pin(p, func(p *pins) { p.backup = number })
-	if !command.IsTar() || fs.latest.pins(p).tar == number {
+	fs.latest.updatePins(p, func(p *pins) { p.backup = number })
+	if !command.IsTar() || fs.latest.pinsOf(p).tar == number {
 		return nil
 	}
 	r.Done() // the record waits for a disk
-	if err := fs.past.RecordTar(r.call, number); err != nil {
+	if err := fs.snapshots.RecordTar(r.call, number); err != nil {
 		return err
 	}
-	fs.latest.pin(p, func(p *pins) { p.tar = number })
+	fs.latest.updatePins(p, func(p *pins) { p.tar = number })
 	return nil
 }
 
-// noteOpen is called when a program opens a file of a snapshot. A shell that works in Backup needs
+// pinAtOpen is called when a program opens a file of a snapshot. A shell that works in Backup needs
 // no pin for its relative paths, and a pin would keep its next cd from the newest snapshot.
-func (fs *filesystem) noteOpen(r *request) {
-	number, _ := fs.past.InBackup(r.ino())
+func (fs *filesystem) pinAtOpen(r *request) {
+	number, _ := fs.snapshots.InBackup(r.ino())
 	if number == 0 {
 		return
 	}
 	if !caller.CommandOf(r.thread).IsShell() {
-		fs.latest.pin(caller.ProgramOf(r.thread), func(p *pins) { p.backup = number })
-	} else if inside, _ := fs.past.InBackup(caller.WorkingNode(r.thread, fs.files.handles.dev)); inside == 0 {
-		fs.latest.pin(caller.ProgramOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
+		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.backup = number })
+	} else if inside, _ := fs.snapshots.InBackup(fs.workingNode(r)); inside == 0 {
+		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
 	}
 }
 
-// lookupList finds a name in the list of a directory's snapshots.
-func (fs *filesystem) lookupList(r *request, name string) error {
+// lookupInList finds a name in the list of a directory's snapshots.
+func (fs *filesystem) lookupInList(r *request, name string) error {
 	switch {
 	case name == snapshotfs.Latest:
 		return fs.lookupLatest(r)
-	case name == snapshotfs.Backup && fs.past.IsFree(r.call, snapshotfs.Backup):
+	case name == snapshotfs.Backup && fs.snapshots.IsFree(r.call, snapshotfs.Backup):
 		return fs.lookupBackup(r)
-	case name == snapshotfs.UTC && fs.past.IsFree(r.call, snapshotfs.UTC):
-		return r.entered(fs.past.EnterUTC(r.call, r.ino()))
+	case name == snapshotfs.UTC && fs.snapshots.IsFree(r.call, snapshotfs.UTC):
+		return r.answerViewRoot(fs.snapshots.EnterUTC(r.call, r.ino()))
 	}
-	return r.entered(fs.past.Enter(r.call, r.ino(), name))
+	return r.answerViewRoot(fs.snapshots.Enter(r.call, r.ino(), name))
 }

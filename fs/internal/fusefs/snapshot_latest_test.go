@@ -9,7 +9,7 @@ import (
 func TestShellPinEnds(t *testing.T) {
 	now := time.Now()
 	p := pins{shell: 7, shellAt: now}
-	if soon, later := p.ofShell(now.Add(time.Second)), p.ofShell(now.Add(24*time.Hour)); soon != 7 || later != 0 {
+	if soon, later := p.shellPin(now.Add(time.Second)), p.shellPin(now.Add(24*time.Hour)); soon != 7 || later != 0 {
 		t.Errorf("the shell keeps snapshot %d after a second, and %d after a day; want 7 and 0", soon, later)
 	}
 }
