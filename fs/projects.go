@@ -71,7 +71,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		return 0, err
 	}
 	if kernel := v.kernel.Load(); kernel != nil {
-		kernel.Named(parent, name)
+		kernel.NoteNewName(parent, name)
 	}
 	return id, nil
 }
@@ -143,7 +143,7 @@ func explainOldMaster(err error) error {
 }
 
 // InSnapshots reports whether an inode number from stat(2) belongs to the snapshots.
-func InSnapshots(ino lcfs.Ino) bool { return snapshotfs.Is(ino) }
+func InSnapshots(ino lcfs.Ino) bool { return snapshotfs.IsNode(ino) }
 
 // Chunkservers returns the number of chunkservers that the masters have named to this mount.
 func (v *Volume) Chunkservers() int { return v.servers.Count() }

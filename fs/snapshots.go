@@ -110,7 +110,7 @@ type allFiles struct {
 }
 
 func (a allFiles) Extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
-	if snapshotfs.Is(ino) {
+	if snapshotfs.IsNode(ino) {
 		return a.past.Extents(ctx, ino, r)
 	}
 	return a.ExtentStore.Extents(ctx, ino, r)

@@ -46,8 +46,8 @@ type Change struct {
 
 const page = 1000 // inodes requested at a time
 
-// name is a name that exists at only one moment, or has another inode at the other moment.
-type name struct {
+// unmatchedName is a name that exists at only one moment, or has another inode at the other moment.
+type unmatchedName struct {
 	path  string
 	ino   lcfs.Ino
 	dir   bool
@@ -59,7 +59,7 @@ type comparison struct {
 	sameBytes SameBytes
 	changed   map[lcfs.Ino]struct{}
 	visit     map[lcfs.Ino]struct{} // directories with a change below them; nil: search all
-	only      [2][]name             // names that exist only before, and only after
+	only      [2][]unmatchedName    // names that exist only before, and only after
 	out       []Change
 }
 
@@ -70,13 +70,13 @@ func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, cha
 	dirs [2]lcfs.Ino) ([]Change, error) {
 	c := &comparison{moments: [2]Moment{before, after}, sameBytes: sameBytes, changed: changed,
 		visit: map[lcfs.Ino]struct{}{}}
-	if err := c.plan(ctx); err != nil {
+	if err := c.planSearch(ctx); err != nil {
 		return nil, err
 	}
-	if err := c.walk(ctx, "", dirs); err != nil {
+	if err := c.compareDirs(ctx, "", dirs); err != nil {
 		return nil, err
 	}
-	if err := c.match(ctx); err != nil {
+	if err := c.matchNames(ctx); err != nil {
 		return nil, err
 	}
 	slices.SortFunc(c.out, func(a, b Change) int {
@@ -85,15 +85,15 @@ func Compare(ctx context.Context, before, after Moment, sameBytes SameBytes, cha
 	return c.out, nil
 }
 
-// attrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which may
-// still be open or await deletion, and the inodes that a snapshot lacks.
-func (c *comparison) attrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
+// readAttrs reads the attributes of the inodes that have a name. It skips unlinked inodes, which
+// may still be open or await deletion, and the inodes that a snapshot lacks.
+func (c *comparison) readAttrs(ctx context.Context, moment int, inos ...lcfs.Ino) (map[lcfs.Ino]ops.Attr, error) {
 	all, err := c.moments[moment].Attrs(ctx, inos)
-	if lacks(err) { // the masters refuse the whole request
+	if isOmitted(err) { // the masters refuse the whole request
 		all, err = map[lcfs.Ino]ops.Attr{}, nil
 		for i := 0; i < len(inos) && len(inos) > 1 && err == nil; i++ {
 			var one map[lcfs.Ino]ops.Attr
-			one, err = c.attrs(ctx, moment, inos[i])
+			one, err = c.readAttrs(ctx, moment, inos[i])
 			maps.Copy(all, one)
 		}
 	}
@@ -101,17 +101,17 @@ func (c *comparison) attrs(ctx context.Context, moment int, inos ...lcfs.Ino) (m
 	return all, err
 }
 
-func lacks(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
+func isOmitted(err error) bool { return lcfs.KindOf(err) == lcfs.AccessDenied }
 
-// plan finds the directories to search.
-func (c *comparison) plan(ctx context.Context) error {
+// planSearch finds the directories to search.
+func (c *comparison) planSearch(ctx context.Context) error {
 	files := map[lcfs.Ino][]lcfs.Ino{} // changed files, by the directory in which they were created
 	for part := range slices.Chunk(slices.Collect(maps.Keys(c.changed)), page) {
-		was, err := c.attrs(ctx, 0, part...)
+		was, err := c.readAttrs(ctx, 0, part...)
 		if err != nil {
 			return err
 		}
-		is, err := c.attrs(ctx, 1, part...)
+		is, err := c.readAttrs(ctx, 1, part...)
 		if err != nil {
 			return err
 		}
@@ -127,7 +127,7 @@ func (c *comparison) plan(ctx context.Context) error {
 			}
 			for i, there := range []bool{before && a.IsDir(), after && b.IsDir()} {
 				if there {
-					if err := c.mark(ctx, i, ino); err != nil {
+					if err := c.markAncestors(ctx, i, ino); err != nil {
 						return err
 					}
 				}
@@ -135,23 +135,23 @@ func (c *comparison) plan(ctx context.Context) error {
 		}
 	}
 	for home, inos := range files {
-		if found, err := c.finds(ctx, home, inos); err != nil {
+		if found, err := c.dirHasAll(ctx, home, inos); err != nil {
 			return err
 		} else if !found {
 			c.visit = nil
 			return nil
 		}
-		if err := c.mark(ctx, 1, home); err != nil {
+		if err := c.markAncestors(ctx, 1, home); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// finds reports whether all these files have names in a directory, after the changes.
-func (c *comparison) finds(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (bool, error) {
+// dirHasAll reports whether all these files have names in a directory, after the changes.
+func (c *comparison) dirHasAll(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (bool, error) {
 	list, _, err := c.moments[1].List(ctx, dir)
-	if lcfs.KindOf(err) == lcfs.Stale || lacks(err) {
+	if lcfs.KindOf(err) == lcfs.Stale || isOmitted(err) {
 		return false, nil
 	}
 	there := map[lcfs.Ino]struct{}{}
@@ -166,14 +166,15 @@ func (c *comparison) finds(ctx context.Context, dir lcfs.Ino, inos []lcfs.Ino) (
 	return true, err
 }
 
-// mark adds a directory, and its ancestors at the given moment, to the directories to search.
-func (c *comparison) mark(ctx context.Context, moment int, dir lcfs.Ino) error {
+// markAncestors adds a directory, and its ancestors at the given moment, to the directories to
+// search.
+func (c *comparison) markAncestors(ctx context.Context, moment int, dir lcfs.Ino) error {
 	for dir != 0 {
 		if _, done := c.visit[dir]; done {
 			return nil
 		}
 		c.visit[dir] = struct{}{}
-		a, err := c.attrs(ctx, moment, dir)
+		a, err := c.readAttrs(ctx, moment, dir)
 		if err != nil {
 			return err
 		}
@@ -185,21 +186,21 @@ func (c *comparison) mark(ctx context.Context, moment int, dir lcfs.Ino) error {
 	return nil
 }
 
-func (c *comparison) visits(dir lcfs.Ino) bool {
+func (c *comparison) mustVisit(dir lcfs.Ino) bool {
 	_, ok := c.visit[dir]
 	return ok || c.visit == nil
 }
 
-// walk compares the directories that have the same path at the two moments; one of them may be 0
-// for none. path is empty or ends with a slash.
-func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) error {
+// compareDirs compares the directories that have the same path at the two moments; one of them may
+// be 0 for none. path is empty or ends with a slash.
+func (c *comparison) compareDirs(ctx context.Context, path string, dirs [2]lcfs.Ino) error {
 	var lists [2]map[string]metadata.Entry
 	for i, m := range c.moments {
 		if dirs[i] == 0 {
 			continue
 		}
 		list, _, err := m.List(ctx, dirs[i])
-		if lacks(err) && path != "" {
+		if isOmitted(err) && path != "" {
 			c.out = append(c.out, Change{What: Unknown, Path: path[:len(path)-1], Dir: true})
 			return nil
 		}
@@ -215,14 +216,14 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 	for i, list := range lists {
 		for _, e := range list {
 			if other, ok := lists[1-i][e.Name]; !ok || other.Ino != e.Ino {
-				c.only[i] = append(c.only[i], name{path: path + e.Name, ino: e.Ino, dir: isDir(&e)})
+				c.only[i] = append(c.only[i], unmatchedName{path: path + e.Name, ino: e.Ino, dir: isDir(&e)})
 			} else if i == 0 {
 				both = append(both, e)
 			}
 		}
 	}
 	for _, e := range both {
-		if err := c.same(ctx, path+e.Name, "", e.Ino, isDir(&e)); err != nil {
+		if err := c.compareInode(ctx, path+e.Name, "", e.Ino, isDir(&e)); err != nil {
 			return err
 		}
 	}
@@ -231,12 +232,12 @@ func (c *comparison) walk(ctx context.Context, path string, dirs [2]lcfs.Ino) er
 
 func isDir(e *metadata.Entry) bool { return e.Type == meta.TypeDir>>12 }
 
-// same compares an inode that exists at both moments. from is its old path if it has moved.
-func (c *comparison) same(ctx context.Context, path, from string, ino lcfs.Ino, dir bool) error {
+// compareInode compares an inode that exists at both moments. from is its old path if it has moved.
+func (c *comparison) compareInode(ctx context.Context, path, from string, ino lcfs.Ino, dir bool) error {
 	differs := false
 	if _, may := c.changed[ino]; may {
 		var err error
-		if differs, err = c.differs(ctx, ino); err != nil {
+		if differs, err = c.hasChanged(ctx, ino); err != nil {
 			return err
 		}
 	}
@@ -245,19 +246,19 @@ func (c *comparison) same(ctx context.Context, path, from string, ino lcfs.Ino, 
 	} else if differs {
 		c.out = append(c.out, Change{What: Changed, Path: path, Dir: dir})
 	}
-	if dir && c.visits(ino) {
-		return c.walk(ctx, path+"/", [2]lcfs.Ino{ino, ino})
+	if dir && c.mustVisit(ino) {
+		return c.compareDirs(ctx, path+"/", [2]lcfs.Ino{ino, ino})
 	}
 	return nil
 }
 
-// differs reports whether an inode itself has changed. Its location does not count, nor do the
+// hasChanged reports whether an inode itself has changed. Its location does not count, nor do the
 // names in a directory.
-func (c *comparison) differs(ctx context.Context, ino lcfs.Ino) (bool, error) {
+func (c *comparison) hasChanged(ctx context.Context, ino lcfs.Ino) (bool, error) {
 	var attrs [2]ops.Attr
 	var extended [2]map[string]string
 	for i, m := range c.moments {
-		a, err := c.attrs(ctx, i, ino)
+		a, err := c.readAttrs(ctx, i, ino)
 		if err != nil {
 			return false, err
 		}
@@ -286,17 +287,17 @@ func (c *comparison) differs(ctx context.Context, ino lcfs.Ino) (bool, error) {
 	return !same, err
 }
 
-// match finds the moves among the names that exist at only one moment. It reports the remaining
-// names as added or removed.
-func (c *comparison) match(ctx context.Context) error {
+// matchNames finds the moves among the names that exist at only one moment. It reports the
+// remaining names as added or removed.
+func (c *comparison) matchNames(ctx context.Context) error {
 	for {
-		moved, err := c.moves(ctx)
+		moved, err := c.takeMoves(ctx)
 		if err != nil {
 			return err
 		}
 		more := false
 		for i := range c.only {
-			found, err := c.expand(ctx, i)
+			found, err := c.expandDirs(ctx, i)
 			if err != nil {
 				return err
 			}
@@ -326,10 +327,10 @@ func (c *comparison) match(ctx context.Context) error {
 	return nil
 }
 
-// moves removes from the lists each pair of names with the same inode, and reports whether it found
-// any.
-func (c *comparison) moves(ctx context.Context) (found bool, err error) {
-	was := map[lcfs.Ino][]name{}
+// takeMoves removes from the lists each pair of names with the same inode, and reports whether it
+// found any.
+func (c *comparison) takeMoves(ctx context.Context) (found bool, err error) {
+	was := map[lcfs.Ino][]unmatchedName{}
 	for _, n := range c.only[0] {
 		was[n.ino] = append(was[n.ino], n)
 	}
@@ -342,7 +343,7 @@ func (c *comparison) moves(ctx context.Context) (found bool, err error) {
 			continue
 		}
 		was[n.ino], found = from[1:], true
-		if err := c.same(ctx, n.path, from[0].path, n.ino, n.dir); err != nil {
+		if err := c.compareInode(ctx, n.path, from[0].path, n.ino, n.dir); err != nil {
 			return found, err
 		}
 	}
@@ -352,16 +353,16 @@ func (c *comparison) moves(ctx context.Context) (found bool, err error) {
 	return found, nil
 }
 
-// expand adds to the lists the content of directories that exist at only one moment, and reports
-// whether it found any. It skips a directory that exists at both moments: that directory was moved,
-// within the compared tree or across its border.
-func (c *comparison) expand(ctx context.Context, moment int) (found bool, err error) {
+// expandDirs adds to the lists the content of directories that exist at only one moment, and
+// reports whether it found any. It skips a directory that exists at both moments: that directory
+// was moved, within the compared tree or across its border.
+func (c *comparison) expandDirs(ctx context.Context, moment int) (found bool, err error) {
 	for i := 0; i < len(c.only[moment]); i++ {
 		n := c.only[moment][i]
 		if !n.dir || n.whole {
 			continue
 		}
-		other, err := c.attrs(ctx, 1-moment, n.ino)
+		other, err := c.readAttrs(ctx, 1-moment, n.ino)
 		if err != nil {
 			return found, err
 		}
@@ -369,14 +370,15 @@ func (c *comparison) expand(ctx context.Context, moment int) (found bool, err er
 			continue
 		}
 		list, _, err := c.moments[moment].List(ctx, n.ino)
-		if lacks(err) {
+		if isOmitted(err) {
 			c.out = append(c.out, Change{What: Unknown, Path: n.path, Dir: true})
 		} else if err != nil {
 			return found, err
 		}
 		c.only[moment][i].whole, found = true, true
 		for _, e := range list {
-			c.only[moment] = append(c.only[moment], name{path: n.path + "/" + e.Name, ino: e.Ino, dir: isDir(&e)})
+			c.only[moment] = append(c.only[moment],
+				unmatchedName{path: n.path + "/" + e.Name, ino: e.Ino, dir: isDir(&e)})
 		}
 	}
 	return found, nil

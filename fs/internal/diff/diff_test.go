@@ -161,10 +161,10 @@ func TestCompare(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := &comparison{moments: [2]Moment{before, after}, changed: changed}
-		if err := c.walk(t.Context(), "", root); err != nil {
+		if err := c.compareDirs(t.Context(), "", root); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.match(t.Context()); err != nil {
+		if err := c.matchNames(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if len(c.out) != len(got) {

@@ -139,7 +139,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
 	var err error
-	if do := fs.handlerFor(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.Is(r.ino()) {
+	if do := fs.handlerFor(h.Opcode, r.ino()); fs.dirSync && !snapshotfs.IsNode(r.ino()) {
 		err = fs.runDurably(r, op, do)
 	} else {
 		err = do(fs, r)

@@ -69,7 +69,7 @@ func (r *request) noteChangeCounts() {
 
 // attrTimeout returns how long the kernel may cache the attributes in this request's answer.
 func (r *request) attrTimeout(a *ops.Attr) time.Duration {
-	if a.Trust == 0 || snapshotfs.Is(a.Ino) { // snapshots never change
+	if a.Trust == 0 || snapshotfs.IsNode(a.Ino) { // snapshots never change
 		return a.Trust
 	}
 	t, i := &r.conn.receivers, changeIndex(a.IsDir())

@@ -2,10 +2,10 @@ package fusefs
 
 import "lcfs/pkg/lcfs"
 
-// Named makes the kernel see a name that this process has added to dir without a request of the
-// kernel. The kernel may have cached the name's absence, and the listing of dir. Named waits for
-// the requests that use dir, so no request may call it.
-func (s *Server) Named(dir lcfs.Ino, name string) {
+// NoteNewName makes the kernel see a name that this process has added to dir without a request of
+// the kernel. The kernel may have cached the name's absence, and the listing of dir. NoteNewName
+// waits for the requests that use dir, so no request may call it.
+func (s *Server) NoteNewName(dir lcfs.Ino, name string) {
 	if !s.conn.usable.TryRLock() {
 		return
 	}

@@ -48,7 +48,7 @@ func (p *dirPlaces) noteAnswer(r *request) {
 	out := (*fuse.EntryOut)(unsafe.Pointer(&r.payload(page)[0]))
 	switch in := args[fuse.RenameIn](r); r.opcode {
 	case opLookup:
-		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.Is(ino) {
+		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.IsNode(ino) {
 			if name := nameAfter[fuse.InHeader](r); name != "." && name != ".." {
 				p.noteLookup(r, name, ino)
 			}

@@ -188,7 +188,7 @@ func (r *request) noteXattrChange(err error) error {
 func (fs *filesystem) statfs(r *request) error {
 	r.brief = true
 	ino := r.ino()
-	if snapshotfs.Is(ino) {
+	if snapshotfs.IsNode(ino) {
 		ino = lcfs.RootIno
 	}
 	f, err := fs.vol.StatFSOf(r.call, ino)

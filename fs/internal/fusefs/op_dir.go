@@ -226,8 +226,8 @@ func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
 			} else if a.Ino != 0 {
 				e.Ino, e.Type = a.Ino, uint8(a.Mode>>12)
 				d.dropStaleCache(r, a)
-				if entry := out.AddDirLookupEntry(entryOf(e)); snapshotfs.Is(r.ino()) {
-					r.fillSnapshotEntry(a, d.snapshots.Node(r.ino(), a), entry)
+				if entry := out.AddDirLookupEntry(entryOf(e)); snapshotfs.IsNode(r.ino()) {
+					r.fillSnapshotEntry(a, d.snapshots.NoteLookup(r.ino(), a), entry)
 				} else {
 					r.fillEntry(a, entry)
 					if a.IsDir() {

@@ -120,7 +120,7 @@ func (fs *filesystem) readlink(r *request) error {
 
 func (fs *filesystem) link(r *request) error {
 	file, name := lcfs.Ino(args[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
-	if snapshotfs.Is(file) {
+	if snapshotfs.IsNode(file) {
 		return unix.EROFS
 	}
 	if err := fs.refuseReservedName(r, name); err != nil {
@@ -158,7 +158,7 @@ func (fs *filesystem) renameWithFlags(r *request, names uintptr, flags uint32) e
 	from, end := r.stringAt(names)
 	to, _ := r.stringAt(end)
 	dir := lcfs.Ino(args[fuse.RenameIn](r).Newdir)
-	if snapshotfs.Is(dir) {
+	if snapshotfs.IsNode(dir) {
 		return unix.EROFS
 	}
 	if err := fs.refuseReservedName(r, to); err != nil && fs.vol.Known(dir, to) == 0 {

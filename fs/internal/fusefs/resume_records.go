@@ -71,7 +71,7 @@ func (h *handles) inherit(vol *ops.Volume, isOpen func(request uint64) bool) {
 			}
 			h.insertFile(fh, f)
 			opened[ino] = true
-		case snapshotfs.Is(ino):
+		case snapshotfs.IsNode(ino):
 			h.dirs[fh] = &dirHandle{File: ops.File{Ino: ino}, party: party, record: r}
 			h.pool.Add(party, 1)
 		default:

@@ -31,7 +31,7 @@ type trees struct {
 }
 
 func (t *trees) treeOf(node lcfs.Ino) tree {
-	if snapshotfs.Is(node) {
+	if snapshotfs.IsNode(node) {
 		return t.snapshots
 	}
 	return t.live
@@ -73,9 +73,9 @@ func refuseAsStale(*filesystem, *request) error { return unix.ESTALE }
 
 func (t *trees) handlerFor(opcode uint32, node lcfs.Ino) func(*filesystem, *request) error {
 	switch {
-	case !snapshotfs.Is(node):
+	case !snapshotfs.IsNode(node):
 		return operations[opcode].do
-	case t.snapshots.Off(): // the node comes from a file handle of another mount
+	case t.snapshots.IsOff(): // the node comes from a file handle of another mount
 		return refuseAsStale
 	case int(opcode) < len(snapshotHandlers) && snapshotHandlers[opcode] != nil:
 		return snapshotHandlers[opcode]
@@ -86,7 +86,7 @@ func (t *trees) handlerFor(opcode uint32, node lcfs.Ino) func(*filesystem, *requ
 // lookupInSnapshot finds a name in a snapshot, or in the list of snapshots.
 func (fs *filesystem) lookupInSnapshot(r *request) error {
 	name := nameAfter[fuse.InHeader](r)
-	if snapshotfs.IsList(r.ino()) {
+	if snapshotfs.IsListNode(r.ino()) {
 		return fs.lookupInList(r, name)
 	}
 	if fs.snapshots.IsUTC(r.ino()) {
@@ -96,7 +96,7 @@ func (fs *filesystem) lookupInSnapshot(r *request) error {
 	if err != nil {
 		return fs.answerLookup(r, &a, err)
 	}
-	r.fillSnapshotEntry(&a, fs.snapshots.Node(r.ino(), &a), result[fuse.EntryOut](r))
+	r.fillSnapshotEntry(&a, fs.snapshots.NoteLookup(r.ino(), &a), result[fuse.EntryOut](r))
 	return nil
 }
 
@@ -129,7 +129,7 @@ func (fs *filesystem) forget(r *request) {
 }
 
 func (fs *filesystem) forgetNode(node lcfs.Ino, lookups uint64) {
-	if snapshotfs.Is(node) {
+	if snapshotfs.IsNode(node) {
 		fs.snapshots.Forget(node, lookups)
 	} else {
 		fs.places.noteForget(node)
@@ -140,10 +140,10 @@ func (fs *filesystem) forgetNode(node lcfs.Ino, lookups uint64) {
 // lookupSnapshotsDir answers the lookup of the hidden name under which a directory shows its
 // snapshots. ok is false for all other names.
 func (fs *filesystem) lookupSnapshotsDir(r *request, name string) (ok bool, err error) {
-	if fs.snapshots.Off() || !fs.snapshots.Hidden(r.call, name) {
+	if fs.snapshots.IsOff() || !fs.snapshots.IsHiddenName(r.call, name) {
 		return false, nil
 	}
-	a, err := fs.snapshots.GetAttr(r.call, snapshotfs.List(r.ino()))
+	a, err := fs.snapshots.GetAttr(r.call, snapshotfs.ListNodeOf(r.ino()))
 	return true, fs.answerEntry(r, &a, err)
 }
 
@@ -152,9 +152,9 @@ func (fs *filesystem) lookupSnapshotsDir(r *request, name string) (ok bool, err 
 // or imitate the snapshots in other mounts. EEXIST would contradict its lookups.
 func (fs *filesystem) refuseReservedName(r *request, name string) error {
 	switch {
-	case !fs.snapshots.Hidden(r.call, name):
+	case !fs.snapshots.IsHiddenName(r.call, name):
 		return nil
-	case fs.snapshots.Off():
+	case fs.snapshots.IsOff():
 		return unix.EPERM
 	}
 	return unix.EEXIST
@@ -164,7 +164,7 @@ func (fs *filesystem) refuseReservedName(r *request, name string) error {
 // stores the hidden name of the snapshots, so the operation does not find it; the right answer is
 // EROFS.
 func (fs *filesystem) adjustRemoveError(r *request, name string, err error) error {
-	if lcfs.KindOf(err) == lcfs.NotFound && !fs.snapshots.Off() && fs.snapshots.Hidden(r.call, name) {
+	if lcfs.KindOf(err) == lcfs.NotFound && !fs.snapshots.IsOff() && fs.snapshots.IsHiddenName(r.call, name) {
 		return unix.EROFS
 	}
 	return err

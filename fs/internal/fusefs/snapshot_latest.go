@@ -83,12 +83,13 @@ func (p pins) shellPin(now time.Time) uint64 {
 // a shell only goes there to start other programs, day after day, so its link leads into Backup.
 func (fs *filesystem) lookupLatest(r *request) error {
 	if caller.CommandOf(r.thread).IsShell() {
-		if a, err := fs.snapshots.LatestInBackup(r.call); err != nil || fs.snapshots.IsFree(r.call, snapshotfs.Backup) {
+		a, err := fs.snapshots.LookupLatestInBackup(r.call)
+		if err != nil || fs.snapshots.IsNameFree(r.call, snapshotfs.Backup) {
 			return fs.answerEntry(r, &a, err)
 		}
 	}
 	p := caller.ProgramOf(r.thread)
-	a, number, err := fs.snapshots.Latest(r.call, fs.latest.pinsOf(p).link)
+	a, number, err := fs.snapshots.LookupLatest(r.call, fs.latest.pinsOf(p).link)
 	if err == nil {
 		fs.latest.updatePins(p, func(p *pins) { p.link = number })
 	}
@@ -103,7 +104,7 @@ func (fs *filesystem) lookupBackup(r *request) error {
 	was := fs.latest.pinsOf(p).backup
 	if shell {
 		was = fs.latest.pinsOf(p).shellPin(time.Now())
-	} else if number, list := fs.snapshots.InBackup(fs.workingNode(r)); list == r.ino() {
+	} else if number, list := fs.snapshots.BackupOf(fs.workingNode(r)); list == r.ino() {
 		was = number
 	}
 	a, node, err := fs.snapshots.EnterBackup(r.call, r.ino(), was)
@@ -111,7 +112,7 @@ func (fs *filesystem) lookupBackup(r *request) error {
 		return err
 	}
 	if !shell {
-		number, _ := fs.snapshots.InBackup(node)
+		number, _ := fs.snapshots.BackupOf(node)
 		fs.latest.updatePins(p, func(p *pins) { p.backup = number })
 	}
 	r.fillSnapshotEntry(&a, node, result[fuse.EntryOut](r))
@@ -122,7 +123,7 @@ func (fs *filesystem) lookupBackup(r *request) error {
 // in Backup has looked nothing up, and gets its pin here. The directories that a shell opens for
 // patterns and completions do not count.
 func (fs *filesystem) pinAtOpenDir(r *request) error {
-	number, _ := fs.snapshots.InBackup(r.ino())
+	number, _ := fs.snapshots.BackupOf(r.ino())
 	if number == 0 {
 		return nil
 	}
@@ -146,13 +147,13 @@ func (fs *filesystem) pinAtOpenDir(r *request) error {
 // pinAtOpen is called when a program opens a file of a snapshot. A shell that works in Backup needs
 // no pin for its relative paths, and a pin would keep its next cd from the newest snapshot.
 func (fs *filesystem) pinAtOpen(r *request) {
-	number, _ := fs.snapshots.InBackup(r.ino())
+	number, _ := fs.snapshots.BackupOf(r.ino())
 	if number == 0 {
 		return
 	}
 	if !caller.CommandOf(r.thread).IsShell() {
 		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.backup = number })
-	} else if inside, _ := fs.snapshots.InBackup(fs.workingNode(r)); inside == 0 {
+	} else if inside, _ := fs.snapshots.BackupOf(fs.workingNode(r)); inside == 0 {
 		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
 	}
 }
@@ -162,9 +163,9 @@ func (fs *filesystem) lookupInList(r *request, name string) error {
 	switch {
 	case name == snapshotfs.Latest:
 		return fs.lookupLatest(r)
-	case name == snapshotfs.Backup && fs.snapshots.IsFree(r.call, snapshotfs.Backup):
+	case name == snapshotfs.Backup && fs.snapshots.IsNameFree(r.call, snapshotfs.Backup):
 		return fs.lookupBackup(r)
-	case name == snapshotfs.UTC && fs.snapshots.IsFree(r.call, snapshotfs.UTC):
+	case name == snapshotfs.UTC && fs.snapshots.IsNameFree(r.call, snapshotfs.UTC):
 		return r.answerViewRoot(fs.snapshots.EnterUTC(r.call, r.ino()))
 	}
 	return r.answerViewRoot(fs.snapshots.Enter(r.call, r.ino(), name))

@@ -48,13 +48,13 @@ type gaps struct {
 
 // all returns the gaps. The caller must not change them.
 func (g *gaps) all() []gap {
-	g.load.Do(g.read)
+	g.load.Do(g.readDir)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.list
 }
 
-func (g *gaps) read() {
+func (g *gaps) readDir() {
 	files, err := os.ReadDir(g.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		g.warn(err)
@@ -70,7 +70,7 @@ func (g *gaps) read() {
 
 // add records a gap from a snapshot until now. The gap replaces shorter gaps of that snapshot.
 func (g *gaps) add(i *Info) {
-	g.load.Do(g.read)
+	g.load.Do(g.readDir)
 	g.mu.Lock()
 	added := gap{number: i.Number, taken: i.Taken.UnixNano(), end: time.Now().UnixNano()}
 	var kept, dropped []gap
@@ -95,18 +95,18 @@ func (g *gaps) save(added gap, dropped []gap) error {
 	if err := disk.MkdirAll(g.dir); err != nil {
 		return err
 	}
-	if err := errors.Join(os.WriteFile(g.path(added), nil, 0o600), disk.SyncDir(g.dir)); err != nil {
+	if err := errors.Join(os.WriteFile(g.pathOf(added), nil, 0o600), disk.SyncDir(g.dir)); err != nil {
 		return err
 	}
 	for _, p := range dropped {
 		if p != added {
-			_ = os.Remove(g.path(p)) // a leftover does no harm
+			_ = os.Remove(g.pathOf(p)) // a leftover does no harm
 		}
 	}
 	return nil
 }
 
-func (g *gaps) path(p gap) string {
+func (g *gaps) pathOf(p gap) string {
 	return filepath.Join(g.dir, fmt.Sprintf(gapName, p.number, p.taken, p.end))
 }
 
@@ -138,7 +138,7 @@ func (s *Snapshots) backupCtime(ctx context.Context, number uint64, a *ops.Attr)
 // hasVersion reports whether a snapshot still exists, and has a file as it is in a.
 func (s *Snapshots) hasVersion(ctx context.Context, number uint64, a *ops.Attr) (bool, error) {
 	var old ops.Attr
-	at, err := s.numbered(ctx, number)
+	at, err := s.findByNumber(ctx, number)
 	if err == nil {
 		old, err = at.GetAttr(ctx, a.Ino)
 	}

@@ -26,8 +26,7 @@ const (
 	utcIno lcfs.Ino = 1<<inoBits - 4<<16 // no link: the inode number that UTC shows
 )
 
-// target returns the content of a link to this snapshot.
-func (i *Info) target(kind linkKind) string {
+func (i *Info) linkTarget(kind linkKind) string {
 	switch kind {
 	case linkToBackup:
 		return Backup + "/" + Latest
@@ -37,14 +36,15 @@ func (i *Info) target(kind linkKind) string {
 	return i.Name
 }
 
-// link returns the attributes of a link to this snapshot.
-func (i *Info) link(kind linkKind) ops.Attr {
+func (i *Info) linkAttr(kind linkKind) ops.Attr {
 	node := nodeOf(slotLink, lcfs.Ino(kind)|lcfs.Ino(i.slot()))
-	return i.attr(meta.Inode{Ino: node, Mode: meta.TypeSymlink | 0o777, Nlink: 1, Size: int64(len(i.target(kind)))})
+	return i.datedAttr(meta.Inode{Ino: node, Mode: meta.TypeSymlink | 0o777, Nlink: 1,
+		Size: int64(len(i.linkTarget(kind)))})
 }
 
-// attr gives an inode the time of the snapshot. The kernel may not cache the result or its name.
-func (i *Info) attr(n meta.Inode) ops.Attr {
+// datedAttr gives an inode the time of the snapshot. The kernel may not cache the result or its
+// name.
+func (i *Info) datedAttr(n meta.Inode) ops.Attr {
 	taken := i.Taken.UnixNano()
 	n.Atime, n.Mtime, n.Ctime, n.Btime = taken, taken, taken, taken
 	return ops.Attr{Inode: n}
@@ -52,25 +52,25 @@ func (i *Info) attr(n meta.Inode) ops.Attr {
 
 // findLink returns the snapshot and the kind that the lower bits of a link's node stand for.
 func (t *Tree) findLink(ctx context.Context, ino lcfs.Ino) (*Snapshot, linkKind, error) {
-	s, err := t.all.slot(ctx, uint64(ino&slotMask))
+	s, err := t.all.findBySlot(ctx, uint64(ino&slotMask))
 	return s, linkKind(ino &^ slotMask), err
 }
 
-// Latest returns a link to a snapshot, and the snapshot's number. It chooses the snapshot numbered
-// was if that still exists, otherwise the newest. Kind NotFound: there is no snapshot.
-func (t *Tree) Latest(ctx context.Context, was uint64) (a ops.Attr, number uint64, err error) {
-	i, err := t.all.known.sameOrNewest(ctx, was)
+// LookupLatest returns a link to a snapshot, and the snapshot's number. It chooses the snapshot
+// numbered was if that still exists, otherwise the newest. Kind NotFound: there is no snapshot.
+func (t *Tree) LookupLatest(ctx context.Context, was uint64) (a ops.Attr, number uint64, err error) {
+	i, err := t.all.cache.sameOrNewest(ctx, was)
 	if err != nil {
 		return a, 0, err
 	}
-	return i.link(linkToName), i.Number, nil
+	return i.linkAttr(linkToName), i.Number, nil
 }
 
-// LatestInBackup returns a link to Latest in Backup. Kind NotFound: there is no snapshot.
-func (t *Tree) LatestInBackup(ctx context.Context) (ops.Attr, error) {
-	i, err := t.all.known.sameOrNewest(ctx, 0)
+// LookupLatestInBackup returns a link to Latest in Backup. Kind NotFound: there is no snapshot.
+func (t *Tree) LookupLatestInBackup(ctx context.Context) (ops.Attr, error) {
+	i, err := t.all.cache.sameOrNewest(ctx, 0)
 	if err != nil {
 		return ops.Attr{}, err
 	}
-	return i.link(linkToBackup), nil
+	return i.linkAttr(linkToBackup), nil
 }

@@ -15,25 +15,25 @@ const (
 	slotBackup = slotLink
 )
 
-// Is reports whether a node lies outside the present, and so belongs to this package.
-func Is(node lcfs.Ino) bool { return node>>inoBits != 0 }
+// IsNode reports whether a node lies outside the present, and so belongs to this package.
+func IsNode(node lcfs.Ino) bool { return node>>inoBits != 0 }
 
 func nodeOf(slot uint64, ino lcfs.Ino) lcfs.Ino { return lcfs.Ino(slot)<<inoBits | ino }
 
-func split(node lcfs.Ino) (slot uint64, ino lcfs.Ino) {
+func splitNode(node lcfs.Ino) (slot uint64, ino lcfs.Ino) {
 	return uint64(node >> inoBits), node & (1<<inoBits - 1)
 }
 
-// List returns the node of the directory that lists the snapshots of dir, a directory of the
+// ListNodeOf returns the node of the directory that lists the snapshots of dir, a directory of the
 // present.
-func List(dir lcfs.Ino) lcfs.Ino { return nodeOf(slotList, dir) }
+func ListNodeOf(dir lcfs.Ino) lcfs.Ino { return nodeOf(slotList, dir) }
 
-// IsList reports whether a node is a result of List.
-func IsList(node lcfs.Ino) bool { return node>>inoBits == slotList }
+// IsListNode reports whether a node is a result of ListNodeOf.
+func IsListNode(node lcfs.Ino) bool { return node>>inoBits == slotList }
 
 // isHiddenDir reports whether a node is the directory Backup or UTC: inode 0 of its view.
 func isHiddenDir(node lcfs.Ino) bool {
-	id, ino := split(node)
+	id, ino := splitNode(node)
 	return id <= slots && ino == 0
 }
 

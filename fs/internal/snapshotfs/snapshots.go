@@ -47,7 +47,7 @@ var ErrOff = lcfs.Errorf("find snapshot", lcfs.Unsupported,
 // Snapshots finds and opens the snapshots of a volume. Snapshots is safe for concurrent use.
 type Snapshots struct {
 	cfg   Config
-	known known
+	cache listCache
 	gaps  gaps
 	data  *filedata.Data
 
@@ -67,7 +67,7 @@ type Snapshot struct {
 
 // New returns a Snapshots. Call Join before reading files.
 func New(cfg Config) *Snapshots {
-	return &Snapshots{cfg: cfg, known: known{master: cfg.Master}, gaps: gaps{dir: cfg.Gaps, log: cfg.Log}}
+	return &Snapshots{cfg: cfg, cache: listCache{master: cfg.Master}, gaps: gaps{dir: cfg.Gaps, log: cfg.Log}}
 }
 
 // Join sets the Data through which files are read. That Data calls Extents to locate the bytes.
@@ -78,31 +78,31 @@ func (s *Snapshots) Off() bool { return s.cfg.Off }
 
 // All lists the snapshots, oldest first.
 func (s *Snapshots) All(ctx context.Context) ([]Info, error) {
-	said, err := s.known.get(ctx, 0)
+	list, err := s.cache.get(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
-	return said.snapshots, nil
+	return list.snapshots, nil
 }
 
 // Hidden reports whether name is the hidden name under which directories show their snapshots.
 func (s *Snapshots) Hidden(ctx context.Context, name string) bool {
-	said, err := s.known.get(ctx, nameAge)
-	return err == nil && name == said.dir && name != ""
+	list, err := s.cache.get(ctx, nameAge)
+	return err == nil && name == list.dir && name != ""
 }
 
 // Dir asks the masters anew, and returns the name under which directories show their snapshots. ""
 // means that they show none.
 func (s *Snapshots) Dir(ctx context.Context) (string, error) {
-	said, err := s.known.get(ctx, 0)
+	list, err := s.cache.get(ctx, 0)
 	if err != nil {
 		return "", err
 	}
-	return said.dir, nil
+	return list.dir, nil
 }
 
-// times returns the value of Times.
-func (s *Snapshots) times(ctx context.Context) ([]byte, error) {
+// timesJSON returns the value of Times.
+func (s *Snapshots) timesJSON(ctx context.Context) ([]byte, error) {
 	all, err := s.All(ctx)
 	if err != nil {
 		return nil, err
@@ -120,42 +120,43 @@ func (s *Snapshots) Find(ctx context.Context, name string) (*Snapshot, error) {
 		return nil, ErrOff
 	}
 	is := func(i *Info) bool { return i.Name == name }
-	said, err := s.known.get(ctx, listAge)
-	if err == nil && said.find(is) == nil { // it may have been taken a moment ago
-		said, err = s.known.get(ctx, 0)
+	list, err := s.cache.get(ctx, listAge)
+	if err == nil && list.find(is) == nil { // it may have been taken a moment ago
+		list, err = s.cache.get(ctx, 0)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if i := said.find(is); i != nil {
-		return s.use(i), nil
+	if i := list.find(is); i != nil {
+		return s.getOrOpen(i), nil
 	}
 	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "no snapshot has this name")
 }
 
-// slot returns the snapshot whose inode numbers have these upper bits. Kind Stale: it was deleted.
-func (s *Snapshots) slot(ctx context.Context, slot uint64) (*Snapshot, error) {
-	return s.at(ctx, func(i *Info) bool { return i.slot() == slot })
+// findBySlot returns the snapshot whose inode numbers have these upper bits. Kind Stale: it was
+// deleted.
+func (s *Snapshots) findBySlot(ctx context.Context, slot uint64) (*Snapshot, error) {
+	return s.findMatching(ctx, func(i *Info) bool { return i.slot() == slot })
 }
 
-// numbered returns the snapshot with this number. Kind Stale: it was deleted.
-func (s *Snapshots) numbered(ctx context.Context, number uint64) (*Snapshot, error) {
-	return s.at(ctx, func(i *Info) bool { return i.Number == number })
+// findByNumber returns the snapshot with this number. Kind Stale: it was deleted.
+func (s *Snapshots) findByNumber(ctx context.Context, number uint64) (*Snapshot, error) {
+	return s.findMatching(ctx, func(i *Info) bool { return i.Number == number })
 }
 
-func (s *Snapshots) at(ctx context.Context, is func(*Info) bool) (*Snapshot, error) {
-	said, err := s.known.get(ctx, listAge)
+func (s *Snapshots) findMatching(ctx context.Context, is func(*Info) bool) (*Snapshot, error) {
+	list, err := s.cache.get(ctx, listAge)
 	if err != nil {
 		return nil, err
 	}
-	if i := said.find(is); i != nil {
-		return s.use(i), nil
+	if i := list.find(is); i != nil {
+		return s.getOrOpen(i), nil
 	}
 	return nil, lcfs.Errorf("find snapshot", lcfs.Stale, "the snapshot has been deleted")
 }
 
-// use returns a snapshot with its cached rows, and marks it as most recently used.
-func (s *Snapshots) use(i *Info) *Snapshot {
+// getOrOpen returns a snapshot with its cached rows, and marks it as most recently used.
+func (s *Snapshots) getOrOpen(i *Info) *Snapshot {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for at, open := range s.open {
@@ -169,19 +170,19 @@ func (s *Snapshots) use(i *Info) *Snapshot {
 	if len(s.open) == maxOpen {
 		s.open = append(s.open[:0], s.open[1:]...)
 	}
-	made := s.make(i)
+	made := s.newSnapshot(i)
 	s.open = append(s.open, made)
 	return made
 }
 
-// make returns a snapshot with an empty cache.
-func (s *Snapshots) make(i *Info) *Snapshot {
+// newSnapshot returns a snapshot with an empty cache.
+func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
 	cfg := metadata.Config{Ring: s.cfg.Ring.PastAt(i.Number), Root: s.cfg.Root, Log: s.cfg.Log,
 		MemoryLimit: s.cfg.MemoryLimit / maxOpen}
 	if cfg.MemoryLimit == 0 || cfg.MemoryLimit > fullMemory {
 		cfg.MemoryLimit, cfg.MaxNodes = 0, maxNodes
 	}
-	n := metadata.New(cfg, rows{s.cfg.Master, i.Number})
+	n := metadata.New(cfg, rowSource{s.cfg.Master, i.Number})
 	n.Grant([]lcfs.Ino{lcfs.WholeVolume}, false)
 	slot := i.slot()
 	return &Snapshot{Info: *i, files: ops.ExtentStore{Names: n}, master: s.cfg.Master,
@@ -193,17 +194,18 @@ func (s *Snapshot) Rows() *metadata.DB { return s.files.Names }
 
 // Extents returns the extents of a file that overlap r, and the file's size, for package filedata.
 func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
-	slot, ino := split(number)
-	at, err := s.slot(ctx, slot)
+	slot, ino := splitNode(number)
+	at, err := s.findBySlot(ctx, slot)
 	if err != nil {
 		return nil, 0, err
 	}
 	return at.files.Extents(ctx, ino, r)
 }
 
-// askNames returns an error of Kind AccessDenied if a snapshot lacks the names in a directory. It
-// always asks the masters, because package metadata needs no answer for an empty directory.
-func askNames(ctx context.Context, m Master, number uint64, dir lcfs.Ino) error {
+// checkNamesKept returns an error of Kind AccessDenied if a snapshot lacks the names in a
+// directory. It always asks the masters, because package metadata needs no answer for an empty
+// directory.
+func checkNamesKept(ctx context.Context, m Master, number uint64, dir lcfs.Ino) error {
 	_, err := m.Get(ctx, &wire.Get{Snapshot: number, List: &wire.List{Ino: uint64(dir), Limit: 1}})
 	return err
 }
@@ -218,17 +220,17 @@ func (s *Snapshot) checkDir(ctx context.Context, dir lcfs.Ino) error {
 	if above, err := s.GetAttr(ctx, a.Parent); err != nil || above.Project() == a.Project() {
 		return err
 	}
-	return askNames(ctx, s.master, s.Number, dir)
+	return checkNamesKept(ctx, s.master, s.Number, dir)
 }
 
-// having returns the snapshots that contain a directory of the present, with its names.
-func (s *Snapshots) having(ctx context.Context, dir *ops.Attr) (have []Info, err error) {
-	since, err := s.sinceCreation(ctx, dir.Ino)
+// listContaining returns the snapshots that contain a directory of the present, with its names.
+func (s *Snapshots) listContaining(ctx context.Context, dir *ops.Attr) (have []Info, err error) {
+	since, err := s.listSinceCreation(ctx, dir.Ino)
 	if err != nil || dir.Project() == 0 {
 		return since, err
 	}
 	for _, i := range since {
-		switch err := askNames(ctx, s.cfg.Master, i.Number, dir.Ino); {
+		switch err := checkNamesKept(ctx, s.cfg.Master, i.Number, dir.Ino); {
 		case err == nil:
 			have = append(have, i)
 		case lcfs.KindOf(err) != lcfs.AccessDenied && lcfs.KindOf(err) != lcfs.Stale:
@@ -238,9 +240,9 @@ func (s *Snapshots) having(ctx context.Context, dir *ops.Attr) (have []Info, err
 	return have, nil
 }
 
-// sinceCreation drops the snapshots in which a directory of the present does not exist yet. The
+// listSinceCreation drops the snapshots in which a directory of the present does not exist yet. The
 // directory has existed ever since its creation, so a binary search finds the first of the others.
-func (s *Snapshots) sinceCreation(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
+func (s *Snapshots) listSinceCreation(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
 	all, err := s.All(ctx)
 	if err != nil {
 		return nil, err
@@ -248,7 +250,7 @@ func (s *Snapshots) sinceCreation(ctx context.Context, dir lcfs.Ino) ([]Info, er
 	without, end := 0, len(all) // all[:without] lack the directory, and all[end:] have it
 	for without < end {
 		mid := (without + end) / 2
-		switch _, err := s.make(&all[mid]).GetAttr(ctx, dir); {
+		switch _, err := s.newSnapshot(&all[mid]).GetAttr(ctx, dir); {
 		case err == nil || lcfs.KindOf(err) == lcfs.AccessDenied:
 			end = mid
 		case lcfs.KindOf(err) == lcfs.Stale:

@@ -37,57 +37,59 @@ type Tree struct {
 // NewTree returns the snapshots of a volume as a tree. With shared, which may be nil, the nodes
 // outlive the process.
 func NewTree(all *Snapshots, now Present, shared *handover.Memory) *Tree {
-	t := &Tree{all: all, now: now, views: views{shared: shared, all: map[uint64]*view{}, ids: map[entry]uint64{}}}
+	t := &Tree{all: all, now: now, views: views{shared: shared, all: map[uint64]*view{}, ids: map[viewRoot]uint64{}}}
 	t.views.inherit()
 	return t
 }
 
-// Hidden reports whether name is the hidden name under which directories show their snapshots.
-func (t *Tree) Hidden(ctx context.Context, name string) bool { return t.all.Hidden(ctx, name) }
+// IsHiddenName reports whether name is the hidden name under which directories show their
+// snapshots.
+func (t *Tree) IsHiddenName(ctx context.Context, name string) bool { return t.all.Hidden(ctx, name) }
 
-// Off returns Config.Off. The caller must then give the kernel no node of this tree.
-func (t *Tree) Off() bool { return t.all.Off() }
+// IsOff returns Config.Off. The caller must then give the kernel no node of this tree.
+func (t *Tree) IsOff() bool { return t.all.Off() }
 
-// viewed is a snapshot as one view shows it.
-type viewed struct {
+// viewedSnapshot is a snapshot as one view shows it.
+type viewedSnapshot struct {
 	*Snapshot
-	entry
+	viewRoot
 	all *Snapshots
 }
 
-// in calls ask with the snapshot and the inode that a node stands for.
-func in[T any](ctx context.Context, t *Tree, node lcfs.Ino, ask func(*viewed, lcfs.Ino) (T, error)) (T, error) {
-	id, ino := split(node)
+// inView calls ask with the snapshot and the inode that a node stands for.
+func inView[T any](ctx context.Context, t *Tree, node lcfs.Ino,
+	ask func(*viewedSnapshot, lcfs.Ino) (T, error)) (T, error) {
+	id, ino := splitNode(node)
 	e := t.views.find(id)
-	s, err := t.all.numbered(ctx, e.number)
+	s, err := t.all.findByNumber(ctx, e.number)
 	if err != nil {
 		return *new(T), err
 	}
-	return ask(&viewed{s, e, t.all}, ino)
+	return ask(&viewedSnapshot{s, e, t.all}, ino)
 }
 
-// ino returns the inode number that programs see.
-func (v *viewed) ino(ino lcfs.Ino) lcfs.Ino {
+// shownIno returns the inode number that programs see.
+func (v *viewedSnapshot) shownIno(ino lcfs.Ino) lcfs.Ino {
 	if v.backup {
 		return nodeOf(slotBackup, ino)
 	}
 	return nodeOf(v.slot(), ino)
 }
 
-// show turns an inode's attributes into those that programs see.
-func (v *viewed) show(ctx context.Context, a *ops.Attr) (err error) {
+// translateAttr turns an inode's attributes into those that programs see.
+func (v *viewedSnapshot) translateAttr(ctx context.Context, a *ops.Attr) (err error) {
 	if a.Ino == 0 {
 		return nil
 	}
 	if v.backup && !a.IsDir() { // tar stores every directory anyway
 		a.Ctime, err = v.all.backupCtime(ctx, v.number, a)
 	}
-	a.Ino = v.ino(a.Ino)
+	a.Ino = v.shownIno(a.Ino)
 	return err
 }
 
-// top returns the attributes of the directory at which the view begins.
-func (v *viewed) top(ctx context.Context) (ops.Attr, error) {
+// topAttr returns the attributes of the directory at which the view begins.
+func (v *viewedSnapshot) topAttr(ctx context.Context) (ops.Attr, error) {
 	a, err := v.GetAttr(ctx, v.dir)
 	if lcfs.KindOf(err) == lcfs.Stale {
 		err = lcfs.E("find snapshot", lcfs.NotFound, err) // the directory was made later
@@ -95,36 +97,36 @@ func (v *viewed) top(ctx context.Context) (ops.Attr, error) {
 	if err != nil {
 		return ops.Attr{}, err
 	}
-	return a, v.show(ctx, &a)
+	return a, v.translateAttr(ctx, &a)
 }
 
-// Node returns the node of an inode that was found in a directory of a snapshot. It counts one
-// lookup, so the caller must pass the node to the kernel.
-func (t *Tree) Node(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
+// NoteLookup returns the node of an inode that was found in a directory of a snapshot. It counts
+// one lookup, so the caller must pass the node to the kernel.
+func (t *Tree) NoteLookup(parent lcfs.Ino, a *ops.Attr) lcfs.Ino {
 	if isHiddenDir(parent) && !a.IsDir() {
 		return a.Ino // a link, which belongs to no view
 	}
-	id, _ := split(parent)
-	_, ino := split(a.Ino)
-	t.views.tell(id)
+	id, _ := splitNode(parent)
+	_, ino := splitNode(a.Ino)
+	t.views.countLookup(id)
 	return nodeOf(id, ino)
 }
 
 // Forget records that the kernel has forgotten some or all of its lookups of a node.
 func (t *Tree) Forget(node lcfs.Ino, times uint64) {
-	id, _ := split(node)
+	id, _ := splitNode(node)
 	t.views.forget(id, times)
 }
 
 // Lookup finds a name in a directory of a snapshot.
 func (t *Tree) Lookup(ctx context.Context, parent lcfs.Ino, name string) (ops.Attr, error) {
-	return in(ctx, t, parent, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
+	return inView(ctx, t, parent, func(s *viewedSnapshot, ino lcfs.Ino) (ops.Attr, error) {
 		if isHiddenDir(parent) {
 			return t.lookupBackup(ctx, s, name)
 		}
 		a, err := s.Lookup(ctx, ino, name)
 		if err == nil {
-			err = s.show(ctx, &a)
+			err = s.translateAttr(ctx, &a)
 		}
 		return a, err
 	})
@@ -137,57 +139,57 @@ func (t *Tree) Enter(ctx context.Context, list lcfs.Ino, name string) (a ops.Att
 	if err != nil {
 		return a, 0, err
 	}
-	_, dir := split(list)
-	return t.enter(ctx, s, entry{number: s.Number, dir: dir})
+	_, dir := splitNode(list)
+	return t.enterView(ctx, s, viewRoot{number: s.Number, dir: dir})
 }
 
-func (t *Tree) enter(ctx context.Context, s *Snapshot, e entry) (a ops.Attr, node lcfs.Ino, err error) {
-	v := viewed{s, e, t.all}
-	if a, err = v.top(ctx); err != nil {
+func (t *Tree) enterView(ctx context.Context, s *Snapshot, e viewRoot) (a ops.Attr, node lcfs.Ino, err error) {
+	v := viewedSnapshot{s, e, t.all}
+	if a, err = v.topAttr(ctx); err != nil {
 		return a, 0, err
 	}
-	id, err := t.views.enter(v.entry)
+	id, err := t.views.enter(v.viewRoot)
 	return a, nodeOf(id, e.dir), err
 }
 
 // GetAttr reads the attributes of a node.
 func (t *Tree) GetAttr(ctx context.Context, node lcfs.Ino) (ops.Attr, error) {
-	switch slot, ino := split(node); slot {
+	switch slot, ino := splitNode(node); slot {
 	case slotList:
-		return t.list(ctx, ino)
+		return t.listDirAttr(ctx, ino)
 	case slotLink:
 		s, kind, err := t.findLink(ctx, ino)
 		if err != nil {
 			return ops.Attr{}, err
 		}
-		return s.link(kind), nil
+		return s.linkAttr(kind), nil
 	}
 	if dir := t.utcOf(node); dir != 0 {
-		return t.utcDir(ctx, dir)
+		return t.utcDirAttr(ctx, dir)
 	}
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (ops.Attr, error) {
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (ops.Attr, error) {
 		if isHiddenDir(node) {
-			return s.backupDir(), nil
+			return s.backupDirAttr(), nil
 		}
 		a, err := s.GetAttr(ctx, ino)
 		if err == nil {
-			err = s.show(ctx, &a)
+			err = s.translateAttr(ctx, &a)
 		}
 		return a, err
 	})
 }
 
-// list returns the attributes of the directory that lists the snapshots of dir. A user who may read
-// dir may read the list.
-func (t *Tree) list(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
+// listDirAttr returns the attributes of the directory that lists the snapshots of dir. A user who
+// may read dir may read the list.
+func (t *Tree) listDirAttr(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
 	a, err := t.now.GetAttr(ctx, dir)
 	if err != nil {
 		return a, err
 	}
-	a.Ino, a.Mode, a.Nlink = List(dir), meta.TypeDir|a.Mode&0o555, 2
-	said, err := t.all.known.get(ctx, listAge)
-	if err == nil && len(said.snapshots) > 0 {
-		a.Mtime = said.snapshots[len(said.snapshots)-1].Taken.UnixNano()
+	a.Ino, a.Mode, a.Nlink = ListNodeOf(dir), meta.TypeDir|a.Mode&0o555, 2
+	list, err := t.all.cache.get(ctx, listAge)
+	if err == nil && len(list.snapshots) > 0 {
+		a.Mtime = list.snapshots[len(list.snapshots)-1].Taken.UnixNano()
 		a.Ctime = a.Mtime
 	}
 	return a, err
@@ -195,14 +197,14 @@ func (t *Tree) list(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
 
 // Readlink returns the target of a symbolic link.
 func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
-	if slot, ino := split(node); slot == slotLink {
+	if slot, ino := splitNode(node); slot == slotLink {
 		s, kind, err := t.findLink(ctx, ino)
 		if err != nil {
 			return nil, err
 		}
-		return []byte(s.target(kind)), nil
+		return []byte(s.linkTarget(kind)), nil
 	}
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) {
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) ([]byte, error) {
 		target, err := s.Readlink(ctx, ino)
 		if s.utc && !leadsDown(string(target)) {
 			return nil, lcfs.Errorf("read link", lcfs.AccessDenied, "the link may lead out of the snapshot")
@@ -215,10 +217,10 @@ func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
 // Next would come too late: shells take it for the end of the directory, and an incremental tar
 // would count the files as stored.
 func (t *Tree) OpenDir(ctx context.Context, node lcfs.Ino) error {
-	if IsList(node) || isHiddenDir(node) {
+	if IsListNode(node) || isHiddenDir(node) {
 		return nil
 	}
-	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
+	_, err := inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (none struct{}, err error) {
 		return none, s.checkDir(ctx, ino)
 	})
 	return err
@@ -226,13 +228,13 @@ func (t *Tree) OpenDir(ctx context.Context, node lcfs.Ino) error {
 
 // Next reads the next page of a directory.
 func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
-	if IsList(node) {
-		return t.snapshots(ctx, node, w)
+	if IsListNode(node) {
+		return t.listSnapshots(ctx, node, w)
 	}
 	if dir := t.utcOf(node); dir != 0 {
 		return t.listUTC(ctx, dir, w)
 	}
-	_, err := in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (none struct{}, err error) {
+	_, err := inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (none struct{}, err error) {
 		if isHiddenDir(node) {
 			listBackup(s, w)
 			return none, nil
@@ -241,41 +243,40 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 			return none, err
 		}
 		for i := range w.Page {
-			w.Page[i].Ino = s.ino(w.Page[i].Ino)
+			w.Page[i].Ino = s.shownIno(w.Page[i].Ino)
 		}
-		w.Parent = s.ino(w.Parent)
+		w.Parent = s.shownIno(w.Parent)
 		return none, nil
 	})
 	return err
 }
 
-// having returns the snapshots that contain a directory of the present.
-func (t *Tree) having(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
+// listContaining returns the snapshots that contain a directory of the present.
+func (t *Tree) listContaining(ctx context.Context, dir lcfs.Ino) ([]Info, error) {
 	a, err := t.now.GetAttr(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	return t.all.having(ctx, &a)
+	return t.all.listContaining(ctx, &a)
 }
 
-// listed returns the entry for a snapshot of dir in a listing.
-func (i *Info) listed(name string, dir lcfs.Ino) metadata.Entry {
+// dirEntry returns the entry for a snapshot of dir in a listing.
+func (i *Info) dirEntry(name string, dir lcfs.Ino) metadata.Entry {
 	return metadata.Entry{Name: name, Ino: nodeOf(i.slot(), dir), Type: meta.TypeDir >> 12, Cookie: i.Number + 2}
 }
 
-// snapshots lists the snapshots that contain a directory.
-func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
-	_, ino := split(node)
-	there, err := t.having(ctx, ino)
+func (t *Tree) listSnapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) error {
+	_, ino := splitNode(node)
+	there, err := t.listContaining(ctx, ino)
 	if err != nil {
 		return err
 	}
 	*w = metadata.DirCursor{End: true, Parent: ino}
 	for _, i := range there {
-		w.Page = append(w.Page, i.listed(i.Name, ino))
+		w.Page = append(w.Page, i.dirEntry(i.Name, ino))
 	}
 	if len(there) > 0 {
-		latest := there[len(there)-1].link(linkToName)
+		latest := there[len(there)-1].linkAttr(linkToName)
 		w.Page = append(w.Page, metadata.Entry{Name: Latest, Ino: latest.Ino, Type: meta.TypeSymlink >> 12,
 			Cookie: lastCookie})
 	}
@@ -285,17 +286,17 @@ func (t *Tree) snapshots(ctx context.Context, node lcfs.Ino, w *metadata.DirCurs
 // Present returns the current attributes of the entries of a listing. For a list of snapshots it
 // returns only the inode numbers, because reading every snapshot would take long.
 func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) ([]ops.Attr, error) {
-	if IsList(dir) || isHiddenDir(dir) {
+	if IsListNode(dir) || isHiddenDir(dir) {
 		attrs := make([]ops.Attr, len(part))
 		for i := range part {
 			attrs[i].Ino = part[i].Ino
 		}
 		return attrs, nil
 	}
-	return in(ctx, t, dir, func(s *viewed, ino lcfs.Ino) ([]ops.Attr, error) {
+	return inView(ctx, t, dir, func(s *viewedSnapshot, ino lcfs.Ino) ([]ops.Attr, error) {
 		attrs, err := s.Present(ctx, ino, part)
 		for i := 0; i < len(attrs) && err == nil; i++ {
-			err = s.show(ctx, &attrs[i])
+			err = s.translateAttr(ctx, &attrs[i])
 		}
 		return attrs, err
 	})
@@ -303,35 +304,39 @@ func (t *Tree) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry)
 
 // GetXattr returns an extended attribute.
 func (t *Tree) GetXattr(ctx context.Context, node lcfs.Ino, name string) ([]byte, error) {
-	switch slot, ino := split(node); {
+	switch slot, ino := splitNode(node); {
 	case slot == slotList && name == "system.posix_acl_access": // the list has the permissions of its directory
 		return t.now.GetXattr(ctx, ino, name)
 	case slot == slotList && name == Times:
-		return t.all.times(ctx)
+		return t.all.timesJSON(ctx)
 	case slot > slots || isHiddenDir(node):
 		return nil, lcfs.E("get attribute", lcfs.NoAttr, nil)
 	}
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]byte, error) { return s.GetXattr(ctx, ino, name) })
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) ([]byte, error) {
+		return s.GetXattr(ctx, ino, name)
+	})
 }
 
 // ListXattr returns the names of all extended attributes.
 func (t *Tree) ListXattr(ctx context.Context, node lcfs.Ino) ([]string, error) {
-	if slot, _ := split(node); slot > slots || isHiddenDir(node) {
+	if slot, _ := splitNode(node); slot > slots || isHiddenDir(node) {
 		return nil, nil
 	}
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) ([]string, error) { return s.ListXattr(ctx, ino) })
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) ([]string, error) {
+		return s.ListXattr(ctx, ino)
+	})
 }
 
 // Read reads from a file.
 func (t *Tree) Read(ctx context.Context, node lcfs.Ino, off int64, dst []byte) (int, error) {
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (int, error) {
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (int, error) {
 		return s.Read(ctx, ops.File{Ino: ino}, off, dst)
 	})
 }
 
 // Extents returns the extents of a file that overlap r, and the file's size.
 func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64, err error) {
-	size, err = in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (size int64, err error) {
+	size, err = inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (size int64, err error) {
 		list, size, err = s.files.Extents(ctx, ino, r)
 		return size, err
 	})
@@ -340,5 +345,7 @@ func (t *Tree) Extents(ctx context.Context, node lcfs.Ino, r lcfs.Range) (list [
 
 // Seek finds the next data or hole at or after off.
 func (t *Tree) Seek(ctx context.Context, node lcfs.Ino, off int64, hole bool) (int64, error) {
-	return in(ctx, t, node, func(s *viewed, ino lcfs.Ino) (int64, error) { return s.Seek(ctx, ino, off, hole) })
+	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (int64, error) {
+		return s.Seek(ctx, ino, off, hole)
+	})
 }

@@ -23,7 +23,7 @@ const utcLayout = "@GMT-2006.01.02-15.04.05"
 
 // utcNames returns the names in UTC, by the snapshots' numbers. A snapshot whose second belongs to
 // an older one gets the next free second, so a new snapshot changes no name.
-func (s *said) utcNames() map[uint64]string {
+func (s *snapshotList) utcNames() map[uint64]string {
 	names, used := map[uint64]string{}, map[int64]bool{}
 	for _, i := range s.snapshots {
 		second := i.Taken.Unix()
@@ -48,13 +48,13 @@ func (s *Snapshots) FindUTC(ctx context.Context, name string) (*Snapshot, error)
 		return nil, ErrOff
 	}
 	for _, age := range []time.Duration{listAge, 0} { // it may have been taken a moment ago
-		said, err := s.known.get(ctx, age)
+		list, err := s.cache.get(ctx, age)
 		if err != nil {
 			return nil, err
 		}
-		names := said.utcNames()
-		if i := said.find(func(i *Info) bool { return names[i.Number] == name }); i != nil {
-			return s.use(i), nil
+		names := list.utcNames()
+		if i := list.find(func(i *Info) bool { return names[i.Number] == name }); i != nil {
+			return s.getOrOpen(i), nil
 		}
 	}
 	return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "no snapshot has this time")
@@ -63,11 +63,11 @@ func (s *Snapshots) FindUTC(ctx context.Context, name string) (*Snapshot, error)
 // EnterUTC finds UTC in a directory's list of snapshots. It counts one lookup, so the caller must
 // pass the node to the kernel.
 func (t *Tree) EnterUTC(ctx context.Context, list lcfs.Ino) (a ops.Attr, node lcfs.Ino, err error) {
-	_, dir := split(list)
-	if a, err = t.utcDir(ctx, dir); err != nil {
+	_, dir := splitNode(list)
+	if a, err = t.utcDirAttr(ctx, dir); err != nil {
 		return a, 0, err
 	}
-	id, err := t.views.enter(entry{dir: dir, utc: true})
+	id, err := t.views.enter(viewRoot{dir: dir, utc: true})
 	return a, nodeOf(id, 0), err
 }
 
@@ -76,7 +76,7 @@ func (t *Tree) IsUTC(node lcfs.Ino) bool { return t.utcOf(node) != 0 }
 
 // utcOf returns the directory whose UTC the node is, or 0.
 func (t *Tree) utcOf(node lcfs.Ino) lcfs.Ino {
-	if id, _ := split(node); isHiddenDir(node) {
+	if id, _ := splitNode(node); isHiddenDir(node) {
 		if e := t.views.find(id); e.utc {
 			return e.dir
 		}
@@ -90,33 +90,34 @@ func (t *Tree) EnterTime(ctx context.Context, utc lcfs.Ino, name string) (ops.At
 	if err != nil {
 		return ops.Attr{}, 0, err
 	}
-	a, node, err := t.enter(ctx, s, entry{number: s.Number, dir: t.utcOf(utc), utc: true})
+	a, node, err := t.enterView(ctx, s, viewRoot{number: s.Number, dir: t.utcOf(utc), utc: true})
 	a.Trust = min(a.Trust, listAge) // the name passes to another snapshot if this one is deleted
 	return a, node, err
 }
 
-// utcDir returns the attributes of the UTC of dir. The list above it has checked the permissions.
-func (t *Tree) utcDir(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
-	a, err := t.list(ctx, dir)
+// utcDirAttr returns the attributes of the UTC of dir. The list above it has checked the
+// permissions.
+func (t *Tree) utcDirAttr(ctx context.Context, dir lcfs.Ino) (ops.Attr, error) {
+	a, err := t.listDirAttr(ctx, dir)
 	a.Ino, a.Mode = nodeOf(slotLink, utcIno), meta.TypeDir|0o555
 	return a, err
 }
 
 // listUTC lists the UTC of dir.
 func (t *Tree) listUTC(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
-	there, err := t.having(ctx, dir)
+	there, err := t.listContaining(ctx, dir)
 	if err != nil {
 		return err
 	}
-	said, err := t.all.known.get(ctx, listAge)
+	list, err := t.all.cache.get(ctx, listAge)
 	if err != nil {
 		return err
 	}
-	*w = metadata.DirCursor{End: true, Parent: List(dir)}
-	names := said.utcNames()
+	*w = metadata.DirCursor{End: true, Parent: ListNodeOf(dir)}
+	names := list.utcNames()
 	for _, i := range there {
 		if name, exists := names[i.Number]; exists {
-			w.Page = append(w.Page, i.listed(name, dir))
+			w.Page = append(w.Page, i.dirEntry(name, dir))
 		}
 	}
 	return nil

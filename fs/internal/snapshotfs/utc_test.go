@@ -21,7 +21,7 @@ func TestFindUTC(t *testing.T) {
 		{Number: 6, Name: "d", Taken: at(-time.Hour)},
 	}, Temporary: []*wire.Snapshot{{Number: 3, Name: "temporary", Taken: at(time.Minute)}}}
 	all := newTree(t, &masters{}).all
-	all.known.master = fixed{answer: r}
+	all.cache.master = fixed{answer: r}
 	for name, want := range map[string]string{"14.00.00": "2026-12-20_23.00", "14.00.01": "a", "14.00.02": "b",
 		"14.00.03": "c", "13.00.00": "d", "14.00.04": "", "14.01.00": ""} {
 		s, err := all.FindUTC(t.Context(), "@GMT-2026.12.20-"+name)

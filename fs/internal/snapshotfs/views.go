@@ -16,12 +16,12 @@ type views struct {
 
 	mu   sync.Mutex
 	all  map[uint64]*view // by the upper bits of their nodes
-	ids  map[entry]uint64
+	ids  map[viewRoot]uint64
 	last uint64
 }
 
-// entry is where a view begins: a directory in a snapshot.
-type entry struct {
+// viewRoot is where a view begins: a directory in a snapshot.
+type viewRoot struct {
 	number uint64 // of the snapshot
 	dir    lcfs.Ino
 	backup bool // the view is Backup, and has dir as Latest
@@ -29,9 +29,9 @@ type entry struct {
 }
 
 type view struct {
-	entry
-	told   uint64 // lookups of its nodes that the kernel has not forgotten
-	record handover.Record
+	viewRoot
+	lookups uint64 // lookups of its nodes that the kernel has not forgotten
+	record  handover.Record
 }
 
 // The words of a handover.View.
@@ -40,7 +40,7 @@ const (
 	viewNumber
 	viewDir
 	viewBackup
-	viewTold
+	viewLookups
 	viewUTC // an earlier release needs none: it takes UTC for a deleted snapshot
 )
 
@@ -48,20 +48,20 @@ const (
 // process did not finish a FORGET, a view stays until the mount ends.
 func (v *views) inherit() {
 	for _, r := range v.shared.Inherited(handover.View) {
-		e := entry{r.Word(viewNumber), lcfs.Ino(r.Word(viewDir)), r.Word(viewBackup) != 0, r.Word(viewUTC) != 0}
-		v.all[r.Word(viewID)], v.ids[e] = &view{e, r.Word(viewTold), r}, r.Word(viewID)
+		e := viewRoot{r.Word(viewNumber), lcfs.Ino(r.Word(viewDir)), r.Word(viewBackup) != 0, r.Word(viewUTC) != 0}
+		v.all[r.Word(viewID)], v.ids[e] = &view{e, r.Word(viewLookups), r}, r.Word(viewID)
 	}
 }
 
-func (v *view) setTold(told uint64) {
-	v.told = told
-	v.record.Set(viewTold, told)
+func (v *view) setLookups(told uint64) {
+	v.lookups = told
+	v.record.Set(viewLookups, told)
 }
 
 // enter returns the view that begins at a directory, and counts one lookup. If all ids are taken,
 // it returns another view of the same snapshot, inside or outside UTC as e is; a view of Backup or
 // of UTC itself cannot be shared. Kind Limit: there is no such view either.
-func (v *views) enter(e entry) (id uint64, err error) {
+func (v *views) enter(e viewRoot) (id uint64, err error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	id, ok := v.ids[e]
@@ -71,7 +71,7 @@ func (v *views) enter(e entry) (id uint64, err error) {
 		id, ok = v.last, true
 		record := v.shared.Put(handover.View, nil, id, e.number, uint64(e.dir), handover.Flag(e.backup), 0,
 			handover.Flag(e.utc))
-		v.all[id], v.ids[e] = &view{entry: e, record: record}, id
+		v.all[id], v.ids[e] = &view{viewRoot: e, record: record}, id
 	}
 	for other, at := range v.all {
 		if ok {
@@ -82,26 +82,25 @@ func (v *views) enter(e entry) (id uint64, err error) {
 	if !ok {
 		return 0, lcfs.Errorf("find snapshot", lcfs.Limit, "programs look at too many")
 	}
-	v.all[id].setTold(v.all[id].told + 1)
+	v.all[id].setLookups(v.all[id].lookups + 1)
 	return id, nil
 }
 
 // find returns where a view begins, zero if there is no such view.
-func (v *views) find(id uint64) entry {
+func (v *views) find(id uint64) viewRoot {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if at := v.all[id]; at != nil {
-		return at.entry
+		return at.viewRoot
 	}
-	return entry{}
+	return viewRoot{}
 }
 
-// tell counts one lookup of a node in a view.
-func (v *views) tell(id uint64) {
+func (v *views) countLookup(id uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if at := v.all[id]; at != nil {
-		at.setTold(at.told + 1)
+		at.setLookups(at.lookups + 1)
 	}
 }
 
@@ -112,9 +111,9 @@ func (v *views) forget(id, times uint64) {
 	if at == nil {
 		return
 	}
-	if at.setTold(at.told - min(times, at.told)); at.told == 0 {
+	if at.setLookups(at.lookups - min(times, at.lookups)); at.lookups == 0 {
 		at.record.Drop()
 		delete(v.all, id)
-		delete(v.ids, at.entry)
+		delete(v.ids, at.viewRoot)
 	}
 }

@@ -11,9 +11,9 @@ import (
 
 // copy copies a range of one file into another, or elsewhere into itself.
 func (w *Worker) copy(_ *node, _ string, to *node) (string, lcfs.Kind, error) {
-	dir, name := w.pick()
+	dir, name := w.pickName()
 	from := dir.children[name]
-	if from == nil || to == nil || !from.file() || !to.file() {
+	if from == nil || to == nil || !from.isFile() || !to.isFile() {
 		return "", 0, nil
 	}
 	ctx := context.Background()
@@ -27,7 +27,7 @@ func (w *Worker) copy(_ *node, _ string, to *node) (string, lcfs.Kind, error) {
 		return "open", 0, err
 	}
 	defer w.at.Release(to.ino)
-	off, at, n := w.offset(), w.offset(), int64(1+w.rnd.IntN(80))*cell
+	off, at, n := w.randomOffset(), w.randomOffset(), int64(1+w.rnd.IntN(80))*cell
 	if w.rnd.IntN(2) == 0 {
 		n += lcfs.WindowSize
 	}

@@ -31,10 +31,10 @@ type node struct {
 	children map[string]*node // of a directory
 }
 
-func (n *node) dir() bool  { return n.mode&meta.TypeMask == meta.TypeDir }
-func (n *node) file() bool { return n.mode&meta.TypeMask == meta.TypeFile }
+func (n *node) isDir() bool  { return n.mode&meta.TypeMask == meta.TypeDir }
+func (n *node) isFile() bool { return n.mode&meta.TypeMask == meta.TypeFile }
 
-func (n *node) under(top *node) bool {
+func (n *node) isBelow(top *node) bool {
 	for ; n != nil; n = n.parent {
 		if n == top {
 			return true
@@ -64,23 +64,23 @@ func New(seed uint64, id int, tops []lcfs.Ino, vols ...*ops.Volume) *Worker {
 	return w
 }
 
-// pick returns a directory and a name in it, which may or may not exist. With several volumes, pick
-// first looks both up from the top, as a kernel does: only such a lookup reveals inodes that
+// pickName returns a directory and a name in it, which may or may not exist. With several volumes,
+// it first looks both up from the top, as a kernel does: only such a lookup reveals inodes that
 // another mount created under its lease.
-func (w *Worker) pick() (*node, string) {
+func (w *Worker) pickName() (*node, string) {
 	dir, name := w.dirs[w.rnd.IntN(len(w.dirs))], fmt.Sprintf("%s%d", w.Prefix, w.rnd.IntN(6))
 	if len(w.vols) > 1 {
-		w.walk(dir)
+		w.lookUpPath(dir)
 		_, _ = w.at.Lookup(context.Background(), dir.ino, name)
 	}
 	return dir, name
 }
 
-func (w *Worker) walk(dir *node) {
+func (w *Worker) lookUpPath(dir *node) {
 	if dir.parent == nil {
 		return
 	}
-	w.walk(dir.parent)
+	w.lookUpPath(dir.parent)
 	for name, n := range dir.parent.children {
 		if n == dir {
 			_, _ = w.at.Lookup(context.Background(), dir.parent.ino, name)
@@ -91,11 +91,11 @@ func (w *Worker) walk(dir *node) {
 // Step does one operation and compares its outcome with the model's.
 func (w *Worker) Step() error {
 	w.at = w.vols[w.rnd.IntN(len(w.vols))]
-	dir, name := w.pick()
+	dir, name := w.pickName()
 	old := dir.children[name]
 	kinds := []func(*node, string, *node) (string, lcfs.Kind, error){
 		w.create, w.create, w.create, w.link, w.remove, w.remove, w.rename, w.rename, w.xattr, w.truncate, w.write,
-		w.write, w.copy, w.chmod, w.look}
+		w.write, w.copy, w.chmod, w.checkName}
 	what, want, err := kinds[w.rnd.IntN(len(kinds))](dir, name, old)
 	if lcfs.KindOf(err) != want || (err == nil) != (want == 0) {
 		return fmt.Errorf("%s of %q in %d: %v, want %q", what, name, dir.ino, err, want)
@@ -122,7 +122,7 @@ func (w *Worker) create(dir *node, name string, old *node) (string, lcfs.Kind, e
 	}
 	n.ino = a.Ino
 	dir.children[name] = n
-	if n.dir() {
+	if n.isDir() {
 		n.parent, n.children = dir, map[string]*node{}
 		w.dirs = append(w.dirs, n)
 	}
@@ -130,9 +130,9 @@ func (w *Worker) create(dir *node, name string, old *node) (string, lcfs.Kind, e
 }
 
 func (w *Worker) link(dir *node, name string, old *node) (string, lcfs.Kind, error) {
-	from, other := w.pick()
+	from, other := w.pickName()
 	n := from.children[other]
-	if n == nil || n.dir() {
+	if n == nil || n.isDir() {
 		return "", 0, nil
 	}
 	_, err := w.at.Link(context.Background(), n.ino, dir.ino, name)
@@ -155,7 +155,7 @@ func (w *Worker) remove(dir *node, name string, old *node) (string, lcfs.Kind, e
 		switch {
 		case old == nil:
 			return "rmdir", lcfs.NotFound, err
-		case !old.dir():
+		case !old.isDir():
 			return "rmdir", lcfs.NotDir, err
 		case len(old.children) > 0:
 			return "rmdir", lcfs.NotEmpty, err
@@ -168,7 +168,7 @@ func (w *Worker) remove(dir *node, name string, old *node) (string, lcfs.Kind, e
 	switch {
 	case old == nil:
 		return "unlink", lcfs.NotFound, err
-	case old.dir():
+	case old.isDir():
 		return "unlink", lcfs.IsDir, err
 	}
 	delete(dir.children, name)
@@ -177,7 +177,7 @@ func (w *Worker) remove(dir *node, name string, old *node) (string, lcfs.Kind, e
 }
 
 func (w *Worker) rename(dst *node, newName string, old *node) (string, lcfs.Kind, error) {
-	src, name := w.pick()
+	src, name := w.pickName()
 	n := src.children[name]
 	flags := []uint32{0, ops.RenameWhiteout, ops.RenameNoReplace, ops.RenameExchange}[w.rnd.IntN(4)]
 	what := fmt.Sprintf("rename (flags %d) of %q in %d", flags, name, src.ino)
@@ -190,23 +190,23 @@ func (w *Worker) rename(dst *node, newName string, old *node) (string, lcfs.Kind
 		return what, lcfs.Exist, err
 	case old == n:
 		return what, 0, err
-	case !exchange && old != nil && n.dir() && !old.dir():
+	case !exchange && old != nil && n.isDir() && !old.isDir():
 		return what, lcfs.NotDir, err
-	case !exchange && old != nil && !n.dir() && old.dir():
+	case !exchange && old != nil && !n.isDir() && old.isDir():
 		return what, lcfs.IsDir, err
-	case !exchange && old != nil && old.dir() && len(old.children) > 0:
+	case !exchange && old != nil && old.isDir() && len(old.children) > 0:
 		return what, lcfs.NotEmpty, err
-	case n.dir() && dst.under(n) || exchange && old.dir() && src.under(old):
+	case n.isDir() && dst.isBelow(n) || exchange && old.isDir() && src.isBelow(old):
 		return what, lcfs.Invalid, err
 	}
 	delete(src.children, name)
 	dst.children[newName] = n
-	if n.dir() {
+	if n.isDir() {
 		n.parent = dst
 	}
 	if exchange {
 		src.children[name] = old
-		if old.dir() {
+		if old.isDir() {
 			old.parent = src
 		}
 	} else if old != nil {
@@ -247,17 +247,17 @@ func (w *Worker) xattr(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 	return "setxattr", 0, err
 }
 
-// offset returns a random offset: mostly in the first windows, sometimes far beyond.
-func (w *Worker) offset() int64 {
+// randomOffset returns a random offset: mostly in the first windows, sometimes far beyond.
+func (w *Worker) randomOffset() int64 {
 	window := []int64{0, 0, 0, 1, 1, 2, 700, 1 << 31}[w.rnd.IntN(8)]
 	return window*lcfs.WindowSize + int64(w.rnd.IntN(40))*cell
 }
 
 func (w *Worker) truncate(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
-	if n == nil || !n.file() {
+	if n == nil || !n.isFile() {
 		return "", 0, nil
 	}
-	n.size = w.offset()
+	n.size = w.randomOffset()
 	maps.DeleteFunc(n.cells, func(off int64, _ uint32) bool { return off >= n.size })
 	a, err := w.at.SetAttr(context.Background(), n.ino, ops.Change{Size: &n.size})
 	if err == nil && a.Size != n.size {
@@ -276,7 +276,7 @@ func (w *Worker) chmod(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 }
 
 func (w *Worker) write(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
-	if n == nil || !n.file() {
+	if n == nil || !n.isFile() {
 		return "", 0, nil
 	}
 	f, err := w.at.Open(context.Background(), n.ino, false)
@@ -286,7 +286,7 @@ func (w *Worker) write(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 	defer w.at.Release(n.ino)
 	for range 3 {
 		w.stamp++
-		off, p := w.offset(), make([]byte, cell*(1+w.rnd.IntN(8)))
+		off, p := w.randomOffset(), make([]byte, cell*(1+w.rnd.IntN(8)))
 		for i := int64(0); i < int64(len(p)); i += cell {
 			binary.BigEndian.PutUint32(p[i:], w.stamp)
 			n.cells[off+i] = w.stamp
@@ -302,7 +302,7 @@ func (w *Worker) write(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 	return "close", 0, w.at.FlushFile(context.Background(), f)
 }
 
-func (w *Worker) look(dir *node, name string, n *node) (string, lcfs.Kind, error) {
+func (w *Worker) checkName(dir *node, name string, n *node) (string, lcfs.Kind, error) {
 	a, err := w.at.Lookup(context.Background(), dir.ino, name)
 	if n == nil {
 		return "lookup", lcfs.NotFound, err
@@ -314,7 +314,7 @@ func (w *Worker) look(dir *node, name string, n *node) (string, lcfs.Kind, error
 }
 
 func (n *node) compare(a ops.Attr) error {
-	if a.Ino != n.ino || a.Mode != n.mode || !n.dir() && (a.Size != n.size || int(a.Nlink) != n.links) {
+	if a.Ino != n.ino || a.Mode != n.mode || !n.isDir() && (a.Size != n.size || int(a.Nlink) != n.links) {
 		return fmt.Errorf("inode %d, mode %o, size %d, %d links; want %d, %o, %d, %d",
 			a.Ino, a.Mode, a.Size, a.Nlink, n.ino, n.mode, n.size, n.links)
 	}
@@ -367,7 +367,7 @@ func (n *node) check(v *ops.Volume, dir *node, name string) error {
 			return fmt.Errorf("target %q, %w", got, err)
 		}
 	}
-	if n.file() {
+	if n.isFile() {
 		return n.checkCells(v)
 	}
 	return nil

@@ -51,11 +51,11 @@ func TestDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &masters{list: []*wire.Snapshot{{Number: 1, Name: "a"}, {Number: 2, Name: "b"}, {Number: 3, Name: "x/y"}}}
 		tree := newTree(t, m)
-		a, number, err := tree.Latest(t.Context(), 0)
+		a, number, err := tree.LookupLatest(t.Context(), 0)
 		if err != nil || number != 2 {
 			t.Fatalf("the latest is %d, %v", number, err)
 		}
-		id, err := tree.views.enter(entry{number: 2, dir: 1})
+		id, err := tree.views.enter(viewRoot{number: 2, dir: 1})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -67,10 +67,10 @@ func TestDeleted(t *testing.T) {
 		if _, err := tree.Read(t.Context(), nodeOf(id, 7), 0, make([]byte, 9)); lcfs.KindOf(err) != lcfs.Stale {
 			t.Errorf("a file in a snapshot that has gone: %v", err)
 		}
-		if _, number, err = tree.Latest(t.Context(), 1); err != nil || number != 1 {
+		if _, number, err = tree.LookupLatest(t.Context(), 1); err != nil || number != 1 {
 			t.Errorf("who had the first as the latest now has %d, %v", number, err)
 		}
-		if _, number, err = tree.Latest(t.Context(), 2); err != nil || number != 4 {
+		if _, number, err = tree.LookupLatest(t.Context(), 2); err != nil || number != 4 {
 			t.Errorf("who had one that has gone now has %d, %v", number, err)
 		}
 	})
@@ -87,10 +87,10 @@ func TestAskedTogether(t *testing.T) {
 				var all sync.WaitGroup
 				for range 100 {
 					all.Go(func() {
-						if got := tree.Hidden(t.Context(), ".snapshots"); got != (err == nil) {
+						if got := tree.IsHiddenName(t.Context(), ".snapshots"); got != (err == nil) {
 							t.Errorf("the name stands for snapshots: %v", got)
 						}
-						if tree.Hidden(t.Context(), "other") || tree.Hidden(t.Context(), "") {
+						if tree.IsHiddenName(t.Context(), "other") || tree.IsHiddenName(t.Context(), "") {
 							t.Error("another name stands for snapshots")
 						}
 					})
@@ -109,11 +109,12 @@ func TestSilentMasters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &masters{}
 		tree := newTree(t, m)
-		tree.Hidden(t.Context(), "new")
+		tree.IsHiddenName(t.Context(), "new")
 		m.later = 5 * time.Second
 		for range 100 {
 			began := time.Now()
-			if tree.Hidden(t.Context(), "new") || !tree.Hidden(t.Context(), ".snapshots") || time.Since(began) > 0 {
+			if tree.IsHiddenName(t.Context(), "new") || !tree.IsHiddenName(t.Context(), ".snapshots") ||
+				time.Since(began) > 0 {
 				t.Fatalf("to look for a name took %v", time.Since(began))
 			}
 			time.Sleep(3 * time.Second)

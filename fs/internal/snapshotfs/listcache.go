@@ -26,17 +26,17 @@ type Info struct {
 	Bytes     int64 // bytes that only this snapshot keeps
 }
 
-// known caches the masters' list of snapshots.
-type known struct {
+// listCache caches the masters' list of snapshots.
+type listCache struct {
 	master Master
 
 	mu     sync.Mutex
-	said   *said         // nil: no answer yet
+	list   *snapshotList // nil: no answer yet
 	asking chan struct{} // closed when the running request is answered; nil: none is running
 }
 
-// said is one answer of the masters. It never changes.
-type said struct {
+// snapshotList is one answer of the masters. It never changes.
+type snapshotList struct {
 	at        time.Time // when the request was sent
 	dir       string    // name of the snapshots' directory; "": the masters know no snapshots
 	snapshots []Info    // oldest first
@@ -46,22 +46,22 @@ type said struct {
 // get returns an answer of the masters that is at most age old. Concurrent callers share one
 // request. After half of age, get refreshes the answer in the background, so that frequent callers
 // never wait for the masters.
-func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
+func (k *listCache) get(ctx context.Context, age time.Duration) (*snapshotList, error) {
 	for oldest := time.Now().Add(-age); ; {
 		k.mu.Lock()
-		said, asking := k.said, k.asking
-		if said != nil && !said.at.Before(oldest) {
-			if asking == nil && time.Since(said.at) > age/2 {
+		list, asking := k.list, k.asking
+		if list != nil && !list.at.Before(oldest) {
+			if asking == nil && time.Since(list.at) > age/2 {
 				k.asking = make(chan struct{})
-				go func() { _, _ = k.ask(context.Background()) }() // after a failure, the next caller asks
+				go func() { _, _ = k.fetch(context.Background()) }() // after a failure, the next caller asks
 			}
 			k.mu.Unlock()
-			return said, nil
+			return list, nil
 		}
 		if asking == nil {
 			k.asking = make(chan struct{})
 			k.mu.Unlock()
-			return k.ask(ctx)
+			return k.fetch(ctx)
 		}
 		k.mu.Unlock()
 		select {
@@ -74,30 +74,30 @@ func (k *known) get(ctx context.Context, age time.Duration) (*said, error) {
 
 // sameOrNewest returns the snapshot numbered was if that still exists, otherwise the newest. Kind
 // NotFound: there is no snapshot.
-func (k *known) sameOrNewest(ctx context.Context, was uint64) (*Info, error) {
-	said, err := k.get(ctx, listAge)
+func (k *listCache) sameOrNewest(ctx context.Context, was uint64) (*Info, error) {
+	list, err := k.get(ctx, listAge)
 	if err != nil {
 		return nil, err
 	}
-	if i := said.find(func(i *Info) bool { return i.Number == was }); i != nil {
+	if i := list.find(func(i *Info) bool { return i.Number == was }); i != nil {
 		return i, nil
 	}
-	if said, err = k.get(ctx, 0); err != nil {
+	if list, err = k.get(ctx, 0); err != nil {
 		return nil, err
 	}
-	if len(said.snapshots) == 0 {
+	if len(list.snapshots) == 0 {
 		return nil, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot yet")
 	}
-	return &said.snapshots[len(said.snapshots)-1], nil
+	return &list.snapshots[len(list.snapshots)-1], nil
 }
 
-func (k *known) ask(ctx context.Context) (*said, error) {
-	now := &said{at: time.Now()}
+func (k *listCache) fetch(ctx context.Context) (*snapshotList, error) {
+	now := &snapshotList{at: time.Now()}
 	r, err := k.master.Snapshots(ctx)
 	if lcfs.KindOf(err) == lcfs.Unsupported { // the master runs a release without snapshots
 		r, err = &wire.Snapshots{}, nil
 	}
-	now.read(r)
+	now.fill(r)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	close(k.asking)
@@ -105,12 +105,12 @@ func (k *known) ask(ctx context.Context) (*said, error) {
 	if err != nil {
 		return nil, err
 	}
-	k.said = now
+	k.list = now
 	return now, nil
 }
 
-// read copies the masters' answer. It skips snapshots whose names a directory cannot hold.
-func (s *said) read(r *wire.Snapshots) {
+// fill copies the masters' answer. It skips snapshots whose names a directory cannot hold.
+func (s *snapshotList) fill(r *wire.Snapshots) {
 	s.dir = r.GetDir()
 	seen := map[string]bool{"": true, ".": true, "..": true, Latest: true}
 	valid := func(all []*wire.Snapshot) (list []Info) {
@@ -127,7 +127,7 @@ func (s *said) read(r *wire.Snapshots) {
 }
 
 // find returns the first snapshot that matches the predicate is, or nil.
-func (s *said) find(is func(*Info) bool) *Info {
+func (s *snapshotList) find(is func(*Info) bool) *Info {
 	for _, list := range [][]Info{s.snapshots, s.temporary} {
 		if i := slices.IndexFunc(list, func(i Info) bool { return is(&i) }); i >= 0 {
 			return &list[i]
