@@ -68,7 +68,7 @@ func TestHostsOfTheDead(t *testing.T) {
 
 	next.leading.Load().term.NoteHost("chunkserver-10", "d")
 	waitFor(t, "the new machine of a server", func() (yes bool) {
-		next.self.State.View(func(v *state.View) { yes = state.Host(v, "chunkserver-10") == "d" })
+		next.self.State.View(func(v *state.View) { yes = v.Host("chunkserver-10") == "d" })
 		return yes
 	})
 }

@@ -106,7 +106,7 @@ func TestRangesAreEnough(t *testing.T) {
 	s.stop()
 	l := m.leading.Load()
 	waitFor(t, "the end of its stream, and sums", func() (known bool) {
-		l.term.View(func(v *state.View) { known = state.HeldRangesKnown(v) })
+		l.term.View(func(v *state.View) { known = v.HeldRangesKnown() })
 		return known && len(l.servers.Streams()) == 0
 	})
 

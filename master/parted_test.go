@@ -56,7 +56,7 @@ func note(t *testing.T, text string, masters ...*Master) {
 
 func noted(m *Master, text string) (yes bool) {
 	m.self.State.View(func(v *state.View) {
-		for _, e := range state.Events(v, 0, 1000) {
+		for _, e := range v.Events(0, 1000) {
 			yes = yes || e.Text == text
 		}
 	})
@@ -131,7 +131,7 @@ func TestMasterParts(t *testing.T) {
 	t.Parallel()
 	first, configs, stops, owner := threeMasters(t)
 	waitFor(t, "events to be kept", func() (yes bool) {
-		first.self.State.View(func(v *state.View) { yes = state.ToldOf(v, "begin") != "" })
+		first.self.State.View(func(v *state.View) { yes = v.ToldOf("begin") != "" })
 		return yes
 	})
 	stops[2]()
@@ -170,7 +170,7 @@ func TestMasterParts(t *testing.T) {
 		}
 		var told string
 		others[0].self.State.View(func(v *state.View) {
-			for _, e := range state.Events(v, 0, 1000) {
+			for _, e := range v.Events(0, 1000) {
 				if e.Kind == "master-parted" {
 					told = e.Object
 				}

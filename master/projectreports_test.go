@@ -84,7 +84,7 @@ func TestProjectReports(t *testing.T) {
 
 	waitFor(t, "the event", func() (told bool) {
 		m.self.State.View(func(v *state.View) {
-			told = slices.ContainsFunc(state.Events(v, 0, 1000),
+			told = slices.ContainsFunc(v.Events(0, 1000),
 				func(e state.Event) bool { return e.Kind == "quota-full" && e.Object == last.String() })
 		})
 		return told

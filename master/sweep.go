@@ -11,11 +11,11 @@ const sweepEvery = 250 * time.Millisecond
 
 // sweep drives the changes that concern too many rows for one command, until the term ends. After
 // each step it leaves the log to other commands for as long as the step took.
-func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, state.Sweeping) }
+func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).Sweeping) }
 
 // countMetadata is like sweep, for the metadata that projects had before an upgrade.
 func (l *leader) countMetadata() {
-	l.repeatStep(&state.CountMetadata{}, state.Release7, state.CountingMetadata)
+	l.repeatStep(&state.CountMetadata{}, state.Release7, (*state.View).CountingMetadata)
 }
 
 func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasWork func(*state.View) bool) {

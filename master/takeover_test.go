@@ -45,7 +45,7 @@ func TestTakeover(t *testing.T) {
 	}
 	waitFor(t, "the event", func() bool {
 		var events []state.Event
-		m.self.State.View(func(v *state.View) { events = state.Events(v, 0, 100) })
+		m.self.State.View(func(v *state.View) { events = v.Events(0, 100) })
 		return slices.ContainsFunc(events, func(e state.Event) bool {
 			return e.Kind == "takeover-crash" && e.Object == "here:/mnt/test" && strings.HasSuffix(e.Text, "takeover 3")
 		})

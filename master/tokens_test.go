@@ -126,7 +126,7 @@ func TestSeatsAreForgotten(t *testing.T) {
 		}
 	}
 	m.self.State.View(func(v *state.View) {
-		if seats, uses := state.Options(v, "seat/"), state.Options(v, "uses/"); len(seats) != 1 || len(uses) != 1 {
+		if seats, uses := v.Options("seat/"), v.Options("uses/"); len(seats) != 1 || len(uses) != 1 {
 			t.Errorf("one token leaves %v and %v", seats, uses)
 		}
 	})

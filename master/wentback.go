@@ -97,7 +97,7 @@ func (l *rollback) checkMount(ctx context.Context, p *wire.LogPosition) error {
 
 // told returns the recorded event of the present incarnation.
 func (l *rollback) told() (value string) {
-	l.term.View(func(v *state.View) { value = state.ToldOf(v, events.Incarnation) })
+	l.term.View(func(v *state.View) { value = v.ToldOf(events.Incarnation) })
 	return value
 }
 

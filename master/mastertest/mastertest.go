@@ -48,7 +48,7 @@ func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error)
 		return nil, err
 	}
 	var sweeping bool
-	m.View(func(v *state.View) { sweeping = state.Sweeping(v) })
+	m.View(func(v *state.View) { sweeping = v.Sweeping() })
 	if sweeping {
 		return nil, errors.Join(ErrSweeping, m.Close())
 	}
@@ -75,7 +75,7 @@ func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error)
 
 func heldBy(v *state.View, id lcfs.ServerID) *wire.HeldRanges {
 	h := &wire.HeldRanges{Done: true}
-	for _, r := range state.HeldRanges(v, id, 0, 1<<20) {
+	for _, r := range v.HeldRanges(id, 0, 1<<20) {
 		h.Ranges, h.Replicas, h.Sums = append(h.Ranges, r.Range), append(h.Replicas, r.Good), append(h.Sums, r.Sum)
 	}
 	return h

@@ -116,7 +116,7 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 
 // ClientOf returns the name of the client that has joined together with a server, or "".
 func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
-	return lcfs.ServerID(state.Option(v, clientOfPrefix+string(server)))
+	return lcfs.ServerID(v.Option(clientOfPrefix+string(server)))
 }
 
 // nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate

@@ -29,7 +29,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 		return nil // other clients may come and go without number
 	}
 	var shown string
-	t.View(func(v *state.View) { shown = state.Option(v, keyOfPrefix+client) })
+	t.View(func(v *state.View) { shown = v.Option(keyOfPrefix+client) })
 	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.Release2) {
 		return nil
 	}
@@ -42,7 +42,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 func HasShownKey(v *state.View, client string) bool {
 	row, _ := v.Keyring()
 	ring, err := keys.ParseKeyring(row.Data)
-	return err == nil && isMember(ring, state.Option(v, keyOfPrefix+client)) ||
+	return err == nil && isMember(ring, v.Option(keyOfPrefix+client)) ||
 		MountedLast(v, client) || HasSession(v, client)
 }
 

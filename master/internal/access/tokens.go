@@ -107,7 +107,7 @@ func (i *Issuer) revoke(onlyShared bool) (int, error) {
 	i.Term.View(func(v *state.View) {
 		tokens = liveTokens(v)
 		maps.DeleteFunc(tokens, func(hash string, _ state.Token) bool {
-			return onlyShared && state.Option(v, usesPrefix+hash) == ""
+			return onlyShared && v.Option(usesPrefix+hash) == ""
 		})
 	})
 	for _, t := range tokens {
@@ -131,7 +131,7 @@ func (i *Issuer) forgetUses() error {
 	var stale []string
 	i.Term.View(func(v *state.View) {
 		live := liveTokens(v)
-		for name := range state.Options(v, usesPrefix) {
+		for name := range v.Options(usesPrefix) {
 			if _, ok := live[strings.TrimPrefix(name, usesPrefix)]; !ok {
 				stale = append(stale, name)
 			}
@@ -172,7 +172,7 @@ type seat struct {
 // readSeats returns all seats by the names of their options.
 func readSeats(v *state.View) map[string]seat {
 	seats := map[string]seat{}
-	for name, value := range state.Options(v, seatPrefix) {
+	for name, value := range v.Options(seatPrefix) {
 		var s seat
 		_ = json.Unmarshal([]byte(value), &s) // takeSeat wrote it
 		seats[name] = s
@@ -219,7 +219,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 				a.Token = t
 			}
 		}
-		if a.uses, _ = strconv.Atoi(state.Option(v, usesPrefix+hexHash(hash))); !a.shared() {
+		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix+hexHash(hash))); !a.shared() {
 			return
 		}
 		for name, s := range readSeats(v) {

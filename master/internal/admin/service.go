@@ -71,11 +71,11 @@ func (s *Service) Status(ctx context.Context, r *wire.StatusRequest) (*wire.Stat
 func (s *Service) Events(_ context.Context, r *wire.EventsRequest) (*wire.EventsReply, error) {
 	reply := &wire.EventsReply{}
 	s.Self.State.View(func(v *state.View) {
-		newest := state.LastEvent(v)
+		newest := v.LastEvent()
 		if r.Last > 0 {
 			r.After = max(r.After, newest-min(newest, uint64(r.Last)))
 		}
-		for _, e := range state.Events(v, r.After, term.PageSize) {
+		for _, e := range v.Events(r.After, term.PageSize) {
 			if reply.Next = e.Number; e.At >= r.Since {
 				reply.Events = append(reply.Events, &wire.Event{Number: e.Number, At: e.At, Kind: e.Kind,
 					Server: string(e.Server), Object: e.Object, Text: e.Text})

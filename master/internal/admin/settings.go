@@ -16,7 +16,7 @@ import (
 )
 
 // options lists the settings whose value is one of a few words. The first word is the default. The
-// state stores them by name (state.Option), so a new one needs only a line here.
+// state stores them by name (View.Option), so a new one needs only a line here.
 var options = map[string][]string{
 	replicas.OptionBalance:  replicas.Paces,
 	replicas.OptionCoding:   replicas.Codings,
@@ -37,12 +37,12 @@ func (l *Leader) Settings() map[string]string {
 		"erase-after": time.Duration(s.EraseAfter).String()}
 	l.Term.View(func(v *state.View) {
 		for name, allowed := range options {
-			if values[name] = state.Option(v, name); values[name] == "" {
+			if values[name] = v.Option(name); values[name] == "" {
 				values[name] = allowed[0]
 			}
 		}
 		for name, otherwise := range times {
-			values[name] = state.TimeOption(v, name, otherwise).String()
+			values[name] = v.TimeOption(name, otherwise).String()
 		}
 	})
 	return values

@@ -86,9 +86,9 @@ func (w *Writer) readSchedule() (s schedule) {
 		if _, formatted := v.Keyring(); !formatted {
 			return
 		}
-		s.every = state.TimeOption(v, OptionEvery, DefaultEvery)
-		s.hold = state.TimeOption(v, replicas.OptionBackupHold, replicas.DefaultBackupHold)
-		s.unheld = v.ClusterVersion() >= state.Release6 && !slices.ContainsFunc(state.Backups(v),
+		s.every = v.TimeOption(OptionEvery, DefaultEvery)
+		s.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
+		s.unheld = v.ClusterVersion() >= state.Release6 && !slices.ContainsFunc(v.Backups(),
 			func(b state.Backup) bool { return b.Automatic && b.Master == w.Self.ID && b.Saved && !b.Lapsed })
 	})
 	return s

@@ -43,7 +43,7 @@ func (all *Servers) connected() (streams []*Stream) {
 func (all *Servers) attachedFor(id lcfs.ServerID) *wire.Order {
 	var servers []state.Server
 	var ranges bool
-	all.term.View(func(v *state.View) { servers, ranges = v.Servers(), state.HeldRangesKnown(v) })
+	all.term.View(func(v *state.View) { servers, ranges = v.Servers(), v.HeldRangesKnown() })
 	return &wire.Order{Body: &wire.Order_Attached{Attached: &wire.Attached{Now: all.term.Now().UnixNano(),
 		Ranges:    ranges,
 		GossipKey: all.term.Secrets().GossipKey(servers, id),

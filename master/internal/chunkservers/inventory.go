@@ -37,15 +37,9 @@ type expected interface {
 	ChunksOn(s lcfs.ServerID, after lcfs.ChunkID, limit int) []state.Chunk
 }
 
-type view struct{ *state.View }
-
-func (v view) HeldRanges(s lcfs.ServerID, after uint64, limit int) []state.HeldRange {
-	return state.HeldRanges(v.View, s, after, limit)
-}
-
 func newInventory(c *Stream, applied uint64) *inventory {
 	return &inventory{c: c, applied: applied, ranges: map[uint64]heldRange{}, held: map[lcfs.ChunkID]held{},
-		view: func(f func(expected)) { c.all.term.View(func(v *state.View) { f(view{v}) }) }}
+		view: func(f func(expected)) { c.all.term.View(func(v *state.View) { f(v) }) }}
 }
 
 // heldRange sums up a server's replicas in one range.

@@ -274,7 +274,7 @@ func BenchmarkGrowthInventories(b *testing.B) {
 				b.Fatal(err)
 			}
 			now.View(func(v *state.View) {
-				if !state.HeldRangesKnown(v) {
+				if !v.HeldRangesKnown() {
 					b.Fatal("the state has no sums")
 				}
 			})

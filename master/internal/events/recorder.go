@@ -74,8 +74,8 @@ func (r *Recorder) round(now time.Time) {
 	if r.book == nil {
 		r.saw = time.Time{}
 		r.Term.View(func(v *state.View) {
-			last := state.LastEvent(v)
-			r.book = newBook(state.AllTold(v), state.Events(v, last-min(last, replayed), replayed))
+			last := v.LastEvent()
+			r.book = newBook(v.AllTold(), v.Events(last-min(last, replayed), replayed))
 		})
 	}
 	seen := r.Cluster.View()

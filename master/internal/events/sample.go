@@ -45,7 +45,7 @@ func (m *Minute) sample() state.Sample {
 // no sample if no master led, or if the cluster was idle and had a sample within the last five
 // minutes.
 func Minutes(v *state.View, since time.Time) []Minute {
-	samples := state.Samples(v, since)
+	samples := v.Samples(since)
 	minutes := make([]Minute, len(samples))
 	for i, s := range samples {
 		minutes[i].At = time.Unix(0, s.At)

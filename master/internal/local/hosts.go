@@ -13,10 +13,10 @@ import (
 func (m *Master) NameServers(s *status.Cluster, fresh map[lcfs.ServerID]string) {
 	m.State.View(func(v *state.View) {
 		for i := range s.Masters {
-			s.Masters[i].Host = cmp.Or(fresh[s.Masters[i].ID], state.Host(v, s.Masters[i].ID))
+			s.Masters[i].Host = cmp.Or(fresh[s.Masters[i].ID], v.Host(s.Masters[i].ID))
 		}
 		for i := range s.Chunkservers {
-			s.Chunkservers[i].Host = cmp.Or(fresh[s.Chunkservers[i].ID], state.Host(v, s.Chunkservers[i].ID))
+			s.Chunkservers[i].Host = cmp.Or(fresh[s.Chunkservers[i].ID], v.Host(s.Chunkservers[i].ID))
 		}
 	})
 	s.SortServers()

@@ -79,7 +79,7 @@ func PairOption(id lcfs.ServerID) string { return "pair/" + string(id) }
 // AwaitsThird reports whether a master must not become the second voter by itself. Two voters stop
 // when either fails, so the master gets its vote together with a third.
 func (m *Master) AwaitsThird(id lcfs.ServerID) (marked bool) {
-	m.State.View(func(v *state.View) { marked = state.Option(v, PairOption(id)) != "" })
+	m.State.View(func(v *state.View) { marked = v.Option(PairOption(id)) != "" })
 	return marked && m.Voters() == 1
 }
 

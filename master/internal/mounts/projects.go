@@ -62,7 +62,7 @@ func (t *mountStream) prepareProjects() {
 		return
 	}
 	sweep := false
-	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && state.Sweeping(v) })
+	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && v.Sweeping() })
 	if sweep {
 		_, _ = t.term.Propose(&state.Sweep{})
 	}
@@ -100,12 +100,12 @@ func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
 	}
 	underWay := int(t.all.creating.Load()) - 1 // read first, so that none is missed
 	t.term.View(func(v *state.View) {
-		total := state.CountProjects(v) + underWay
+		total := v.CountProjects() + underWay
 		most := ownPerFree * (lcfs.MaxProjects - total)
 		if total < most || v.Answered(t.sid, seq) {
 			return
 		}
-		if own := state.CountProjectsOf(v, creator); own+underWay >= most {
+		if own := v.CountProjectsOf(creator); own+underWay >= most {
 			err = lcfs.Errorf("create project", lcfs.Limit,
 				"this machine's key has %d projects, which is its share with --projects=own", own)
 		}
@@ -180,8 +180,8 @@ func (all *Mounts) listProjects(after lcfs.ProjectID) *wire.Projects {
 // addRules completes the answer to a ReserveRoom.
 func (all *Mounts) addRules(answer *wire.Reservation, id lcfs.ProjectID) {
 	all.term.View(func(v *state.View) {
-		left := state.MetadataLeft(v, id)
-		answer.Replicas, answer.MetadataLeft = uint32(state.AskedReplicas(v, id)), &left
+		left := v.MetadataLeft(id)
+		answer.Replicas, answer.MetadataLeft = uint32(v.AskedReplicas(id)), &left
 	})
 }
 
@@ -194,7 +194,7 @@ func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
 	t.term.View(func(v *state.View) {
 		for _, n := range numbers {
 			r.Projects = append(r.Projects, uint64(v.Ruling(lcfs.ProjectID(n))))
-			r.Replicas = append(r.Replicas, uint32(state.AskedReplicas(v, lcfs.ProjectID(n))))
+			r.Replicas = append(r.Replicas, uint32(v.AskedReplicas(lcfs.ProjectID(n))))
 		}
 	})
 	t.out.push(&wire.Down{Id: id, Body: &wire.Down_Ruling{Ruling: r}})

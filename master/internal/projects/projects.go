@@ -24,7 +24,7 @@ func List(v *state.View, after lcfs.ProjectID) (page []status.Project, next lcfs
 		page = append(page, status.Project{ID: p.ID, Label: p.Label, Outer: v.Ruling(p.Outer), Inode: p.Top,
 			Bytes:    status.Quota{Used: p.Used.Bytes, Limit: p.Quota.Bytes},
 			Files:    status.Quota{Used: p.Used.Files, Limit: p.Quota.Files},
-			Metadata: status.Quota{Used: p.Metadata, Limit: state.Allowance(v, &p)},
+			Metadata: status.Quota{Used: p.Metadata, Limit: v.Allowance(&p)},
 			Replicas: int(rules.Replicas), Snapshots: !rules.NoSnapshots})
 	}
 	return page, next

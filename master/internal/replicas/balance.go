@@ -79,7 +79,7 @@ func (m *Manager) balance() {
 func (b *balance) round() *Balance {
 	is := &Balance{Setting: Paces[0]}
 	b.m.term.View(func(v *state.View) {
-		if s := state.Option(v, OptionBalance); s != "" {
+		if s := v.Option(OptionBalance); s != "" {
 			is.Setting = s
 		}
 	})
@@ -113,7 +113,7 @@ func (m *Manager) repairs() bool {
 	var under uint64
 	servers := len(m.servers.Streams()) // a project that asks for more holds up no other chunks
 	m.term.View(func(v *state.View) {
-		n := state.CountChunks(v)
+		n := v.CountChunks()
 		under, _ = n.Uneven(max(servers, int(m.term.Cluster().Settings.Replicas)))
 	})
 	return under > m.Backlog().Stuck()

@@ -49,8 +49,8 @@ func (m *Manager) policy(now *survey) policy {
 	}
 	var after time.Duration
 	m.term.View(func(v *state.View) {
-		after = state.TimeOption(v, OptionCodingAfter, DefaultCodingAfter)
-		p.fast = state.Option(v, OptionBalance) == "fast"
+		after = v.TimeOption(OptionCodingAfter, DefaultCodingAfter)
+		p.fast = v.Option(OptionBalance) == "fast"
 	})
 	p.before = m.term.Now().Add(-after).UnixNano()
 	return p

@@ -108,11 +108,11 @@ func (c *compactor) emptied(chunks []lcfs.ChunkID, asks *wire.Compact, ask func(
 	for asked := moved; !done && time.Since(moved) < compactLate && !term.Over(); c.pause(goneEvery) {
 		live := int64(0)
 		term.View(func(v *state.View) {
-			done = state.Indexed(v)
+			done = v.Indexed()
 			for _, id := range chunks {
 				row, _ := v.Chunk(id)
 				live += row.Live
-				left := state.WindowsUsingChunk(v, id, state.Window{}, 1)
+				left := v.WindowsUsingChunk(id, state.Window{}, 1)
 				done = done && (len(left) == 0 || compareWindows(left[0], last) > 0)
 			}
 		})
@@ -260,7 +260,7 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 		in[id] = true
 	}
 	indexed := false
-	c.m.term.View(func(v *state.View) { indexed = state.Indexed(v) })
+	c.m.term.View(func(v *state.View) { indexed = v.Indexed() })
 	if !indexed {
 		asks.Windows = c.search(in)
 		return asks
@@ -271,7 +271,7 @@ func (c *compactor) windows(chunks []lcfs.ChunkID) *wire.Compact {
 			break
 		}
 		c.m.term.View(func(v *state.View) {
-			for _, w := range state.WindowsUsingChunk(v, id, state.Window{}, maxWindows-len(uses)) {
+			for _, w := range v.WindowsUsingChunk(id, state.Window{}, maxWindows-len(uses)) {
 				uses[w] = true
 			}
 		})

@@ -83,7 +83,7 @@ func (v *converter) look() *outlook {
 	o := &outlook{survey: m.recentSurvey()}
 	o.policy = m.policy(&o.survey)
 	m.term.View(func(view *state.View) {
-		o.paused = !state.HeldRangesKnown(view) || view.ClusterVersion() < state.Release3
+		o.paused = !view.HeldRangesKnown() || view.ClusterVersion() < state.Release3
 	})
 	o.paused = o.paused || o.leaving != "" || o.changing || m.repairs()
 	if !o.on {

@@ -52,7 +52,7 @@ func (m *Manager) BackupsChanged() { signal(m.holder.due) }
 
 // holdsChunks reports whether some chunk exists only for backups.
 func (m *Manager) holdsChunks() (yes bool) {
-	m.term.View(func(v *state.View) { yes = len(state.InClass(v, state.ClassHeld, 0, 1)) > 0 })
+	m.term.View(func(v *state.View) { yes = len(v.InClass(state.ClassHeld, 0, 1)) > 0 })
 	return yes
 }
 
@@ -79,7 +79,7 @@ func (h *holder) round() error {
 	var backups []state.Backup
 	var limit time.Duration
 	h.m.term.View(func(v *state.View) {
-		backups, limit = state.Backups(v), state.TimeOption(v, OptionBackupHold, DefaultBackupHold)
+		backups, limit = v.Backups(), v.TimeOption(OptionBackupHold, DefaultBackupHold)
 	})
 	for _, b := range backups {
 		if !b.Lapsed && time.Since(time.Unix(0, b.Began)) > limit {
@@ -127,7 +127,7 @@ func (h *holder) release() (oldest *state.Backup, err error) {
 		var holds state.Holds
 		h.m.term.View(func(v *state.View) {
 			page, _ = scan.next(v, term.PageSize)
-			holds = state.ReadHolds(v)
+			holds = v.ReadHolds()
 		})
 		var spare []lcfs.ChunkID
 		settings := h.m.term.Cluster().Settings

@@ -80,7 +80,7 @@ func (m *Manager) findKeepers(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
 	// The rows of a dropped snapshot pass to older ones, so the search goes the same way.
 	for _, s := range slices.Backward(snapshots) {
 		for from, more := []byte(nil), len(chunks) > 0; more && !m.term.Over(); more = from != nil {
-			m.term.View(func(v *state.View) { from = state.FindKeepers(v, s.Number, chunks, from, found) })
+			m.term.View(func(v *state.View) { from = v.FindKeepers(s.Number, chunks, from, found) })
 		}
 	}
 	return found

@@ -103,7 +103,7 @@ func (g *merger) chooseRule() bool {
 		return now.Coding && !hindered(g.rule)
 	}
 	var rules []state.Rule
-	m.term.View(func(v *state.View) { rules = state.CountChunks(v).Rules })
+	m.term.View(func(v *state.View) { rules = v.CountChunks().Rules })
 	if rules = slices.DeleteFunc(rules, hindered); len(rules) == 0 {
 		return false
 	}

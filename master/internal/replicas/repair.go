@@ -113,7 +113,7 @@ func (r *repair) round() {
 	var first, page []state.Chunk
 	var list reason
 	m.term.View(func(v *state.View) {
-		n := state.CountChunks(v)
+		n := v.CountChunks()
 		if r.scan.over() && r.due(&n) {
 			r.scan = r.wanting(v, n.Rules)
 			r.rested = time.Time{}

@@ -41,7 +41,7 @@ func everyChunk() list {
 
 func class(why reason, k state.Class) list {
 	return list{why, func(v *state.View, after lcfs.ChunkID, limit int) []state.Chunk {
-		return state.InClass(v, k, after, limit)
+		return v.InClass(k, after, limit)
 	}}
 }
 
@@ -66,7 +66,7 @@ func (t *chunkScan) next(v *state.View, limit int) (page []state.Chunk, why reas
 // with the fewest first; then the chunks with COPYING or STALE replicas; and last the chunks on the
 // server that is being drained.
 func (r *repair) wanting(v *state.View, rules []state.Rule) chunkScan {
-	if !state.HeldRangesKnown(v) {
+	if !v.HeldRangesKnown() {
 		return chunkScan{lists: []list{everyChunk()}}
 	}
 	var lists []list
@@ -106,7 +106,7 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 
 // withDead begins a scan of the chunks with much garbage.
 func withDead(v *state.View, tight bool) chunkScan {
-	if !state.HeldRangesKnown(v) {
+	if !v.HeldRangesKnown() {
 		return chunkScan{lists: []list{everyChunk()}}
 	}
 	lists := []list{class(byDead, state.ClassHalfDead)}

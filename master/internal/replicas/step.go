@@ -17,7 +17,7 @@ type survey struct {
 	placement.Cluster
 	at       time.Time
 	reserves []int64                // for each element of Servers: see keptFree
-	changing bool                   // see state.RulesChanging
+	changing bool                   // see View.RulesChanging
 	alive    map[lcfs.ServerID]bool // includes the server that is being drained, which is still a source
 	leaving  lcfs.ServerID          // the server that is being drained, or ""
 	streams  map[lcfs.ServerID]*chunkservers.Stream
@@ -33,7 +33,7 @@ func (m *Manager) survey() survey {
 		candidates[c.ID] = c
 	}
 	m.term.View(func(v *state.View) {
-		s.Coding, s.changing = state.Option(v, OptionCoding) == codingOn, state.RulesChanging(v)
+		s.Coding, s.changing = v.Option(OptionCoding) == codingOn, v.RulesChanging()
 		for _, row := range v.Servers() {
 			s.alive[row.ID] = row.State == state.ServerAlive
 			member := row.State == state.ServerAlive || row.State == state.ServerDead

@@ -26,11 +26,11 @@ func (r *Reporter) describeBackups(s *status.Backups) (f backupFacts) {
 	held := r.Replicas.Held()
 	s.HeldChunks, s.HeldBytes, f.led = held.Chunks, held.Bytes, r.Term.Now().Sub(r.Term.Began)
 	r.Term.View(func(v *state.View) {
-		f.hold = state.TimeOption(v, replicas.OptionBackupHold, replicas.DefaultBackupHold)
+		f.hold = v.TimeOption(replicas.OptionBackupHold, replicas.DefaultBackupHold)
 		if _, formatted := v.Keyring(); formatted && !r.Self.Private && v.ClusterVersion() >= state.Release6 {
-			f.every = state.TimeOption(v, backups.OptionEvery, backups.DefaultEvery)
+			f.every = v.TimeOption(backups.OptionEvery, backups.DefaultEvery)
 		}
-		for _, b := range state.Backups(v) {
+		for _, b := range v.Backups() {
 			newest := &status.Backup{Time: time.Unix(0, b.Began), Master: b.Master, Held: !b.Lapsed}
 			if b.Saved && b.Automatic {
 				s.Automatic = newest

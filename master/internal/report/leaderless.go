@@ -27,7 +27,7 @@ func WithoutLeader(ctx context.Context, self *local.Master) *status.Cluster {
 	self.State.View(func(v *state.View) {
 		rows = v.Servers()
 		if c, ok := v.Cluster(); ok {
-			n := state.CountChunks(v)
+			n := v.CountChunks()
 			s.Chunks = countChunks(&n, c.Settings.Replicas)
 		}
 	})

@@ -68,8 +68,8 @@ func (w *Web) describeNow(ctx context.Context) (any, error) {
 	now.Projects, now.Status.Projects = len(projects), projects[:min(len(projects), shownProjects)]
 	var last []state.Event
 	w.Self.State.View(func(v *state.View) {
-		n := state.LastEvent(v)
-		last = state.Events(v, n-min(n, shownEvents), shownEvents)
+		n := v.LastEvent()
+		last = v.Events(n-min(n, shownEvents), shownEvents)
 	})
 	for _, e := range slices.Backward(last) {
 		now.Events = append(now.Events, pageEvent{time.Unix(0, e.At), e.Text})

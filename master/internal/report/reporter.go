@@ -100,7 +100,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		}
 	}
 	r.Term.View(func(v *state.View) {
-		n, tally, rows, s.Snapshots = v.Counters(), state.Expected(v, firstNew), v.Servers(), sumSnapshots(v)
+		n, tally, rows, s.Snapshots = v.Counters(), v.Expected(firstNew), v.Servers(), sumSnapshots(v)
 	})
 	r.addServers(s, rows)
 	r.recallPorts(s)
@@ -119,7 +119,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		replacing: r.Term.Secrets().Replacing(), rollback: r.Rollback.Reasons(),
 		minReplicas: int(r.Term.Cluster().Settings.MinReplicas), commandToLower: r.Replicas.CommandToLower}
 	r.Term.View(func(v *state.View) {
-		d.acceptsTwo, d.noOptions = state.Option(v, OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.Release2
+		d.acceptsTwo, d.noOptions = v.Option(OptionTwoMasters) == acceptTwo, v.ClusterVersion() < state.Release2
 	})
 	s.Snapshots.Garbage = r.Replicas.Waiting()
 	d.backups, d.damagedSnapshots = r.describeBackups(&s.Backups), r.Replicas.DamagedSnapshots()

@@ -83,7 +83,7 @@ func (k *ReleaseChunks) fields(c *codec) {
 }
 
 // Backups returns the rows of all backups, oldest first.
-func Backups(v *View) []Backup { return v.r.backups() }
+func (v *View) Backups() []Backup { return v.r.backups() }
 
 func (r *reader) backups() []Backup { return all(r, key(tBackup), parse[Backup]) }
 
@@ -97,7 +97,7 @@ type Holds struct {
 }
 
 // ReadHolds returns the present Holds.
-func ReadHolds(v *View) Holds { return v.r.holds() }
+func (v *View) ReadHolds() Holds { return v.r.holds() }
 
 func (r *reader) holds() Holds { return Holds{r.backups(), r.m.sys.Counters.Live} }
 

@@ -85,7 +85,7 @@ func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
 	s.t.Helper()
 	list := func() (ids []lcfs.ChunkID) {
 		s.m.View(func(v *View) {
-			for _, c := range InClass(v, ClassHeld, 0, MaxList) {
+			for _, c := range v.InClass(ClassHeld, 0, MaxList) {
 				ids = append(ids, c.ID)
 			}
 		})
@@ -180,7 +180,7 @@ func TestHoldsEnd(t *testing.T) {
 	s.ok(&BeginIncarnation{Incarnation: inc + 1})
 	s.wantHeld("the masters are restored")
 	s.m.View(func(v *View) {
-		if own := Backups(v)[1]; !own.Saved || own.Lapsed || own.Automatic {
+		if own := v.Backups()[1]; !own.Saved || own.Lapsed || own.Automatic {
 			t.Errorf("the restored backup has the row %+v", own)
 		}
 	})
@@ -189,7 +189,7 @@ func TestHoldsEnd(t *testing.T) {
 		s.ok(&BeginBackup{Master: "m1"})
 	}
 	s.m.View(func(v *View) {
-		if rows := Backups(v); len(rows) != maxBackups || !rows[0].Saved {
+		if rows := v.Backups(); len(rows) != maxBackups || !rows[0].Saved {
 			t.Errorf("%d rows, the first %+v", len(rows), rows[0])
 		}
 	})
@@ -214,7 +214,7 @@ func TestFindKeepers(t *testing.T) {
 	found := map[uint64]bool{}
 	s.m.View(func(v *View) {
 		for _, row := range v.Snapshots() {
-			FindKeepers(v, row.Number, map[lcfs.ChunkID]bool{lost: true}, nil, found)
+			v.FindKeepers(row.Number, map[lcfs.ChunkID]bool{lost: true}, nil, found)
 		}
 	})
 	if !maps.Equal(found, want) {

@@ -91,7 +91,7 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 func (r *reader) lastEvent() uint64 { return r.number(key(tLastEvent)) }
 
 // Events returns at most limit events with numbers above after, oldest first.
-func Events(v *View, after uint64, limit int) (events []Event) {
+func (v *View) Events(after uint64, limit int) (events []Event) {
 	last := v.r.lastEvent()
 	if last > MaxEvents {
 		after = max(after, last-MaxEvents)
@@ -106,10 +106,10 @@ func Events(v *View, after uint64, limit int) (events []Event) {
 }
 
 // LastEvent returns the number of the newest event, 0 if there is none.
-func LastEvent(v *View) uint64 { return v.r.lastEvent() }
+func (v *View) LastEvent() uint64 { return v.r.lastEvent() }
 
 // AllTold returns the Told values by subject.
-func AllTold(v *View) map[string]string {
+func (v *View) AllTold() map[string]string {
 	values := map[string]string{}
 	for _, t := range all(v.r, key(tTold), parse[Told]) {
 		values[t.Subject] = t.Value
@@ -118,13 +118,13 @@ func AllTold(v *View) map[string]string {
 }
 
 // ToldOf returns the Told value of one subject, or "".
-func ToldOf(v *View, subject string) string {
+func (v *View) ToldOf(subject string) string {
 	t, _ := row(v.r, key(tTold, []byte(subject)), parse[Told])
 	return t.Value
 }
 
 // Samples returns the samples taken at since or later, oldest first.
-func Samples(v *View, since time.Time) []Sample {
+func (v *View) Samples(since time.Time) []Sample {
 	samples := slices.DeleteFunc(all(v.r, key(tSample), parse[Sample]),
 		func(s Sample) bool { return s.At < since.UnixNano() })
 	slices.SortFunc(samples, func(a, b Sample) int { return cmp.Compare(a.At, b.At) })
@@ -145,7 +145,7 @@ func (t *tx) setOption(k *SetOption) *Result {
 }
 
 // Options returns the values of all options whose names begin with prefix, by name.
-func Options(v *View, prefix string) map[string]string {
+func (v *View) Options(prefix string) map[string]string {
 	values := map[string]string{}
 	for _, o := range all(v.r, key(tOption, []byte(prefix)), parse[SetOption]) {
 		values[o.Name] = o.Value
@@ -154,14 +154,14 @@ func Options(v *View, prefix string) map[string]string {
 }
 
 // Option returns the value that SetOption has stored under a name, or "".
-func Option(v *View, name string) string {
+func (v *View) Option(name string) string {
 	o, _ := row(v.r, key(tOption, []byte(name)), parse[SetOption])
 	return o.Value
 }
 
 // TimeOption returns the time that SetOption has stored under a name, or else the default.
-func TimeOption(v *View, name string, otherwise time.Duration) time.Duration {
-	if d, err := time.ParseDuration(Option(v, name)); err == nil {
+func (v *View) TimeOption(name string, otherwise time.Duration) time.Duration {
+	if d, err := time.ParseDuration(v.Option(name)); err == nil {
 		return d
 	}
 	return otherwise

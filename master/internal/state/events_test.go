@@ -24,15 +24,15 @@ func TestEvents(t *testing.T) {
 		}
 	}
 	m.View(func(v *View) {
-		last := LastEvent(v)
-		got := Events(v, 0, 2)
+		last := v.LastEvent()
+		got := v.Events(0, 2)
 		if len(got) != 2 || got[0].Number != last-MaxEvents+1 || got[0].Text != fmt.Sprint(got[0].Number) {
 			t.Errorf("the oldest of %d are %v", last, got)
 		}
-		if got = Events(v, last-1, 10); len(got) != 1 || got[0].Number != last {
+		if got = v.Events(last-1, 10); len(got) != 1 || got[0].Number != last {
 			t.Errorf("the newest of %d is %v", last, got)
 		}
-		if got = Events(v, last, 10); len(got) != 0 {
+		if got = v.Events(last, 10); len(got) != 0 {
 			t.Errorf("behind the newest are %v", got)
 		}
 	})
@@ -51,12 +51,12 @@ func TestSamples(t *testing.T) {
 		}
 	}
 	m.View(func(v *View) {
-		got := Samples(v, at)
+		got := v.Samples(at)
 		first, last := got[0], got[len(got)-1]
 		if int64(len(got)) != MaxSamples || first.Values[0] != 3 || last.Values[0] != uint64(MaxSamples+2) {
 			t.Errorf("%d from %v to %v", len(got), first, last)
 		}
-		if got = Samples(v, time.Unix(0, last.At)); !slices.Equal(got[0].Values, last.Values) || len(got) != 1 {
+		if got = v.Samples(time.Unix(0, last.At)); !slices.Equal(got[0].Values, last.Values) || len(got) != 1 {
 			t.Errorf("since the last: %v", got)
 		}
 	})
@@ -80,7 +80,7 @@ func TestTold(t *testing.T) {
 			want[told.Subject] = told.Value
 		}
 		m.View(func(v *View) {
-			if got := AllTold(v); !maps.Equal(got, want) {
+			if got := v.AllTold(); !maps.Equal(got, want) {
 				t.Errorf("after %v: %v, want %v", step.tell, got, want)
 			}
 		})
@@ -96,7 +96,7 @@ func TestOptions(t *testing.T) {
 			t.Fatal(r.Err())
 		}
 		m.View(func(v *View) {
-			if got := Option(v, "x"); got != value {
+			if got := v.Option("x"); got != value {
 				t.Errorf("%q, want %q", got, value)
 			}
 		})

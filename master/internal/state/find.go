@@ -7,13 +7,13 @@ import (
 )
 
 // InClass returns the chunks of a class above after. The result is complete once Indexed is true.
-func InClass(v *View, k Class, after lcfs.ChunkID, limit int) []Chunk {
+func (v *View) InClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tClass, []byte{byte(k)}), classKey(k, after+1), limit)
 }
 
 // WindowsUsingChunk returns the windows of files that have bytes in a chunk, starting behind after.
 // The result is complete once Indexed is true.
-func WindowsUsingChunk(v *View, id lcfs.ChunkID, after Window, limit int) (windows []Window) {
+func (v *View) WindowsUsingChunk(id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
 			windows = append(windows, Window{lcfs.Ino(lastID(k[:len(k)-4])), be.Uint32(k[len(k)-4:])})
@@ -31,7 +31,7 @@ type Window struct {
 
 // HeldRanges returns a server's HeldRange for each range above after in which it has replicas. The
 // result is complete once HeldRangesKnown is true.
-func HeldRanges(v *View, s lcfs.ServerID, after uint64, limit int) (ranges []HeldRange) {
+func (v *View) HeldRanges(s lcfs.ServerID, after uint64, limit int) (ranges []HeldRange) {
 	v.r.scan(onServer(tRangeSum, s), nextKey(rangeKey(s, after)), func(k, val []byte) bool {
 		if len(ranges) < min(limit, MaxList) {
 			h := parsed(k, val, parse[HeldRange])
@@ -44,13 +44,13 @@ func HeldRanges(v *View, s lcfs.ServerID, after uint64, limit int) (ranges []Hel
 }
 
 // HeldRangesKnown reports whether HeldRanges and InClass cover all chunks.
-func HeldRangesKnown(v *View) bool {
+func (v *View) HeldRangesKnown() bool {
 	return v.r.m.sys.format >= indexedSys && v.r.m.sys.Indexed == math.MaxUint64
 }
 
 // Indexed reports whether all chunks and extents have their rows in the indexes.
-func Indexed(v *View) bool { return HeldRangesKnown(v) && v.r.m.sys.UsesTo == allExtents }
+func (v *View) Indexed() bool { return v.HeldRangesKnown() && v.r.m.sys.UsesTo == allExtents }
 
 // Sweeping reports whether Sweep has work to do now. Building indexes pauses while the disk is
 // full, because all their rows would have to stay in memory.
-func Sweeping(v *View) bool { return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.Full() }
+func (v *View) Sweeping() bool { return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.Full() }

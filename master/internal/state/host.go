@@ -11,4 +11,4 @@ func SetHost(id lcfs.ServerID, host string) Command {
 }
 
 // Host returns the name of the machine on which a server ran last, or "".
-func Host(v *View, id lcfs.ServerID) string { return Option(v, hostOption(id)) }
+func (v *View) Host(id lcfs.ServerID) string { return v.Option(hostOption(id)) }

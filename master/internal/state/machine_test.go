@@ -198,7 +198,7 @@ func TestFullDisk(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	w.m.View(func(v *View) {
-		if v.r.m.sys.Transitions == 0 && Sweeping(v) {
+		if v.r.m.sys.Transitions == 0 && v.Sweeping() {
 			t.Error("indexes are made, for which there is no room")
 		}
 	})

@@ -27,12 +27,12 @@ const allRowsCounted = "\xff"
 var volumeTables = []table{meta.Dentries, meta.Extents, meta.Inodes, meta.Windows, meta.Xattrs}
 
 // CountingMetadata reports whether a CountMetadata has work to do.
-func CountingMetadata(v *View) bool {
+func (v *View) CountingMetadata() bool {
 	return v.HasProjects() && v.r.m.sys.Counted != allRowsCounted && !v.r.m.Full()
 }
 
 // Allowance returns the bytes of metadata that a project may have, or 0 if it has no limit.
-func Allowance(v *View, p *Project) int64 {
+func (v *View) Allowance(p *Project) int64 {
 	if v.r.m.sys.Counted == "" {
 		return 0
 	}
@@ -41,10 +41,10 @@ func Allowance(v *View, p *Project) int64 {
 
 // MetadataLeft returns by how much the metadata of the inodes with a number may grow. Without any
 // limit, that is lcfs.MaxQuota. It is negative beyond an allowance.
-func MetadataLeft(v *View, id lcfs.ProjectID) int64 {
+func (v *View) MetadataLeft(id lcfs.ProjectID) int64 {
 	left := int64(lcfs.MaxQuota)
 	for _, p := range v.Chain(id) {
-		if limit := Allowance(v, &p); limit > 0 {
+		if limit := v.Allowance(&p); limit > 0 {
 			left = min(left, limit-p.Metadata)
 		}
 	}

@@ -74,7 +74,7 @@ func (w *tenants) upgrade(step, at int) {
 		w.do(&RaiseClusterVersion{Release7})
 	}
 	counting := false
-	if w.m.View(func(v *View) { counting = step >= at && CountingMetadata(v) }); counting {
+	if w.m.View(func(v *View) { counting = step >= at && v.CountingMetadata() }); counting {
 		w.do(&CountMetadata{})
 	}
 }
@@ -109,7 +109,7 @@ func TestMetadataBeyondAllowance(t *testing.T) {
 		w.cross(c, file)
 		w.send("cross", s, verdict, &Commit{Rows: c.Append(nil)})
 		w.m.View(func(v *View) {
-			if left := MetadataLeft(v, 1); exhausted != (left < 0) {
+			if left := v.MetadataLeft(1); exhausted != (left < 0) {
 				t.Errorf("after a move to %d, %d bytes of metadata are left", to, left)
 			}
 		})

@@ -120,10 +120,10 @@ func projectKey(id lcfs.ProjectID) []byte { return idKey(tProject, uint64(id)) }
 func (v *View) HasProjects() bool { return v.r.m.sys.Projects > 0 }
 
 // CountProjects returns the number of projects with a row.
-func CountProjects(v *View) int { return int(v.r.m.sys.Projects) }
+func (v *View) CountProjects() int { return int(v.r.m.sys.Projects) }
 
 // CountProjectsOf returns how many of these projects a key has created. It reads all of them.
-func CountProjectsOf(v *View, creator [32]byte) (n int) {
+func (v *View) CountProjectsOf(creator [32]byte) (n int) {
 	for _, p := range all(v.r, key(tProject), parse[Project]) {
 		if p.Creator == creator {
 			n++

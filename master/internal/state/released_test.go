@@ -40,10 +40,10 @@ func TestReleasedStores(t *testing.T) {
 			}
 			checkState(t, opened)
 			opened.View(func(v *View) {
-				if !Indexed(v) {
+				if !v.Indexed() {
 					t.Error("the indexes are incomplete")
 				}
-				if CountingMetadata(v) {
+				if v.CountingMetadata() {
 					t.Error("the metadata is not counted")
 				}
 			})

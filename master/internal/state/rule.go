@@ -113,7 +113,7 @@ type Tally struct {
 }
 
 // CountChunks returns the present Tally. It reads one row for each rule.
-func CountChunks(v *View) Tally {
+func (v *View) CountChunks() Tally {
 	cluster, _ := v.Cluster()
 	t := Tally{Chunks: v.Counters().Chunks, Rules: []Rule{0}}
 	others := t.Chunks

@@ -50,7 +50,7 @@ func (r *ruleChange) fields(c *codec) {
 
 // AskedReplicas returns the number of replicas that a project or an outer one asks for, or 0 if the
 // cluster's setting holds. A chunk for the project's bytes should be opened with this number.
-func AskedReplicas(v *View, id lcfs.ProjectID) uint8 { return askedReplicas(v.Chain(id)) }
+func (v *View) AskedReplicas(id lcfs.ProjectID) uint8 { return askedReplicas(v.Chain(id)) }
 
 func askedReplicas(chain []Project) uint8 {
 	for _, p := range chain {
@@ -63,7 +63,7 @@ func askedReplicas(chain []Project) uint8 {
 
 // RulesChanging reports whether some chunks may still have an outdated rule. The state lets no
 // replica of a live chunk go meanwhile.
-func RulesChanging(v *View) bool { return v.r.rulesChanging() }
+func (v *View) RulesChanging() bool { return v.r.rulesChanging() }
 
 func (r *reader) rulesChanging() bool {
 	return r.m.sys.format >= projectSys && len(r.keys(key(tRuleChange), 1)) > 0

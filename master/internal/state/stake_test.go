@@ -75,8 +75,8 @@ func checkStakes(t testing.TB, m *Machine, chunks []Chunk, level func(*Chunk) in
 			st, counted := have[k]
 			if _, lives := v.Project(id); !lives && !counted {
 				continue
-			} else if lives && !RulesChanging(v) {
-				st.Replicas = AskedReplicas(v, id)
+			} else if lives && !v.RulesChanging() {
+				st.Replicas = v.AskedReplicas(id)
 			}
 			want[k] = stake{want[k].Bytes + int64(u.Len), st.Replicas}
 			bytes := ruled[u.Chunk]
@@ -309,7 +309,7 @@ func TestRuleChangesInSteps(t *testing.T) {
 	for done := uint64(0); done < chunks; {
 		more := w.ok(&Sweep{}).More
 		var n Tally
-		w.m.View(func(v *View) { n = CountChunks(v) })
+		w.m.View(func(v *View) { n = v.CountChunks() })
 		under, _ := n.Uneven(len(fourServers))
 		if under > done+uint64(w.m.tx.page) || under == done || under < chunks && !more {
 			t.Fatalf("a step goes from %d to %d chunks with too few replicas; more steps: %v", done, under, more)
@@ -352,7 +352,7 @@ func (w *ruleWorld) checkFiles() {
 			for _, id := range chunks {
 				c, _ := v.Chunk(id)
 				asked := int(v.Rules(n.Project()).Replicas)
-				if got := c.Wanted(cluster.Settings); got < asked && !RulesChanging(v) {
+				if got := c.Wanted(cluster.Settings); got < asked && !v.RulesChanging() {
 					w.t.Errorf("%s wants %d replicas, and file %d asks for %d", describeChunk(c), got, ino, asked)
 				}
 			}

@@ -150,8 +150,8 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 //
 // firstNew has, for each connected server, View.NextChunk as of its arrival. The server counts at
 // once for those chunks, or data that is written just now would seem to lack a replica.
-func Expected(v *View, firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
-	n := CountChunks(v)
+func (v *View) Expected(firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
+	n := v.CountChunks()
 	transitions := all(v.r, key(tTransition), parse[ServerTransition])
 	n.raiseNew(v, transitions, firstNew)
 	for _, u := range transitions {

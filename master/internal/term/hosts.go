@@ -71,7 +71,7 @@ func (t *Term) StoreHosts() {
 
 func (t *Term) storeHost(id lcfs.ServerID, host string) (err error) {
 	var stored string
-	t.View(func(v *state.View) { stored = state.Host(v, id) })
+	t.View(func(v *state.View) { stored = v.Host(id) })
 	if stored != host {
 		_, err = t.Propose(state.SetHost(id, host))
 	}
