@@ -238,7 +238,7 @@ func (l *leader) work() {
 // disks are full, the lead goes round once.
 func (l *leader) yield() {
 	now := time.Now().Unix()
-	if !l.term.State.Full() || now-l.m.yielded.Load() < int64(yieldEvery/time.Second) {
+	if !l.term.State.IsFull() || now-l.m.yielded.Load() < int64(yieldEvery/time.Second) {
 		return
 	}
 	l.m.yielded.Store(now)

@@ -296,7 +296,7 @@ func (m *Master) Dismiss(id lcfs.ServerID) error {
 
 // Finished reports whether no closed chunk waits for its last bytes.
 func (m *Master) Finished() (yes bool) {
-	m.self.State.View(func(v *state.View) { yes = len(v.Unfinalized(0, 1)) == 0 })
+	m.self.State.View(func(v *state.View) { yes = len(v.UnfinalizedChunks(0, 1)) == 0 })
 	return yes
 }
 

@@ -239,9 +239,9 @@ func TestThreeMasters(t *testing.T) {
 	f.connect(&wire.Hello{})
 	f.format()
 
-	at := m.self.State.Applied()
+	at := m.self.State.AppliedIndex()
 	for id, other := range masters {
-		waitFor(t, string(id)+" to have the same state", func() bool { return other.self.State.Applied() >= at })
+		waitFor(t, string(id)+" to have the same state", func() bool { return other.self.State.AppliedIndex() >= at })
 		_, want := m.self.State.Sum(at)
 		if _, sum := other.self.State.Sum(at); sum != want || sum == 0 {
 			t.Errorf("the state of %s differs", id)
@@ -299,7 +299,7 @@ func TestLeaderWithoutRoom(t *testing.T) {
 	}
 	waitFor(t, "another leader", func() bool { return m.leading.Load() == nil })
 	nextLeader(t, masters)
-	waitFor(t, "room", func() bool { return !m.self.State.Full() })
+	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
 }
 
 // TestStopped stops a master as a signal does, whose context has a reason.

@@ -21,7 +21,7 @@ func (l *leader) register(id lcfs.ServerID, r *wire.EnrolRequest) error {
 	}
 	l.term.NoteHost(id, r.Host)
 	want := row
-	want.State, want.Addr, want.RaftID = state.ServerAlive, state.Text(r.Addr), state.Text(r.RaftId)
+	want.State, want.Addr, want.RaftID = state.ServerAlive, state.CleanText(r.Addr), state.CleanText(r.RaftId)
 	if want != row {
 		if _, err := l.term.Propose(&state.PutServer{Server: want}); err != nil {
 			return err

@@ -223,7 +223,7 @@ func TestRestoreMembers(t *testing.T) {
 // visited reports whether it is noted that a member has mounted the volume.
 func visited(m *Master, id *keys.Identity) (yes bool) {
 	member, _ := id.Sign(keys.Claim{})
-	m.self.State.View(func(v *state.View) { _, yes = v.Visit([32]byte(member)) })
+	m.self.State.View(func(v *state.View) { _, yes = v.LastMount([32]byte(member)) })
 	return yes
 }
 

@@ -131,7 +131,7 @@ func TestMasterParts(t *testing.T) {
 	t.Parallel()
 	first, configs, stops, owner := threeMasters(t)
 	waitFor(t, "events to be kept", func() (yes bool) {
-		first.self.State.View(func(v *state.View) { yes = v.ToldOf("begin") != "" })
+		first.self.State.View(func(v *state.View) { yes = v.LastReport("begin") != "" })
 		return yes
 	})
 	stops[2]()

@@ -109,7 +109,7 @@ func (c Config) refill(owner *keys.Identity, snapshot io.Reader) (cluster state.
 		if err != nil {
 			return cluster, "", err
 		}
-		results := m.Apply([]consensus.Entry{{Index: m.Applied() + 1, Data: entry}})
+		results := m.Apply([]consensus.Entry{{Index: m.AppliedIndex() + 1, Data: entry}})
 		if err := results[0].(*state.Result).Err(); err != nil {
 			return cluster, "", err
 		}
@@ -120,5 +120,5 @@ func (c Config) refill(owner *keys.Identity, snapshot io.Reader) (cluster state.
 	}
 	defer now.Release()
 	return cluster, c.ID, consensus.Seed(consensus.Config{ID: c.ID, Dir: filepath.Join(c.Dir, datadir.LogDir),
-		Log: c.logger(), Fault: c.Fault}, m.Applied(), began, now.Stream)
+		Log: c.logger(), Fault: c.Fault}, m.AppliedIndex(), began, now.Stream)
 }

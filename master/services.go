@@ -189,7 +189,7 @@ func (e enrolment) Enrol(ctx context.Context, r *wire.EnrolRequest) (*wire.Enrol
 		return &wire.EnrolReply{Id: id}, wire.ToStatus(l.register(lcfs.ServerID(id), r))
 	}
 	if reply, err = l.issuer.Enrol(r); err != nil {
-		l.log.Warn("enrolment refused", "role", lcfs.Role(r.Role), "server", state.Text(r.Id), "err", err)
+		l.log.Warn("enrolment refused", "role", lcfs.Role(r.Role), "server", state.CleanText(r.Id), "err", err)
 		return nil, wire.ToStatus(err)
 	}
 	l.log.Info("enrolled", "role", lcfs.Role(r.Role), "server", reply.Id)

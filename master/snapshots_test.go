@@ -281,7 +281,7 @@ func TestSnapshotsMakeRoomForNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "a snapshot to go", func() bool { return slices.Equal(snapshotNames(m), []string{"mine"}) })
-	waitFor(t, "room", func() bool { return !m.self.State.Full() })
+	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
 }
 
 // program writes files through a volume of a mount, without a kernel.

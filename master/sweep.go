@@ -11,11 +11,11 @@ const sweepEvery = 250 * time.Millisecond
 
 // sweep drives the changes that concern too many rows for one command, until the term ends. After
 // each step it leaves the log to other commands for as long as the step took.
-func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).Sweeping) }
+func (l *leader) sweep() { l.repeatStep(&state.Sweep{}, state.Release2, (*state.View).NeedsSweep) }
 
 // countMetadata is like sweep, for the metadata that projects had before an upgrade.
 func (l *leader) countMetadata() {
-	l.repeatStep(&state.CountMetadata{}, state.Release7, (*state.View).CountingMetadata)
+	l.repeatStep(&state.CountMetadata{}, state.Release7, (*state.View).NeedsMetadataCount)
 }
 
 func (l *leader) repeatStep(step state.Command, needs state.ClusterVersion, hasWork func(*state.View) bool) {

@@ -34,7 +34,7 @@ func TestTakeover(t *testing.T) {
 			s = m.leading.Load().reporter.Status()
 			return s.Mounts[0].Takeover != nil && s.Mounts[0].Takeover.Count == report.Count
 		})
-		if got := s.Mounts[0].Takeover; !got.At.Equal(at) || !got.Crash || got.Why != state.Text(report.Text) {
+		if got := s.Mounts[0].Takeover; !got.At.Equal(at) || !got.Crash || got.Why != state.CleanText(report.Text) {
 			t.Errorf("the status has %+v", got)
 		}
 		if slices.ContainsFunc(s.Reasons, func(r status.Reason) bool {

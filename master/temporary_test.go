@@ -246,8 +246,8 @@ func TestTemporaryYieldsFirst(t *testing.T) {
 	if slices.Contains(left, name) || yielded > 1-len(left) {
 		t.Errorf("%q are left, and %d count as gone before their time", left, yielded)
 	}
-	if d := f.request(takeTemporary(1)); d.Kind != uint32(lcfs.Limit) && m.self.State.Full() {
+	if d := f.request(takeTemporary(1)); d.Kind != uint32(lcfs.Limit) && m.self.State.IsFull() {
 		t.Errorf("another one while the disk is full: %v", d)
 	}
-	waitFor(t, "room", func() bool { return !m.self.State.Full() })
+	waitFor(t, "room", func() bool { return !m.self.State.IsFull() })
 }

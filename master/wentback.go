@@ -97,7 +97,7 @@ func (l *rollback) checkMount(ctx context.Context, p *wire.LogPosition) error {
 
 // told returns the recorded event of the present incarnation.
 func (l *rollback) told() (value string) {
-	l.term.View(func(v *state.View) { value = v.ToldOf(events.Incarnation) })
+	l.term.View(func(v *state.View) { value = v.LastReport(events.Incarnation) })
 	return value
 }
 
@@ -144,7 +144,7 @@ func refusedKeyring(places []string) []status.Reason {
 // sessions, so the chunkserver must prove that the leader existed.
 func (l *leader) beginIncarnation(incarnation uint32, term uint64, proof []byte) error {
 	var began uint64
-	l.term.View(func(v *state.View) { began = v.Began() })
+	l.term.View(func(v *state.View) { began = v.IncarnationTerm() })
 	if have := uint32(l.term.Cluster().Incarnation); incarnation < have || incarnation == have && began <= term &&
 		term <= l.term.Number {
 		return nil

@@ -48,7 +48,7 @@ func Fill(dirs []string, chunks int) (map[lcfs.ServerID]*wire.HeldRanges, error)
 		return nil, err
 	}
 	var sweeping bool
-	m.View(func(v *state.View) { sweeping = v.Sweeping() })
+	m.View(func(v *state.View) { sweeping = v.NeedsSweep() })
 	if sweeping {
 		return nil, errors.Join(ErrSweeping, m.Close())
 	}

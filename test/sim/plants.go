@@ -156,7 +156,7 @@ var plants = []plant{
 	{"what is put aside for a deleted snapshot is kept from older ones", state + "history.go",
 		"if heir != 0 && (at == 0 ||", "if heir != 0 && !PLANTED && (at == 0 ||"},
 	{"chunks go that only snapshots have", state + "chunk.go",
-		"if c.Held() {", "if c.Held() || PLANTED && c.State == ChunkClosed && c.Live == 0 {"},
+		"if c.IsHeld() {", "if c.IsHeld() || PLANTED && c.State == ChunkClosed && c.Live == 0 {"},
 
 	{"fsync does not write the file", "fs/internal/ops/file.go",
 		"func (o *openFiles) FsyncFile(ctx context.Context, f File) error {",

@@ -81,7 +81,7 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 	role := lcfs.Role(r.Role)
 	row := state.Server{Role: role}
 	if role != lcfs.RoleClient {
-		row.ID, row.Addr = lcfs.ServerID(id), state.Text(r.Addr)
+		row.ID, row.Addr = lcfs.ServerID(id), state.CleanText(r.Addr)
 	}
 	if !t.shared() {
 		if len(r.Ended) > 0 { // the server has a row already
@@ -116,7 +116,7 @@ func (i *Issuer) record(t *admission, r *wire.EnrolRequest, id string) error {
 
 // ClientOf returns the name of the client that has joined together with a server, or "".
 func ClientOf(v *state.View, server lcfs.ServerID) lcfs.ServerID {
-	return lcfs.ServerID(v.Option(clientOfPrefix+string(server)))
+	return lcfs.ServerID(v.Option(clientOfPrefix + string(server)))
 }
 
 // nameFor chooses the name of a machine that enrols. A machine keeps its name if its certificate
@@ -147,7 +147,7 @@ func (i *Issuer) nameFor(t *admission, r *wire.EnrolRequest) (string, error) {
 		i.Term.View(func(v *state.View) { id = FreeName(v, role) })
 	}
 	if !lcfs.ServerID(id).Valid() {
-		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: want 1 to 63 of a-z, 0-9 and '-'", state.Text(id))
+		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: want 1 to 63 of a-z, 0-9 and '-'", state.CleanText(id))
 	}
 	if strings.HasPrefix(id, ClientPrefix) { // a client is shut out by a row of its name
 		return "", lcfs.Errorf(op, lcfs.Invalid, "id %q: only the names of clients begin with %q", id, ClientPrefix)

@@ -36,7 +36,7 @@ func Precheck(ctx context.Context, self *local.Master, r *wire.PrecheckRequest) 
 	reply := &wire.PrecheckReply{Now: now.UnixNano(), Master: string(self.ID), Masters: self.Masters(),
 		TakesMaster: a.check(lcfs.RoleMaster) == nil, Unreachable: slices.Clone(r.Probe)}
 	if len(r.Probe) > 0 {
-		self.Log.Info("checking the ports of a machine that wants to join", "addrs", state.Text(strings.Join(r.Probe, " ")))
+		self.Log.Info("checking the ports of a machine that wants to join", "addrs", state.CleanText(strings.Join(r.Probe, " ")))
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 
 // MountedLast reports whether a member of the volume has had its latest mount on a client.
 func MountedLast(v *state.View, client string) bool {
-	return slices.ContainsFunc(v.Visits(), func(m state.LastMount) bool { return m.Client == client })
+	return slices.ContainsFunc(v.LastMounts(), func(m state.LastMount) bool { return m.Client == client })
 }
 
 // HasSession reports whether a client has a session, connected or not.
@@ -29,7 +29,7 @@ func RecordKey(t *term.Term, ring *keys.Keyring, client string, member [32]byte)
 		return nil // other clients may come and go without number
 	}
 	var shown string
-	t.View(func(v *state.View) { shown = v.Option(keyOfPrefix+client) })
+	t.View(func(v *state.View) { shown = v.Option(keyOfPrefix + client) })
 	if shown == hex.EncodeToString(member[:]) || isMember(ring, shown) || !t.ClusterAtLeast(state.Release2) {
 		return nil
 	}

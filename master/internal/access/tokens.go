@@ -219,7 +219,7 @@ func findAdmission(self *local.Master, secret, seatSecret []byte) (*admission, e
 				a.Token = t
 			}
 		}
-		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix+hexHash(hash))); !a.shared() {
+		if a.uses, _ = strconv.Atoi(v.Option(usesPrefix + hexHash(hash))); !a.shared() {
 			return
 		}
 		for name, s := range readSeats(v) {

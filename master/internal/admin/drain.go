@@ -21,7 +21,7 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 	switch {
 	// After an interrupted call, a master may have left and still be a member: then go on.
 	case row.ID == "" || row.State == state.ServerLeft && !l.Self.IsMember(id):
-		return lcfs.Errorf(op, lcfs.NotFound, "there is no server %q; 'lcfs status' names them", state.Text(string(id)))
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no server %q; 'lcfs status' names them", state.CleanText(string(id)))
 	case id == l.Term.ID && len(l.Term.Node.Members()) == 1:
 		return lcfs.Errorf(op, lcfs.Invalid,
 			"%s is the only master, and without it all files are lost; add another one first", id)

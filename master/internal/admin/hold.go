@@ -22,7 +22,7 @@ func (s *Service) BeginBackup(ctx context.Context, r *wire.BeginBackupRequest) (
 			return nil, lcfs.Errorf("begin backup", lcfs.VersionMismatch, "%s is of an older release, or does not answer",
 				l.Term.OlderMaster())
 		}
-		result, err := l.Term.Propose(&state.BeginBackup{Master: lcfs.ServerID(state.Text(r.Master)),
+		result, err := l.Term.Propose(&state.BeginBackup{Master: lcfs.ServerID(state.CleanText(r.Master)),
 			Automatic: r.Automatic})
 		if err != nil {
 			return nil, err
@@ -61,7 +61,7 @@ func (s *Service) beginHold(ctx context.Context, automatic bool) (number uint64,
 			return 0, err
 		}
 	}
-	for s.Self.State.Applied() < r.Number {
+	for s.Self.State.AppliedIndex() < r.Number {
 		select {
 		case <-time.After(appliedEvery):
 		case <-ctx.Done():

@@ -85,7 +85,7 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 	for _, s := range l.Self.Servers() {
 		left[s.ID] = s.State == state.ServerLeft
 	}
-	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
+	with := func(r *state.Replica) bool { return r.HasBytes() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
@@ -97,8 +97,8 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 			if !with(c.Replica(id)) || c.State == state.ChunkDoomed {
 				continue
 			}
-			if all++; !c.Held() && c.Margin(with) >= 0 && c.Margin(without) < 0 {
-				lost, coded = lost+1, coded || c.Coded()
+			if all++; !c.IsHeld() && c.Margin(with) >= 0 && c.Margin(without) < 0 {
+				lost, coded = lost+1, coded || c.IsCoded()
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
 	}
 	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
 		return nil, lcfs.Errorf("remove", lcfs.NotFound,
-			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.Text(string(id)))
+			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.CleanText(string(id)))
 	}
 	if err := l.Issuer.RevokeSharedTokens(); err != nil {
 		return nil, err

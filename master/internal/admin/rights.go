@@ -104,7 +104,7 @@ func CheckWriter(v *state.View, machine string) error {
 	if err != nil || !slices.ContainsFunc(k.Slots(), keys.Slot.OnlyReads) {
 		return nil // there is no volume yet, or all members may write
 	}
-	for _, visit := range v.Visits() {
+	for _, visit := range v.LastMounts() {
 		if s, ok := k.Member(visit.MemberKey); ok && !s.OnlyReads() && visit.Client == machine {
 			return nil
 		}

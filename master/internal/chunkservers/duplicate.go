@@ -111,14 +111,14 @@ func (c *Stream) isVacant(s *server) bool {
 // refuseFor records the process of c as a duplicate of the one that serves, and returns its
 // refusal.
 func (c *Stream) refuseFor(ctx context.Context, serving process) error {
-	r := refusal{c.process, status.Duplicate{Addr: state.Text(c.process.addr), Host: c.process.host},
+	r := refusal{c.process, status.Duplicate{Addr: state.CleanText(c.process.addr), Host: c.process.host},
 		time.Now().Add(duplicateLife)}
 	if c.process.number == 0 {
 		r.until = time.Now().Add(olderDuplicateLife)
 	}
 	if _, port, _ := net.SplitHostPort(serving.addr); serving.addr == c.process.addr { // --advertise was copied, too
 		if from, err := withHost(ctx, ":"+port); err == nil {
-			r.shown.Addr = state.Text(from)
+			r.shown.Addr = state.CleanText(from)
 		}
 	}
 	c.all.mu.Lock()

@@ -145,7 +145,7 @@ func (all *Servers) judgePorts(against map[lcfs.ServerID][]witness, noGossip []s
 			u.Port, _ = strconv.Atoi(port)
 		}
 		if slices.Contains(noGossip, string(id)) {
-			s.Ports.ClosedGossip = state.Text(s.stream.gossip)
+			s.Ports.ClosedGossip = state.CleanText(s.stream.gossip)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (c *Stream) refuse(sessions ...lcfs.SessionID) {
 // refuseOld queues all ended sessions whose tickets may still be valid.
 func (c *Stream) refuseOld() {
 	var old []lcfs.SessionID
-	c.all.term.View(func(v *state.View) { old = v.Ended(time.Now().Add(-pki.MaxCredentialLife)) })
+	c.all.term.View(func(v *state.View) { old = v.EndedSessions(time.Now().Add(-pki.MaxCredentialLife)) })
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
 	c.refuse(old...)

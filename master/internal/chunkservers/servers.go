@@ -70,7 +70,7 @@ type Info struct {
 	Shards    bool   // the server stores and decodes shards, as of its last stream in this term
 	Usage     *wire.Usage
 	FirstNew  lcfs.ChunkID // state.View.NextChunk when the server last attached
-	Written   int64        // state.View.Written when Usage arrived
+	Written   int64        // state.View.BytesWritten when Usage arrived
 	Trouble   string       // the error that came with Usage: disks that do not answer
 	Ports     Ports
 	Duplicate *status.Duplicate // nil if the server runs once

@@ -98,7 +98,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	// With an earlier boot, the directory is an old copy; the inventory shows what it lacks.
 	want := row
-	want.State, want.Boot, want.Zone = state.ServerAlive, a.Boot, state.Text(a.Zone)
+	want.State, want.Boot, want.Zone = state.ServerAlive, a.Boot, state.CleanText(a.Zone)
 	want.Addr, want.Gossip = c.process.addr, c.gossip
 	if want != row {
 		if _, err := all.term.Propose(&state.PutServer{Server: want}); err != nil {
@@ -107,7 +107,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 	}
 	all.term.NoteHost(c.id, a.Host)
 	var firstNew lcfs.ChunkID
-	all.term.View(func(v *state.View) { applied, firstNew = v.Applied(), v.NextChunk() })
+	all.term.View(func(v *state.View) { applied, firstNew = v.AppliedIndex(), v.NextChunk() })
 	c.since = time.Now()
 	c.push(all.attachedFor(c.id))
 	written := c.written()
@@ -137,7 +137,7 @@ func (c *Stream) attach(ctx context.Context, a *wire.Attach) (applied uint64, er
 
 // written returns the bytes that commits have added to the server's replicas.
 func (c *Stream) written() (bytes int64) {
-	c.all.term.View(func(v *state.View) { bytes = v.Written(c.id) })
+	c.all.term.View(func(v *state.View) { bytes = v.BytesWritten(c.id) })
 	return bytes
 }
 
@@ -246,7 +246,7 @@ func (c *Stream) read(stream grpc.BidiStreamingServer[wire.Report, wire.Order], 
 		if current {
 			s.heard = time.Now()
 			if u := r.GetUsage(); u != nil {
-				s.Usage, s.Written, s.Trouble = u, written, state.Text(r.Error)
+				s.Usage, s.Written, s.Trouble = u, written, state.CleanText(r.Error)
 			}
 		}
 		c.all.mu.Unlock()

@@ -81,8 +81,8 @@ func (a *applier) Restore(r io.ReadCloser) error {
 	if err := a.machine.Restore(r); err != nil {
 		return err
 	}
-	a.applied.Store(a.machine.Applied())
-	a.seen = a.machine.Applied()
+	a.applied.Store(a.machine.AppliedIndex())
+	a.seen = a.machine.AppliedIndex()
 	return nil
 }
 

@@ -87,7 +87,7 @@ func TestLoneMaster(t *testing.T) {
 		t.Error("the leader of two masters writes past raft")
 	}
 	eventually(t, "commands at m2", func() bool { return c.machines["m2"].state()[1] > 100 })
-	at, sum := c.machines["m2"].Sum(m.Applied())
+	at, sum := c.machines["m2"].Sum(m.AppliedIndex())
 	if _, own := m.Sum(at); own != sum {
 		t.Errorf("the states differ as of entry %d", at)
 	}

@@ -17,9 +17,9 @@ type Machine interface {
 	// unknown command, a broken disk), Apply must stop the process. entries is valid until Apply
 	// returns.
 	Apply(entries []Entry) []any
-	// Applied returns the index of the last entry that the state contains, or 0. After a restart
-	// that is the last entry that the state has saved.
-	Applied() uint64
+	// AppliedIndex returns the index of the last entry that the state contains, or 0. After a
+	// restart that is the last entry that the state has saved.
+	AppliedIndex() uint64
 	// Sum returns a checksum of the state as of the entry index, or as of the last applied entry if
 	// that is earlier; at says which. Masters with the same log have the same sums. Sum returns 0,
 	// 0 if it no longer knows the sum. It is safe for concurrent use.

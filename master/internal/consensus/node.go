@@ -66,7 +66,7 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 	n.lone = newLone(n)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.applier = &applier{machine: machine, stop: n.ctx.Done(), fault: cfg.Fault}
-	n.applier.applied.Store(machine.Applied())
+	n.applier.applied.Store(machine.AppliedIndex())
 	if n.snapshots, err = openSnapshots(&n.cfg, n.applier); err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (m *tally) Apply(entries []Entry) []any {
 	return answers
 }
 
-func (m *tally) Applied() uint64 {
+func (m *tally) AppliedIndex() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.index

@@ -53,7 +53,7 @@ func (n *Node) watchReach() {
 				"the other masters cannot connect to this one: is its address right, and open in the firewall?", "addr",
 				n.cfg.Addr)
 		}
-		if n.Reachable() || heir == "" || !ceded.IsZero() && time.Since(ceded) < cedeEvery {
+		if n.IsReachable() || heir == "" || !ceded.IsZero() && time.Since(ceded) < cedeEvery {
 			continue
 		}
 		if n.handOver(heir) {
@@ -118,8 +118,9 @@ func (n *Node) lastHeartbeat(id lcfs.ServerID) time.Time {
 	return n.transport.answered[id]
 }
 
-// Reachable returns false while this node leads and has found that its peers cannot connect to it.
-func (n *Node) Reachable() bool { return n.missed.Load() < 2 }
+// IsReachable returns false while this node leads and has found that its peers cannot connect to
+// it.
+func (n *Node) IsReachable() bool { return n.missed.Load() < 2 }
 
 // reached reports whether a majority, this node included, can connect to this node. heir is a
 // master that cannot, but that can connect to a majority.

@@ -241,7 +241,7 @@ func notes(items []item) (all []*state.RecordEvents) {
 	for _, i := range items {
 		for _, subject := range slices.Sorted(maps.Keys(i.told)) {
 			k := next()
-			k.Told = append(k.Told, state.Told{Subject: subject, Value: i.told[subject]})
+			k.Reports = append(k.Reports, state.LastReport{Subject: subject, Value: i.told[subject]})
 		}
 		if i.event.Text != "" {
 			k := next()
@@ -259,6 +259,6 @@ const (
 // event makes an event. about may be "".
 func event(kind string, about lcfs.ServerID, object, text string, args ...any) state.Event {
 	say := fmt.Sprintf(text, args...)
-	return state.Event{Kind: kind, Server: about, Object: state.Text(object),
+	return state.Event{Kind: kind, Server: about, Object: state.CleanText(object),
 		Text: strings.ToValidUTF8(say[:min(len(say), maxText)], "")}
 }

@@ -22,7 +22,7 @@ type log struct {
 func (l *log) keep(all []*state.RecordEvents) {
 	for _, n := range all {
 		l.events = append(l.events, n.Events...)
-		for _, t := range n.Told {
+		for _, t := range n.Reports {
 			l.told[t.Subject] = t.Value
 			if t.Value == "" {
 				delete(l.told, t.Subject)

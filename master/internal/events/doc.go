@@ -4,7 +4,7 @@
 // # Each event once
 //
 // No code reports an event. Every two seconds the leader's Recorder takes a ClusterView, derives
-// facts from it (facts.go), and compares them with the values in the state (state.Told). One
+// facts from it (facts.go), and compares them with the values in the state (state.LastReport). One
 // command in the log records an event together with its new value. So a change that happened
 // without a leader, or while the log was full, becomes an event in the next round that succeeds;
 // and no leader repeats the events of another. A change that comes and goes between two rounds is

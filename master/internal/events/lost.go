@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Incarnation is the subject of state.Told that holds the newest Lost.
+// Incarnation is the subject of state.LastReport that holds the newest Lost.
 const Incarnation = "incarnation"
 
 // Lost is the period, by the masters' clock, whose changes the masters have lost. The zero value

@@ -17,7 +17,7 @@ func portSubject(id lcfs.ServerID) string { return "port " + string(id) }
 
 // PortWasClosed reports whether the last event about a chunkserver's port says that it is closed.
 func PortWasClosed(v *state.View, id lcfs.ServerID) bool {
-	return v.ToldOf(portSubject(id)) == portClosed
+	return v.LastReport(portSubject(id)) == portClosed
 }
 
 // dataPort adds whether all members can connect to a chunkserver. The value stays while that is

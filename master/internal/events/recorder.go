@@ -75,7 +75,7 @@ func (r *Recorder) round(now time.Time) {
 		r.saw = time.Time{}
 		r.Term.View(func(v *state.View) {
 			last := v.LastEvent()
-			r.book = newBook(v.AllTold(), v.Events(last-min(last, replayed), replayed))
+			r.book = newBook(v.LastReports(), v.Events(last-min(last, replayed), replayed))
 		})
 	}
 	seen := r.Cluster.View()

@@ -40,7 +40,7 @@ func (m *Master) ProbeMasters(ctx context.Context, leader lcfs.ServerID, rows []
 			probes.Go(func() { m.probe(ctx, s) })
 			continue
 		}
-		s.Unreachable = !m.Node.Reachable() || leader == "" && m.search.isMissed()
+		s.Unreachable = !m.Node.IsReachable() || leader == "" && m.search.isMissed()
 		s.Alive, s.Disk, s.Parted = !s.Unreachable, m.diskSpace(), m.Parted()
 		s.Certificate = status.NewCertificate(m.Dir.Identity.Current().Cert.Leaf, nil)
 	}

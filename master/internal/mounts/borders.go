@@ -59,7 +59,7 @@ func (all *Mounts) clearWay(c *meta.Commit, full lcfs.ProjectID) {
 		projects, _ := crossingTops(v, c)
 		concerned := func(p state.Project) bool { return p.ID == full || slices.Contains(projects, p.ID) }
 		list = slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {
-			return !slices.ContainsFunc(v.Chain(r.Project), concerned)
+			return !slices.ContainsFunc(v.ProjectChain(r.Project), concerned)
 		})
 	})
 	all.recallRoom(list)

@@ -98,7 +98,7 @@ func (q *commands) submit(p *proposal) {
 	if err == nil && q.lost.Load() {
 		err = lcfs.Errorf("propose", lcfs.Unknown, "the lead was lost while an earlier command was under way")
 	}
-	if err == nil && !p.frees() && q.term.State.Full() && !q.repeated(p.command.Seq) {
+	if err == nil && !p.frees() && q.term.State.IsFull() && !q.repeated(p.command.Seq) {
 		err = lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' state is full")
 	}
 	if err == nil && p.commit != nil {
@@ -118,7 +118,7 @@ func (q *commands) submit(p *proposal) {
 // repeated reports whether the command has already been applied, which means that the mount missed
 // the answer.
 func (q *commands) repeated(seq uint64) (yes bool) {
-	q.term.View(func(v *state.View) { yes = v.Answered(q.t.sid, seq) })
+	q.term.View(func(v *state.View) { yes = v.HasResult(q.t.sid, seq) })
 	return yes
 }
 

@@ -58,7 +58,7 @@ func (t *mountStream) recordTakeover(report *wire.Takeover, now int64) {
 		return
 	}
 	takeover := status.Takeover{At: time.Unix(0, report.At).UTC(), Count: report.Count, Crash: report.Crash,
-		Why: strings.Clone(state.Text(report.Text))} // the copy lets go of a long text
+		Why: strings.Clone(state.CleanText(report.Text))} // the copy lets go of a long text
 	if time.Unix(0, now).Sub(takeover.At) < time.Hour {
 		takeover.RecentCrashes = report.Crashes
 	}

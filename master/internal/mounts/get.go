@@ -60,7 +60,7 @@ func (t *mountStream) answerGet(id uint64, g *wire.Get) {
 	}
 	var dirs dirSet
 	if len(g.Inodes) > 1 {
-		t.term.State.Fetch(inodes(g.Inodes))
+		t.term.State.PrefetchInodes(inodes(g.Inodes))
 	}
 	// the remaining inodes are mostly in the same directories
 	for _, n := range t.all.withDirs(g.Inodes[:min(len(g.Inodes), 8)]) {
@@ -179,7 +179,7 @@ func (t *mountStream) get(g *wire.Get, alone bool) (*wire.Rows, []lcfs.Ino) {
 		for i := range a.beside {
 			inos[i] = a.beside[i].Ino
 		}
-		t.term.State.Fetch(inos)
+		t.term.State.PrefetchInodes(inos)
 	}
 	for len(a.beside) > 0 {
 		t.term.View(a.some)
@@ -333,7 +333,7 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 	rows := make([]*wire.ChunkRow, len(chunks))
 	for i := range chunks {
 		c := &chunks[i]
-		wanted := c.Wanted(settings)
+		wanted := c.WantedReplicas(settings)
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
 			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(min(wanted, servers))}
@@ -354,7 +354,7 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 			}
 			rows[i].Replicas = append(rows[i].Replicas, replica)
 		}
-		if c.Coded() {
+		if c.IsCoded() {
 			rows[i].Code = &wire.Code{Data: uint32(c.Code.Data), Parity: uint32(c.Code.Parity)}
 			slices.SortStableFunc(rows[i].Replicas, byShard)
 		}

@@ -102,7 +102,7 @@ func (t *mountStream) register(h *wire.Hello, claim uint64, held []locks.Lock, w
 		return err
 	}
 	all := t.all
-	t.place = status.CleanHost(h.Host) + ":" + state.Text(h.Mount)
+	t.place = status.CleanHost(h.Host) + ":" + state.CleanText(h.Mount)
 	open, fits, late, noted := all.withDirs(h.Open), true, false, false
 	blind := !h.Projects && all.writesInProjects(h)
 	all.update(func(table *sessions.Table) {
@@ -155,7 +155,7 @@ func (t *mountStream) begin(h *wire.Hello) error {
 	if err := t.admitKeyless(); err != nil {
 		return err
 	}
-	own := state.Session{SID: t.sid, Client: t.client, Host: state.Text(h.Host), MountPoint: state.Text(h.Mount),
+	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host), MountPoint: state.CleanText(h.Mount),
 		Began: time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
 	if err != nil && lcfs.KindOf(err) != lcfs.Exist {

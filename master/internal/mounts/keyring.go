@@ -225,7 +225,7 @@ func (t *mountStream) keyring(seq uint64, b []byte) (*state.PutKeyring, error) {
 	var formatted, repeated, upgraded bool
 	t.term.View(func(v *state.View) {
 		row, formatted = v.Keyring()
-		repeated, upgraded = v.Answered(t.sid, seq), v.ClusterVersion() >= state.Release2
+		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.Release2
 	})
 	if formatted {
 		if present, err = keys.ParseKeyring(row.Data); err != nil {

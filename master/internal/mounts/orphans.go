@@ -101,7 +101,7 @@ func orphansWithin(v *state.View, project lcfs.ProjectID, page []state.Orphan) [
 		n, _ := v.Inode(o.Ino)
 		id := n.Project()
 		if _, known := within[id]; !known {
-			within[id] = slices.ContainsFunc(v.Chain(id), func(p state.Project) bool { return p.ID == project })
+			within[id] = slices.ContainsFunc(v.ProjectChain(id), func(p state.Project) bool { return p.ID == project })
 		}
 		return !within[id]
 	})

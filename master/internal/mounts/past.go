@@ -62,7 +62,7 @@ func (t *mountStream) answerPast(id uint64, g *wire.Get) {
 // asksForLacking reports whether a Get asks for rows of a project that its snapshot lacks. An
 // answer without those rows would say that the files did not exist.
 func asksForLacking(v *state.View, g *wire.Get) bool {
-	inode := func(ino uint64) bool { return v.Lacks(lcfs.Ino(ino)) }
+	inode := func(ino uint64) bool { return v.LacksInode(lcfs.Ino(ino)) }
 	window := func(w *wire.WindowRef) bool { return inode(w.Ino) }
 	name := func(n *wire.Name) bool { return v.LacksNames(lcfs.Ino(n.Parent)) }
 	return slices.ContainsFunc(g.Inodes, inode) || slices.ContainsFunc(g.Xattrs, inode) ||
@@ -76,7 +76,7 @@ func (t *mountStream) answerChanges(id uint64, c *wire.Changes) {
 	ok := false
 	t.term.View(func(v *state.View) {
 		var inos []lcfs.Ino
-		if inos, r.Next, ok = v.Changed(c.From, c.To, c.After); ok {
+		if inos, r.Next, ok = v.ChangedInodes(c.From, c.To, c.After); ok {
 			for _, ino := range inos {
 				r.Inodes = append(r.Inodes, uint64(ino))
 			}

@@ -27,7 +27,7 @@ func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 	var repeated, upgraded, exists bool
 	var p state.Project
 	t.term.View(func(v *state.View) {
-		repeated, upgraded = v.Answered(t.sid, seq), v.ClusterVersion() >= state.Release4
+		repeated, upgraded = v.HasResult(t.sid, seq), v.ClusterVersion() >= state.Release4
 		if id != nil {
 			p, exists = v.Project(lcfs.ProjectID(*id))
 		}
@@ -62,7 +62,7 @@ func (t *mountStream) prepareProjects() {
 		return
 	}
 	sweep := false
-	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && v.Sweeping() })
+	t.term.View(func(v *state.View) { sweep = !v.HasProjects() && v.NeedsSweep() })
 	if sweep {
 		_, _ = t.term.Propose(&state.Sweep{})
 	}
@@ -102,7 +102,7 @@ func (t *mountStream) checkShare(seq uint64, creator [32]byte) (err error) {
 	t.term.View(func(v *state.View) {
 		total := v.CountProjects() + underWay
 		most := ownPerFree * (lcfs.MaxProjects - total)
-		if total < most || v.Answered(t.sid, seq) {
+		if total < most || v.HasResult(t.sid, seq) {
 			return
 		}
 		if own := v.CountProjectsOf(creator); own+underWay >= most {
@@ -193,7 +193,7 @@ func (t *mountStream) answerRuling(id uint64, numbers []uint64) {
 	r := &wire.Ruling{}
 	t.term.View(func(v *state.View) {
 		for _, n := range numbers {
-			r.Projects = append(r.Projects, uint64(v.Ruling(lcfs.ProjectID(n))))
+			r.Projects = append(r.Projects, uint64(v.RulingProject(lcfs.ProjectID(n))))
 			r.Replicas = append(r.Replicas, uint32(v.AskedReplicas(lcfs.ProjectID(n))))
 		}
 	})

@@ -52,7 +52,7 @@ func (t *mountStream) reserveRoom(r *wire.ReserveRoom) (k state.Command) {
 
 // reservationOf returns the answer to a ReserveRoom, or nil if the state has refused the command.
 func reservationOf(r *state.Result) *wire.Reservation {
-	switch held := r.Held(); r.Kind {
+	switch held := r.ReservedRoom(); r.Kind {
 	case 0:
 		return &wire.Reservation{Held: &wire.Amount{Bytes: held.Bytes, Files: held.Files}, Others: r.More}
 	case lcfs.NotFound:
@@ -94,7 +94,7 @@ func (all *Mounts) makeRoom(ctx context.Context, sid lcfs.SessionID, project lcf
 	var widest lcfs.ProjectID // the outermost project with a quota
 	var orphans bool
 	all.term.View(func(v *state.View) {
-		chain := v.Chain(project)
+		chain := v.ProjectChain(project)
 		for _, p := range chain {
 			if p.Quota != (lcfs.Amount{}) {
 				widest = p.ID
@@ -181,7 +181,7 @@ func reservedUnder(v *state.View, quotas []state.Project,
 	chains := map[lcfs.ProjectID][]state.Project{}
 	return slices.DeleteFunc(v.Reservations(), func(r state.Reservation) bool {
 		if chains[r.Project] == nil {
-			chains[r.Project] = v.Chain(r.Project)
+			chains[r.Project] = v.ProjectChain(r.Project)
 		}
 		return !slices.ContainsFunc(chains[r.Project], func(p state.Project) bool {
 			return limits(p, r.Held) && slices.ContainsFunc(quotas, func(q state.Project) bool { return q.ID == p.ID })

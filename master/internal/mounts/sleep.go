@@ -80,7 +80,7 @@ func (all *Mounts) noteAwake(sid lcfs.SessionID) error {
 // session without a note.
 func (all *Mounts) readNotes(now time.Time) {
 	var list []state.PutSleepNote
-	all.term.View(func(v *state.View) { list, all.table.Notes = v.Asleep(), v.ClusterVersion() >= state.Release2 })
+	all.term.View(func(v *state.View) { list, all.table.Notes = v.SleepNotes(), v.ClusterVersion() >= state.Release2 })
 	for _, s := range list {
 		h := &wire.Hello{}
 		err := proto.Unmarshal(s.Has, h)

@@ -21,7 +21,7 @@ func List(v *state.View, after lcfs.ProjectID) (page []status.Project, next lcfs
 			continue
 		}
 		rules := v.Rules(p.ID)
-		page = append(page, status.Project{ID: p.ID, Label: p.Label, Outer: v.Ruling(p.Outer), Inode: p.Top,
+		page = append(page, status.Project{ID: p.ID, Label: p.Label, Outer: v.RulingProject(p.Outer), Inode: p.Top,
 			Bytes:    status.Quota{Used: p.Used.Bytes, Limit: p.Quota.Bytes},
 			Files:    status.Quota{Used: p.Used.Files, Limit: p.Quota.Files},
 			Metadata: status.Quota{Used: p.Metadata, Limit: v.Allowance(&p)},
@@ -34,11 +34,11 @@ func List(v *state.View, after lcfs.ProjectID) (page []status.Project, next lcfs
 // room that the quotas leave, or the volume's if that is less. The size is the use plus that, so df
 // always shows the right use.
 func StatFS(v *state.View, id lcfs.ProjectID, volume *wire.StatFSReply) *wire.StatFSReply {
-	chain := v.Chain(v.Ruling(id))
+	chain := v.ProjectChain(v.RulingProject(id))
 	if len(chain) == 0 {
 		return volume
 	}
-	room, _ := state.Room(chain)
+	room, _ := state.ProjectRoom(chain)
 	used, free := chain[0].Used, min(uint64(room.Bytes), volume.Available)
 	reply := &wire.StatFSReply{Capacity: uint64(used.Bytes) + free, Free: free, Available: free,
 		Inodes: uint64(used.Files)}

@@ -114,7 +114,7 @@ func (m *Manager) repairs() bool {
 	servers := len(m.servers.Streams()) // a project that asks for more holds up no other chunks
 	m.term.View(func(v *state.View) {
 		n := v.CountChunks()
-		under, _ = n.Uneven(max(servers, int(m.term.Cluster().Settings.Replicas)))
+		under, _ = n.CountUneven(max(servers, int(m.term.Cluster().Settings.Replicas)))
 	})
 	return under > m.Backlog().Stuck()
 }
@@ -173,7 +173,7 @@ func (b *balance) leaving(id lcfs.ServerID) (bytes int64, ok bool) {
 	for range maxLeaving / term.PageSize {
 		n := 0
 		b.m.term.View(func(v *state.View) {
-			page := v.Erases(id, after, term.PageSize)
+			page := v.EraseOrders(id, after, term.PageSize)
 			for _, e := range page {
 				after = e.Chunk
 				if mv, moves := b.moves[e.Chunk]; !moves || mv.from != id || mv.left {
@@ -283,7 +283,7 @@ func (b *balance) begin(from, to *serverFill, now *survey) bool {
 // on from once to has the same. The plan keeps that replica if the chunk's zones need it.
 func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) bool {
 	most := lcfs.MaxReplicas
-	if c.Coded() {
+	if c.IsCoded() {
 		most = state.MaxCodedReplicas
 	}
 	if c.State != state.ChunkClosed || c.Synced < c.Length || c.Replica(to) != nil || len(c.Replicas) >= most ||
@@ -291,7 +291,7 @@ func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) 
 		return false
 	}
 	for _, s := range cl.Servers { // replicas on dead servers do not matter: they may be gone for long
-		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.Coded() && !s.Shards {
+		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.IsCoded() && !s.Shards {
 			return false
 		}
 	}

@@ -98,7 +98,7 @@ func (c *compactor) makesRoom() bool {
 	for _, s := range c.m.Candidates() {
 		if s.IsFull(lcfs.MaxChunkSize) {
 			free += known[s.ID].Usage.GetFree()
-			c.m.term.View(func(v *state.View) { erasing = erasing || len(v.Erases(s.ID, 0, 1)) > 0 })
+			c.m.term.View(func(v *state.View) { erasing = erasing || len(v.EraseOrders(s.ID, 0, 1)) > 0 })
 		}
 	}
 	return c.demand.hopes(free, erasing || c.gain.enough(c), time.Now())
@@ -137,7 +137,7 @@ func (c *compactor) canGain(bytes int64) bool {
 		for i := range page {
 			chunk := &page[i]
 			if wins, _ := pins.wins(chunk); wins && worthwhile(chunk, true) {
-				bytes -= chunk.Dead()
+				bytes -= chunk.DeadBytes()
 				begins = begins || fits(chunk)
 			}
 		}

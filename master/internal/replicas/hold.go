@@ -52,7 +52,7 @@ func (m *Manager) BackupsChanged() { signal(m.holder.due) }
 
 // holdsChunks reports whether some chunk exists only for backups.
 func (m *Manager) holdsChunks() (yes bool) {
-	m.term.View(func(v *state.View) { yes = len(v.InClass(state.ClassHeld, 0, 1)) > 0 })
+	m.term.View(func(v *state.View) { yes = len(v.ChunksInClass(state.ClassHeld, 0, 1)) > 0 })
 	return yes
 }
 
@@ -127,13 +127,13 @@ func (h *holder) release() (oldest *state.Backup, err error) {
 		var holds state.Holds
 		h.m.term.View(func(v *state.View) {
 			page, _ = scan.next(v, term.PageSize)
-			holds = v.ReadHolds()
+			holds = v.Holds()
 		})
 		var spare []lcfs.ChunkID
 		settings := h.m.term.Cluster().Settings
 		for i := range page {
 			c := &page[i]
-			if !holds.Keep(c) || c.Wanted(settings) > int(settings.Replicas) { // the state then lowers its number
+			if !holds.Keeps(c) || c.WantedReplicas(settings) > int(settings.Replicas) { // the state then lowers its number
 				spare = append(spare, c.ID)
 				continue
 			}

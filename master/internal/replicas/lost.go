@@ -26,7 +26,7 @@ func (f *Fileless) count(c *state.Chunk, damaged bool) {
 	switch {
 	case c.Live > 0:
 		return
-	case c.Held():
+	case c.IsHeld():
 		f.Held++
 	default:
 		if f.Kept++; f.kept == nil {
@@ -43,7 +43,7 @@ func (f *Fileless) count(c *state.Chunk, damaged bool) {
 
 // canRead reports whether the intact replicas on live servers give a chunk.
 func (s *survey) canRead(c *state.Chunk) bool {
-	return c.Margin(func(p *state.Replica) bool { return p.Has() && s.alive[p.Server] }) >= 0
+	return c.Margin(func(p *state.Replica) bool { return p.HasBytes() && s.alive[p.Server] }) >= 0
 }
 
 // keepers finds the snapshots that have bytes in the chunks of Fileless.Kept.
@@ -80,7 +80,7 @@ func (m *Manager) findKeepers(chunks map[lcfs.ChunkID]bool) map[uint64]bool {
 	// The rows of a dropped snapshot pass to older ones, so the search goes the same way.
 	for _, s := range slices.Backward(snapshots) {
 		for from, more := []byte(nil), len(chunks) > 0; more && !m.term.Over(); more = from != nil {
-			m.term.View(func(v *state.View) { from = v.FindKeepers(s.Number, chunks, from, found) })
+			m.term.View(func(v *state.View) { from = v.FindKeepingSnapshots(s.Number, chunks, from, found) })
 		}
 	}
 	return found

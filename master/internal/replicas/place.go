@@ -188,7 +188,7 @@ func (m *Manager) Candidates() []placement.Server {
 	m.term.View(func(v *state.View) {
 		rows = v.Servers()
 		for _, row := range rows {
-			written[row.ID] = v.Written(row.ID) - known[row.ID].Written
+			written[row.ID] = v.BytesWritten(row.ID) - known[row.ID].Written
 		}
 		promised, open = m.opened.promised(v.OpenChunks(lcfs.SessionID{}, 0, state.MaxList))
 	})
@@ -233,7 +233,7 @@ func (m *Manager) StatFS(project lcfs.ProjectID) *wire.StatFSReply {
 		n := v.Counters()
 		r.Inodes = n.Inodes
 		for _, s := range v.Snapshots() {
-			if !s.Manual() || s.Going {
+			if !s.IsManual() || s.Going {
 				r.Yields += uint64(max(0, s.Bytes))
 			}
 		}

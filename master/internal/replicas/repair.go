@@ -121,7 +121,7 @@ func (r *repair) round() {
 		}
 		if !r.scan.over() {
 			page, list = r.scan.next(v, repairPage)
-		} else if under, _ := n.Uneven(max(1, r.Present)); under == 0 && r.leaving == "" {
+		} else if under, _ := n.CountUneven(max(1, r.Present)); under == 0 && r.leaving == "" {
 			m.backlog.Store(newBacklog())
 		}
 	})
@@ -160,7 +160,7 @@ func (r *repair) round() {
 
 // due reports whether it is time for another scan.
 func (r *repair) due(n *state.Tally) bool {
-	under, over := n.Uneven(max(1, r.Present))
+	under, over := n.CountUneven(max(1, r.Present))
 	rested, now := time.Since(r.rested), situation{n.ByWanted, r.Present}
 	due := rested > scanPause || (under+over+r.copying > 0 || r.leaving != "") &&
 		(r.acted || now != r.seen || rested > idlePause)
@@ -175,7 +175,7 @@ func (r *repair) due(n *state.Tally) bool {
 // them from one another.
 func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
-	if c.State != state.ChunkClosed || c.Length == 0 || c.Held() || c.Margin((*state.Replica).Has) >= 0 {
+	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() || c.Margin((*state.Replica).HasBytes) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
 	}
@@ -368,7 +368,7 @@ func (r *repair) waits(c *state.Chunk, w *shortage, step placement.Step) (why Wa
 			p.State == state.ReplicaCopying && p.Shard != erasure.Whole)
 	}) >= 0
 	until := w.since.Add(RepairDelay)
-	if c.Coded() && c.Replica(r.leaving) == nil {
+	if c.IsCoded() && c.Replica(r.leaving) == nil {
 		until = w.since.Add(r.m.cfg.ShardDelay)
 	}
 	// Growing doubles the room that a chunk takes, so it waits even if the chunk has no margin.

@@ -38,7 +38,7 @@ func (m *Manager) LowOnSpace() bool {
 func (m *Manager) Erasing() (yes bool) {
 	yes = m.Held().Bytes >= lcfs.MaxChunkSize
 	for id := range m.servers.Streams() {
-		m.term.View(func(v *state.View) { yes = yes || len(v.Erases(id, 0, 1)) > 0 })
+		m.term.View(func(v *state.View) { yes = yes || len(v.EraseOrders(id, 0, 1)) > 0 })
 	}
 	return yes
 }
@@ -74,7 +74,7 @@ func (p pins) allows(c *state.Chunk, tight bool, room int64) bool {
 func (m *Manager) pins() (p pins) {
 	m.term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
-			if !s.Manual() || s.Going {
+			if !s.IsManual() || s.Going {
 				p.goes = s.Taken
 			} else {
 				p.stays = s.Taken

@@ -50,7 +50,7 @@ func (m *Manager) finalize() {
 	room, seen := true, 0
 	for after, more := lcfs.ChunkID(0), true; more && (room || seen < maxUnanswered) && !m.term.Over(); {
 		var page []state.Chunk
-		m.term.View(func(v *state.View) { page = v.Unfinalized(after, term.PageSize) })
+		m.term.View(func(v *state.View) { page = v.UnfinalizedChunks(after, term.PageSize) })
 		more = len(page) == term.PageSize
 		seen += len(page)
 		for i := range page {
@@ -78,7 +78,7 @@ func (m *Manager) erase() (short bool) {
 		for after, more := lcfs.ChunkID(0), true; more && !m.term.Over(); {
 			var due []state.EraseOrder
 			m.term.View(func(v *state.View) {
-				page := v.Erases(id, after, term.PageSize)
+				page := v.EraseOrders(id, after, term.PageSize)
 				more = len(page) == term.PageSize
 				for _, e := range page {
 					after = e.Chunk

@@ -62,7 +62,7 @@ func (o *Observer) View() *events.ClusterView {
 		Incarnation: r.Term.Cluster().Incarnation, Lost: r.Rollback.Lost()}
 	r.Term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
-			if s.Manual() && !s.Going {
+			if s.IsManual() && !s.Going {
 				out.Named = append(out.Named, events.Snapshot{Number: s.Number, Name: s.Name})
 			}
 		}

@@ -100,7 +100,7 @@ func (r *Reporter) statusWith(mounts []status.Mount, projects []status.Project) 
 		}
 	}
 	r.Term.View(func(v *state.View) {
-		n, tally, rows, s.Snapshots = v.Counters(), v.Expected(firstNew), v.Servers(), sumSnapshots(v)
+		n, tally, rows, s.Snapshots = v.Counters(), v.ExpectedTally(firstNew), v.Servers(), sumSnapshots(v)
 	})
 	r.addServers(s, rows)
 	r.recallPorts(s)
@@ -170,10 +170,10 @@ func countChunks(n *state.Tally, wanted uint8) status.Chunks {
 	for _, chunks := range n.Chunks {
 		c.Total += chunks
 	}
-	c.UnderReplicated, _ = n.Uneven(lcfs.MaxReplicas)
+	c.UnderReplicated, _ = n.CountUneven(lcfs.MaxReplicas)
 	c.Healthy = c.Total - c.UnderReplicated
 	if n.ByWanted[wanted] != n.Chunks {
-		for _, number := range n.Numbers() {
+		for _, number := range n.WantedNumbers() {
 			c.Groups = append(c.Groups, status.ChunkGroup{Wanted: number, ByReplicas: n.ByWanted[number][:]})
 		}
 	}
@@ -184,7 +184,7 @@ func sumSnapshots(v *state.View) (s status.Snapshots) {
 	for _, row := range v.Snapshots() {
 		switch s.Bytes += row.Bytes; {
 		case row.Going:
-		case row.Temporary():
+		case row.IsTemporary():
 			s.Temporary++
 		default:
 			s.Total++

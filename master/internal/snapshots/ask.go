@@ -41,7 +41,7 @@ func list(masters viewer, prefix string) *wire.Snapshots {
 		if s.Going {
 			continue
 		}
-		if r.Newest = s.Number; !s.Temporary() {
+		if r.Newest = s.Number; !s.IsTemporary() {
 			r.Snapshots = append(r.Snapshots, onWire(s))
 		} else if strings.HasPrefix(s.Name, prefix) {
 			r.Temporary = append(r.Temporary, onWire(s))
@@ -99,7 +99,7 @@ func mayTake(all []state.Snapshot, name string) error {
 	const op = "take snapshot"
 	asked := 0
 	for _, s := range all {
-		if s.Manual() {
+		if s.IsManual() {
 			asked++
 		}
 		if s.Name == name && !s.Going {
@@ -134,7 +134,7 @@ func checkName(name string) error {
 	default:
 		return nil
 	}
-	return lcfs.Errorf("name snapshot", lcfs.Invalid, "the name %q %s", state.Text(name), why)
+	return lcfs.Errorf("name snapshot", lcfs.Invalid, "the name %q %s", state.CleanText(name), why)
 }
 
 // take proposes a snapshot. An unnamed snapshot is named after the time, plus a number if that name
@@ -181,7 +181,7 @@ func (m *Manager) find(name string) (state.Snapshot, error) {
 			return s, nil
 		}
 	}
-	return state.Snapshot{}, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot %q", state.Text(name))
+	return state.Snapshot{}, lcfs.Errorf("find snapshot", lcfs.NotFound, "there is no snapshot %q", state.CleanText(name))
 }
 
 // Delete drops a snapshot of any kind. Kind NotFound.

@@ -70,7 +70,7 @@ func (m *Manager) sinceFreed() time.Duration {
 func (m *Manager) gain(all []state.Snapshot) bool {
 	bytes, some := m.Room.Pinned(), false
 	for _, s := range all {
-		if !s.Manual() || s.Going {
+		if !s.IsManual() || s.Going {
 			bytes, some = bytes+s.Bytes, true
 		}
 	}
@@ -81,7 +81,7 @@ func (m *Manager) gain(all []state.Snapshot) bool {
 // and none is about to become free anyway. That includes the masters' own disks, where the names
 // that only snapshots hold take space.
 func (m *Manager) makeRoom(now time.Time) error {
-	refused, full := m.refused.Swap(false), m.Term.State.Full()
+	refused, full := m.refused.Swap(false), m.Term.State.IsFull()
 	if !refused && !full && !m.Room.LowOnSpace() {
 		m.short = time.Time{}
 		return nil
@@ -99,7 +99,7 @@ func (m *Manager) makeRoom(now time.Time) error {
 		if all[i].Going {
 			return nil
 		}
-		if !all[i].Manual() && (oldest == nil || all[i].Temporary() && !oldest.Temporary()) {
+		if !all[i].IsManual() && (oldest == nil || all[i].IsTemporary() && !oldest.IsTemporary()) {
 			oldest = &all[i]
 		}
 	}

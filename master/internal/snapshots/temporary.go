@@ -56,7 +56,7 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	_, all := m.look()
 	total, others := 0, 0
 	for _, s := range all {
-		if !s.Temporary() {
+		if !s.IsTemporary() {
 			continue
 		}
 		total++
@@ -69,7 +69,7 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already; try again when one is dropped", others)
 	case total >= maxTemporary:
 		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already; try again when one is freed", total)
-	case m.Term.State.Full() || m.Room.LowOnSpace() && m.gain(all):
+	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.gain(all):
 		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
 		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full; try again when there is room")
 	}
@@ -112,7 +112,7 @@ func (m *Manager) dropAbandoned(now time.Time) error {
 	var over []state.Snapshot
 	m.Term.View(func(v *state.View) {
 		for _, s := range v.Snapshots() {
-			if !s.Temporary() || s.Going {
+			if !s.IsTemporary() || s.Going {
 				continue
 			}
 			// Taken may be by the clock of an earlier leader, and so lie in the future.

@@ -87,8 +87,8 @@ func (v *View) Backups() []Backup { return v.r.backups() }
 
 func (r *reader) backups() []Backup { return all(r, key(tBackup), parse[Backup]) }
 
-// Held reports whether a stored chunk exists only for backups.
-func (k *Chunk) Held() bool { return k.State == ChunkClosed && k.Live == 0 && k.Kept == 0 }
+// IsHeld reports whether a stored chunk exists only for backups.
+func (k *Chunk) IsHeld() bool { return k.State == ChunkClosed && k.Live == 0 && k.Kept == 0 }
 
 // Holds decides which chunks without extents stay.
 type Holds struct {
@@ -96,21 +96,21 @@ type Holds struct {
 	live    int64 // bytes of all files
 }
 
-// ReadHolds returns the present Holds.
-func (v *View) ReadHolds() Holds { return v.r.holds() }
+// Holds returns the present Holds.
+func (v *View) Holds() Holds { return v.r.holds() }
 
 func (r *reader) holds() Holds { return Holds{r.backups(), r.m.sys.Counters.Live} }
 
-// Keep reports whether a chunk stays for a backup. The chunk is of no use once its servers have
+// Keeps reports whether a chunk stays for a backup. The chunk is of no use once its servers have
 // left, or all files are deleted. A stale replica may still have most of its bytes.
-func (h Holds) Keep(c *Chunk) bool {
+func (h Holds) Keeps(c *Chunk) bool {
 	return h.live > 0 && len(c.Replicas) > 0 &&
 		slices.ContainsFunc(h.Backups, func(b Backup) bool { return b.Needs(c) })
 }
 
 // holdOrDoom handles a closed chunk without extents.
 func (cs *chunkSet) holdOrDoom(c *Chunk) {
-	if c.Moved == 0 || !cs.holds().Keep(c) {
+	if c.Moved == 0 || !cs.holds().Keeps(c) {
 		cs.doom(c)
 		return
 	}

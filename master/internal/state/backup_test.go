@@ -85,7 +85,7 @@ func (s *shelf) wantHeld(why string, want ...lcfs.ChunkID) {
 	s.t.Helper()
 	list := func() (ids []lcfs.ChunkID) {
 		s.m.View(func(v *View) {
-			for _, c := range v.InClass(ClassHeld, 0, MaxList) {
+			for _, c := range v.ChunksInClass(ClassHeld, 0, MaxList) {
 				ids = append(ids, c.ID)
 			}
 		})
@@ -214,7 +214,7 @@ func TestFindKeepers(t *testing.T) {
 	found := map[uint64]bool{}
 	s.m.View(func(v *View) {
 		for _, row := range v.Snapshots() {
-			v.FindKeepers(row.Number, map[lcfs.ChunkID]bool{lost: true}, nil, found)
+			v.FindKeepingSnapshots(row.Number, map[lcfs.ChunkID]bool{lost: true}, nil, found)
 		}
 	})
 	if !maps.Equal(found, want) {

@@ -186,7 +186,7 @@ func (k *charger) grow(id lcfs.ProjectID, by lcfs.Amount) (full lcfs.ProjectID) 
 	r, _ := k.reservation(id, k.volume.sid)
 	consumed := by.Min(r.Held)
 	for i := range chain {
-		if _, free := Room(chain[i : i+1]); !free.Covers(by.Sub(consumed)) {
+		if _, free := ProjectRoom(chain[i : i+1]); !free.Covers(by.Sub(consumed)) {
 			return chain[i].ID
 		}
 	}

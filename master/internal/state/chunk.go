@@ -55,7 +55,9 @@ func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chu
 // level returns the chunk's margin on the servers that are not dead, plus 1: its index in
 // Counters.Chunks. The server flipped, if any, counts as alive if it is dead, and the reverse.
 func (cs *chunkSet) level(c *Chunk, flipped lcfs.ServerID) int {
-	margin := c.Margin(func(r *Replica) bool { return r.Has() && cs.alive(r.Server, c.ID) != (r.Server == flipped) })
+	margin := c.Margin(func(r *Replica) bool {
+		return r.HasBytes() && cs.alive(r.Server, c.ID) != (r.Server == flipped)
+	})
 	return min(margin+1, lcfs.MaxReplicas)
 }
 
@@ -93,7 +95,7 @@ func (cs *chunkSet) saveLoaded() {
 
 // save puts a chunk that the command has loaded, and updates everything that depends on it.
 func (cs *chunkSet) save(c *Chunk) {
-	if c.Held() {
+	if c.IsHeld() {
 		cs.holdOrDoom(c)
 	}
 	if c.State == ChunkClosed && (c.Synced < c.Length || c.writing()) {
@@ -155,8 +157,8 @@ func (cs *chunkSet) erase(c *Chunk, r *Replica) {
 		After: cs.now + cluster.Settings.EraseAfter})
 }
 
-// Has reports whether the replica should have all committed bytes, as far as the masters know.
-func (r *Replica) Has() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
+// HasBytes reports whether the replica should have all committed bytes, as far as the masters know.
+func (r *Replica) HasBytes() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
 
 func (c *Chunk) writing() bool {
 	return slices.ContainsFunc(c.Replicas, func(r Replica) bool { return r.State == ReplicaWriting })

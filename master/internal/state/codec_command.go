@@ -295,7 +295,7 @@ func (k *SetOption) fields(c *codec) {
 
 func (k *RecordEvents) fields(c *codec) {
 	list(c, &k.Events, func(e *Event) { e.fields(c) })
-	list(c, &k.Told, func(t *Told) { t.fields(c) })
+	list(c, &k.Reports, func(t *LastReport) { t.fields(c) })
 	k.Sample.fields(c)
 }
 

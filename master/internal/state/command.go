@@ -208,7 +208,7 @@ type MarkStale struct {
 
 // EraseReplica orders a server to erase a surplus replica. Proven lists other servers whose
 // replicas have shown the chunk's root in this term. Invalid: fewer of these replicas than
-// Chunk.Wanted are GOOD and on live servers.
+// Chunk.WantedReplicas are GOOD and on live servers.
 type EraseReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID
@@ -277,12 +277,12 @@ type SetSchedule struct{ Schedule }
 // SetOption changes a cluster setting that is not in Settings. An empty Value restores the default.
 type SetOption struct{ Name, Value string }
 
-// RecordEvents numbers and stores events. It also stores the values that the events report (Told),
-// and Sample if Sample.At is set.
+// RecordEvents numbers and stores events. It also stores the values that the events report
+// (Reports), and Sample if Sample.At is set.
 type RecordEvents struct {
-	Events []Event
-	Told   []Told
-	Sample Sample
+	Events  []Event
+	Reports []LastReport
+	Sample  Sample
 }
 
 // Sweep does one step of the work that touches too many rows for one command. It builds the indexes

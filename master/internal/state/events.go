@@ -49,11 +49,11 @@ func (s *Sample) fields(c *codec) {
 	list(c, &s.Values, func(v *uint64) { u64(c, v) })
 }
 
-// Told is the value that the last event about a subject reported. With it, the next leader reports
-// every later change, and reports nothing twice.
-type Told struct{ Subject, Value string }
+// LastReport is the value that the last event about a subject reported. With it, the next leader
+// reports every later change, and reports nothing twice.
+type LastReport struct{ Subject, Value string }
 
-func (t *Told) fields(c *codec) {
+func (t *LastReport) fields(c *codec) {
 	str(c, &t.Subject)
 	str(c, &t.Value)
 }
@@ -64,7 +64,7 @@ func sampleKey(at int64) []byte {
 	return be.AppendUint32(key(tSample), uint32(at/int64(SampleEvery)%MaxSamples))
 }
 
-// recordEvents stores events, their Told values and a sample.
+// recordEvents stores events, their LastReports and a sample.
 func (t *tx) recordEvents(k *RecordEvents) *Result {
 	if len(k.Events) > 0 {
 		last := t.lastEvent()
@@ -75,7 +75,7 @@ func (t *tx) recordEvents(k *RecordEvents) *Result {
 		}
 		t.putNumber(key(tLastEvent), last)
 	}
-	for _, told := range k.Told {
+	for _, told := range k.Reports {
 		if row := key(tTold, []byte(told.Subject)); told.Value == "" {
 			t.del(row)
 		} else {
@@ -108,18 +108,18 @@ func (v *View) Events(after uint64, limit int) (events []Event) {
 // LastEvent returns the number of the newest event, 0 if there is none.
 func (v *View) LastEvent() uint64 { return v.r.lastEvent() }
 
-// AllTold returns the Told values by subject.
-func (v *View) AllTold() map[string]string {
+// LastReports returns the values of all LastReports, by subject.
+func (v *View) LastReports() map[string]string {
 	values := map[string]string{}
-	for _, t := range all(v.r, key(tTold), parse[Told]) {
+	for _, t := range all(v.r, key(tTold), parse[LastReport]) {
 		values[t.Subject] = t.Value
 	}
 	return values
 }
 
-// ToldOf returns the Told value of one subject, or "".
-func (v *View) ToldOf(subject string) string {
-	t, _ := row(v.r, key(tTold, []byte(subject)), parse[Told])
+// LastReport returns the value of a subject's LastReport, or "".
+func (v *View) LastReport(subject string) string {
+	t, _ := row(v.r, key(tTold, []byte(subject)), parse[LastReport])
 	return t.Value
 }
 

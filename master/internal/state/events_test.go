@@ -62,17 +62,17 @@ func TestSamples(t *testing.T) {
 	})
 }
 
-// TestTold checks that the state keeps a Told value until an empty one deletes it.
-func TestTold(t *testing.T) {
+// TestLastReports checks that the state keeps a LastReport until an empty one deletes it.
+func TestLastReports(t *testing.T) {
 	m, index := formatted(t)
 	defer m.Close()
-	for _, step := range []struct{ tell, want []Told }{
-		{[]Told{{"a", "1"}, {"b", "1"}}, []Told{{"a", "1"}, {"b", "1"}}},
-		{[]Told{{"b", "2"}}, []Told{{"a", "1"}, {"b", "2"}}},
-		{[]Told{{"a", ""}}, []Told{{"b", "2"}}},
+	for _, step := range []struct{ tell, want []LastReport }{
+		{[]LastReport{{"a", "1"}, {"b", "1"}}, []LastReport{{"a", "1"}, {"b", "1"}}},
+		{[]LastReport{{"b", "2"}}, []LastReport{{"a", "1"}, {"b", "2"}}},
+		{[]LastReport{{"a", ""}}, []LastReport{{"b", "2"}}},
 	} {
 		index++
-		if r := applyTo(t, m, index, 1, &RecordEvents{Told: step.tell}); r.Kind != 0 {
+		if r := applyTo(t, m, index, 1, &RecordEvents{Reports: step.tell}); r.Kind != 0 {
 			t.Fatal(r.Err())
 		}
 		want := map[string]string{}
@@ -80,7 +80,7 @@ func TestTold(t *testing.T) {
 			want[told.Subject] = told.Value
 		}
 		m.View(func(v *View) {
-			if got := v.AllTold(); !maps.Equal(got, want) {
+			if got := v.LastReports(); !maps.Equal(got, want) {
 				t.Errorf("after %v: %v, want %v", step.tell, got, want)
 			}
 		})

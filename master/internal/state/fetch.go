@@ -35,8 +35,8 @@ func (m *Machine) appendPast(keys [][]byte) [][]byte {
 	return keys
 }
 
-// Fetch prefetches the records of inodes that may lie far apart in the store.
-func (m *Machine) Fetch(inos []lcfs.Ino) {
+// PrefetchInodes prefetches the records of inodes that may lie far apart in the store.
+func (m *Machine) PrefetchInodes(inos []lcfs.Ino) {
 	m.fetchAll(func() [][]byte {
 		keys := make([][]byte, len(inos))
 		for i, ino := range inos {

@@ -95,7 +95,7 @@ func TestFetchListed(t *testing.T) {
 	m.setStore(s)
 	defer m.setStore(real)
 	inos := make([]lcfs.Ino, 100)
-	m.Fetch(inos)
+	m.PrefetchInodes(inos)
 	if s.fetched != len(inos) {
 		t.Errorf("%d of %d inodes were fetched", s.fetched, len(inos))
 	}
@@ -109,7 +109,7 @@ func TestFetchReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.setStore(s)
-	m.Fetch(make([]lcfs.Ino, 10))
+	m.PrefetchInodes(make([]lcfs.Ino, 10))
 }
 
 // TestFetchWritten changes rows that are on the disk alone: what a transaction reads is fetched

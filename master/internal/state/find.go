@@ -6,13 +6,14 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// InClass returns the chunks of a class above after. The result is complete once Indexed is true.
-func (v *View) InClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
+// ChunksInClass returns the chunks of a class above after. The result is complete once IsIndexed is
+// true.
+func (v *View) ChunksInClass(k Class, after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tClass, []byte{byte(k)}), classKey(k, after+1), limit)
 }
 
 // WindowsUsingChunk returns the windows of files that have bytes in a chunk, starting behind after.
-// The result is complete once Indexed is true.
+// The result is complete once IsIndexed is true.
 func (v *View) WindowsUsingChunk(id lcfs.ChunkID, after Window, limit int) (windows []Window) {
 	v.r.scan(idKey(tUses, uint64(id)), nextKey(usesKey(id, after.Ino, after.Index)), func(k, _ []byte) bool {
 		if len(windows) < min(limit, MaxList) {
@@ -43,14 +44,16 @@ func (v *View) HeldRanges(s lcfs.ServerID, after uint64, limit int) (ranges []He
 	return ranges
 }
 
-// HeldRangesKnown reports whether HeldRanges and InClass cover all chunks.
+// HeldRangesKnown reports whether HeldRanges and ChunksInClass cover all chunks.
 func (v *View) HeldRangesKnown() bool {
 	return v.r.m.sys.format >= indexedSys && v.r.m.sys.Indexed == math.MaxUint64
 }
 
-// Indexed reports whether all chunks and extents have their rows in the indexes.
-func (v *View) Indexed() bool { return v.HeldRangesKnown() && v.r.m.sys.UsesTo == allExtents }
+// IsIndexed reports whether all chunks and extents have their rows in the indexes.
+func (v *View) IsIndexed() bool { return v.HeldRangesKnown() && v.r.m.sys.UsesTo == allExtents }
 
-// Sweeping reports whether Sweep has work to do now. Building indexes pauses while the disk is
+// NeedsSweep reports whether Sweep has work to do now. Building indexes pauses while the disk is
 // full, because all their rows would have to stay in memory.
-func (v *View) Sweeping() bool { return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.Full() }
+func (v *View) NeedsSweep() bool {
+	return v.r.m.sys.Transitions > 0 || v.r.sweeping() && !v.r.m.IsFull()
+}

@@ -35,8 +35,8 @@ func TestStartOnFullDisk(t *testing.T) {
 		if err := m.Close(); err != nil {
 			t.Fatal(err)
 		}
-		if m = openTest(t, dir); m.Applied() != 1 {
-			t.Errorf("entry %d is applied", m.Applied())
+		if m = openTest(t, dir); m.AppliedIndex() != 1 {
+			t.Errorf("entry %d is applied", m.AppliedIndex())
 		}
 	}
 	if err := m.Close(); err != nil {

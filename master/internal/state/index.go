@@ -31,13 +31,13 @@ func (cs *chunkSet) indexed(id lcfs.ChunkID) bool {
 
 // dead returns the class of a chunk by its share of garbage, or 0.
 func (c *Chunk) dead() Class {
-	if c.Held() {
+	if c.IsHeld() {
 		return ClassHeld
 	}
 	if c.State != ChunkClosed || c.Synced < c.Length {
 		return 0
 	}
-	switch n := c.Dead(); {
+	switch n := c.DeadBytes(); {
 	case n < WorthIt:
 		return 0
 	case n >= int64(c.Length)/2:
@@ -48,8 +48,8 @@ func (c *Chunk) dead() Class {
 	return 0
 }
 
-// Dead returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
-func (c *Chunk) Dead() int64 { return int64(c.Length) - c.Live - c.Kept }
+// DeadBytes returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
+func (c *Chunk) DeadBytes() int64 { return int64(c.Length) - c.Live - c.Kept }
 
 func (c *Chunk) uneven() bool {
 	if c.State == ChunkDoomed {
@@ -141,7 +141,8 @@ func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 		}
 	}
 	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
-	cs.flag(classKey(ClassCoded, c.ID), old.Coded() && old.State == ChunkClosed, c.Coded() && c.State == ChunkClosed)
+	cs.flag(classKey(ClassCoded, c.ID),
+		old.IsCoded() && old.State == ChunkClosed, c.IsCoded() && c.State == ChunkClosed)
 }
 
 // indexChunk writes the index rows of a chunk that has none yet.

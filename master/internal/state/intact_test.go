@@ -104,7 +104,7 @@ func TestDamageBehind(t *testing.T) {
 			continue
 		}
 		m := openTest(t, dir)
-		if digest(m) != want && m.Applied() > 0 { // 0: how many pages a leaf has is read only now
+		if digest(m) != want && m.AppliedIndex() > 0 { // 0: how many pages a leaf has is read only now
 			t.Error("damage was not found")
 		}
 		if err := m.Close(); err != nil {
@@ -119,7 +119,7 @@ func TestAnew(t *testing.T) {
 	for range 100 {
 		w.step()
 	}
-	dir, applied := w.m.cfg.Dir, w.m.Applied()
+	dir, applied := w.m.cfg.Dir, w.m.AppliedIndex()
 	path := filepath.Join(dir, fileName)
 	if err := w.m.Close(); err != nil {
 		t.Fatal(err)
@@ -136,8 +136,8 @@ func TestAnew(t *testing.T) {
 		return m
 	}
 	m := open()
-	if m.Applied() != applied {
-		t.Errorf("entry %d is applied, want %d", m.Applied(), applied)
+	if m.AppliedIndex() != applied {
+		t.Errorf("entry %d is applied, want %d", m.AppliedIndex(), applied)
 	}
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestAnew(t *testing.T) {
 	if err := m.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if m = open(); m.Applied() != 0 {
+	if m = open(); m.AppliedIndex() != 0 {
 		t.Error("the damaged state was taken again")
 	}
 	if err := m.Close(); err != nil {

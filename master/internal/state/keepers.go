@@ -7,10 +7,10 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// FindKeepers adds to found the snapshots in which a file has bytes in one of some chunks, through
-// extents that the file no longer has. It examines at most MaxList of the extents that were saved
-// for the snapshot saved, from the key from on. Continue at next, which is nil at the end.
-func (v *View) FindKeepers(saved uint64, chunks map[lcfs.ChunkID]bool, from []byte,
+// FindKeepingSnapshots adds to found the snapshots in which a file has bytes in one of some chunks,
+// through extents that the file no longer has. It examines at most MaxList of the extents that were
+// saved for the snapshot saved, from the key from on. Continue at next, which is nil at the end.
+func (v *View) FindKeepingSnapshots(saved uint64, chunks map[lcfs.ChunkID]bool, from []byte,
 	found map[uint64]bool) (next []byte) {
 	var keys [][]byte
 	looked := 0

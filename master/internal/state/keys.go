@@ -63,7 +63,7 @@ const (
 	tEvent     table = 'L' // number % MaxEvents → Event
 	tLastEvent table = 'l' // → number of the newest event
 	tSample    table = 'D' // minute of the day → Sample
-	tTold      table = 'T' // subject → Told
+	tTold      table = 'T' // subject → LastReport
 	tOption    table = 'O' // name → SetOption
 )
 

@@ -248,8 +248,8 @@ func (m *Machine) Close() error {
 	return nil
 }
 
-// Applied returns the index of the last command in the state.
-func (m *Machine) Applied() uint64 {
+// AppliedIndex returns the index of the last command in the state.
+func (m *Machine) AppliedIndex() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return m.sys.Applied
@@ -316,9 +316,9 @@ func (m *Machine) flushSoon() {
 	}
 }
 
-// Full reports whether the disk has no room for the latest changes. The leader should still propose
-// commands that free space.
-func (m *Machine) Full() bool { return m.noRoom.Load() }
+// IsFull reports whether the disk has no room for the latest changes. The leader should still
+// propose commands that free space.
+func (m *Machine) IsFull() bool { return m.noRoom.Load() }
 
 // overlayLimit returns the number of rows and the bytes of values at which Apply waits, for a
 // process with this much memory. A row takes about 250 bytes beside its value.

@@ -37,7 +37,7 @@ func TestSnapshot(t *testing.T) {
 	for range 100 {
 		w.step()
 	}
-	want, applied, content := digest(w.m), w.m.Applied(), w.content()
+	want, applied, content := digest(w.m), w.m.AppliedIndex(), w.content()
 	s, err := w.m.Snapshot()
 	if err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestSnapshot(t *testing.T) {
 	if err := other.Restore(bytes.NewReader(b.Bytes())); err != nil {
 		t.Fatal(err)
 	}
-	if other.Applied() != applied || digest(other) != want {
+	if other.AppliedIndex() != applied || digest(other) != want {
 		t.Fatal("the restored state differs")
 	}
 	checkNames(t, other, content)
@@ -194,11 +194,11 @@ func TestFullDisk(t *testing.T) {
 		w.step()
 	}
 	<-tries // by the machine's own goroutine: it did not stop the process
-	for !w.m.Full() {
+	for !w.m.IsFull() {
 		time.Sleep(time.Millisecond)
 	}
 	w.m.View(func(v *View) {
-		if v.r.m.sys.Transitions == 0 && v.Sweeping() {
+		if v.r.m.sys.Transitions == 0 && v.NeedsSweep() {
 			t.Error("indexes are made, for which there is no room")
 		}
 	})

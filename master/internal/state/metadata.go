@@ -26,9 +26,9 @@ const allRowsCounted = "\xff"
 // volumeTables lists the tables of the volume in the order of their keys.
 var volumeTables = []table{meta.Dentries, meta.Extents, meta.Inodes, meta.Windows, meta.Xattrs}
 
-// CountingMetadata reports whether a CountMetadata has work to do.
-func (v *View) CountingMetadata() bool {
-	return v.HasProjects() && v.r.m.sys.Counted != allRowsCounted && !v.r.m.Full()
+// NeedsMetadataCount reports whether a CountMetadata has work to do.
+func (v *View) NeedsMetadataCount() bool {
+	return v.HasProjects() && v.r.m.sys.Counted != allRowsCounted && !v.r.m.IsFull()
 }
 
 // Allowance returns the bytes of metadata that a project may have, or 0 if it has no limit.
@@ -43,7 +43,7 @@ func (v *View) Allowance(p *Project) int64 {
 // limit, that is lcfs.MaxQuota. It is negative beyond an allowance.
 func (v *View) MetadataLeft(id lcfs.ProjectID) int64 {
 	left := int64(lcfs.MaxQuota)
-	for _, p := range v.Chain(id) {
+	for _, p := range v.ProjectChain(id) {
 		if limit := v.Allowance(&p); limit > 0 {
 			left = min(left, limit-p.Metadata)
 		}

@@ -74,7 +74,7 @@ func (w *tenants) upgrade(step, at int) {
 		w.do(&RaiseClusterVersion{Release7})
 	}
 	counting := false
-	if w.m.View(func(v *View) { counting = step >= at && v.CountingMetadata() }); counting {
+	if w.m.View(func(v *View) { counting = step >= at && v.NeedsMetadataCount() }); counting {
 		w.do(&CountMetadata{})
 	}
 }

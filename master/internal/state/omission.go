@@ -149,9 +149,9 @@ func (r *reader) hides(prefix []byte) bool {
 	return lacks || !known
 }
 
-// Lacks reports whether the view is of a snapshot that lacks an inode, because the snapshots of the
-// inode's project were off. The view shows no row of such an inode.
-func (v *View) Lacks(ino lcfs.Ino) bool { return v.lacks(part{ino: ino}) }
+// LacksInode reports whether the view is of a snapshot that lacks an inode, because the snapshots
+// of the inode's project were off. The view shows no row of such an inode.
+func (v *View) LacksInode(ino lcfs.Ino) bool { return v.lacks(part{ino: ino}) }
 
 // LacksNames is Lacks for the names in a directory. The two differ for the top of a project.
 func (v *View) LacksNames(dir lcfs.Ino) bool { return v.lacks(part{dir, true}) }

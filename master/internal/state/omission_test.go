@@ -278,7 +278,7 @@ func (w *lackWorkload) checkPart(past *View, c *fullCopy, p part) {
 // checkChanges wants every inode that both snapshots have and that differs or cannot be compared.
 func (w *lackWorkload) checkChanges(v *View, from, to uint64) {
 	a, b := w.copies[from], w.copies[to]
-	inos, _, _ := v.Changed(from, to, nil)
+	inos, _, _ := v.ChangedInodes(from, to, nil)
 	for ino := range w.born {
 		own, names := part{ino, false}, part{ino, true}
 		differs := a.rows[own] != b.rows[own] || a.lacking[names] || b.lacking[names]

@@ -140,12 +140,12 @@ func (v *View) Projects(after lcfs.ProjectID, limit int) (page []Project, more b
 	return rows(v.r, key(tProject), nextKey(projectKey(after)), limit, parse[Project])
 }
 
-// Chain returns a project and all projects around it, from the inside out.
-func (v *View) Chain(id lcfs.ProjectID) []Project { return v.r.chain(id) }
+// ProjectChain returns a project and all projects around it, from the inside out.
+func (v *View) ProjectChain(id lcfs.ProjectID) []Project { return v.r.chain(id) }
 
-// Ruling returns the project whose border surrounds the inodes with a number: the innermost one
-// that is not deleted, or 0.
-func (v *View) Ruling(id lcfs.ProjectID) lcfs.ProjectID { return v.r.ruling(id) }
+// RulingProject returns the project whose border surrounds the inodes with a number: the innermost
+// one that is not deleted, or 0.
+func (v *View) RulingProject(id lcfs.ProjectID) lcfs.ProjectID { return v.r.ruling(id) }
 
 // Rules returns the rules that hold for the inodes with a number. 0 gives the rules of the volume.
 func (v *View) Rules(id lcfs.ProjectID) Rules { return v.r.rules(id) }

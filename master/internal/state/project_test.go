@@ -400,7 +400,7 @@ func (w *tenants) reserve(s *tenant) {
 	}
 	free, unused := w.room(k.Project, &s.sid), w.room(k.Project, nil)
 	r := w.send("reserve", s, 0, k)
-	got := r.Held()
+	got := r.ReservedRoom()
 	if r.More {
 		w.seen["others"]++
 	}

@@ -289,7 +289,7 @@ func (w *workload) maintain() {
 	var erases []EraseOrder
 	var s Server
 	w.m.View(func(v *View) {
-		unfinal, erases = v.Unfinalized(0, 10), v.Erases(server, 0, 10)
+		unfinal, erases = v.UnfinalizedChunks(0, 10), v.EraseOrders(server, 0, 10)
 		s, _ = v.Server(server)
 	})
 	for _, c := range unfinal {
@@ -382,7 +382,7 @@ func TestRandom(t *testing.T) {
 			want := digest(w.m)
 			for _, dir := range crashes {
 				m := openTest(t, dir)
-				from := m.Applied()
+				from := m.AppliedIndex()
 				m.Apply(w.log)
 				if got := digest(m); got != want {
 					t.Errorf("a replay from entry %d comes to another state", from)

@@ -40,10 +40,10 @@ func TestReleasedStores(t *testing.T) {
 			}
 			checkState(t, opened)
 			opened.View(func(v *View) {
-				if !v.Indexed() {
+				if !v.IsIndexed() {
 					t.Error("the indexes are incomplete")
 				}
-				if v.CountingMetadata() {
+				if v.NeedsMetadataCount() {
 					t.Error("the metadata is not counted")
 				}
 			})

@@ -14,12 +14,12 @@ type Reservation struct {
 	Renewed int64 // time of the last ReserveRoom
 }
 
-// ReserveRoom replaces a session's reservation; Result.Held is the new one. The amounts are totals.
-// The session gets Need if that fits, and then a share of the free room, up to Want. If Need would
-// fit but for other reservations, the session gets at most Keep, so that two sessions do not hold
-// the room between them while both wait. If Need can never fit, the session gets the free room.
-// Result.More says that other reservations are in the way.
-// NotFound: the number stands for the volume.
+// ReserveRoom replaces a session's reservation; Result.ReservedRoom is the new one. The amounts are
+// totals. The session gets Need if that fits, and then a share of the free room, up to Want. If
+// Need would fit but for other reservations, the session gets at most Keep, so that two sessions do
+// not hold the room between them while both wait. If Need can never fit, the session gets the free
+// room. Result.More says that other reservations are in the way. NotFound: the number stands for
+// the volume.
 type ReserveRoom struct {
 	Project          lcfs.ProjectID
 	Keep, Need, Want lcfs.Amount
@@ -51,8 +51,10 @@ func (k *ReserveRoom) fields(c *codec) {
 	amount(c, &k.Want)
 }
 
-// Held returns the reservation that a ReserveRoom has made.
-func (r *Result) Held() lcfs.Amount { return lcfs.Amount{Bytes: int64(r.First), Files: int64(r.Count)} }
+// ReservedRoom returns the reservation that a ReserveRoom has made.
+func (r *Result) ReservedRoom() lcfs.Amount {
+	return lcfs.Amount{Bytes: int64(r.First), Files: int64(r.Count)}
+}
 
 var (
 	unlimited = lcfs.Amount{Bytes: lcfs.MaxQuota, Files: lcfs.MaxQuota}
@@ -81,9 +83,9 @@ func (r *reader) reservation(id lcfs.ProjectID, sid lcfs.SessionID) (_ Reservati
 	return held, ok
 }
 
-// Room returns by how much the innermost project of a chain may grow: unused counts reserved room
-// as available, free does not. Without any limit, both are lcfs.MaxQuota.
-func Room(chain []Project) (unused, free lcfs.Amount) {
+// ProjectRoom returns by how much the innermost project of a chain may grow: unused counts reserved
+// room as available, free does not. Without any limit, both are lcfs.MaxQuota.
+func ProjectRoom(chain []Project) (unused, free lcfs.Amount) {
 	unused, free = unlimited, unlimited
 	for _, p := range chain {
 		if left := p.Quota.Bytes - p.Used.Bytes; p.Quota.Bytes > 0 {
@@ -123,7 +125,7 @@ func (l ledger) reserve(sid lcfs.SessionID, k *ReserveRoom, beyond int64) *Resul
 
 // available is Room for the command that replaces r. The totals of the chain do not include r.
 func (r *Reservation) available(k *ReserveRoom, chain []Project) (unused, free lcfs.Amount) {
-	unused, free = Room(chain)
+	unused, free = ProjectRoom(chain)
 	// A quota that was lowered takes back no room that the mount has promised.
 	free = free.Max(r.Held.Min(k.Keep)).Min(mostHeld)
 	return unused.Min(mostHeld), free

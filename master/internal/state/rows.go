@@ -195,10 +195,10 @@ func (k *Chunk) fields(c *codec) {
 	})
 	moves := k.ForMoves || k.Moved != 0
 	ruled := k.Asked != 0 || k.Ruled != RuledBytes{} || moves
-	if c.more(k.Kept != 0 || k.Coded() || ruled) {
+	if c.more(k.Kept != 0 || k.IsCoded() || ruled) {
 		u64(c, &k.Kept)
 	}
-	if c.more(k.Coded() || ruled) {
+	if c.more(k.IsCoded() || ruled) {
 		k.Code.fields(c)
 		for i := range k.Replicas {
 			u8(c, &k.Replicas[i].Shard)
@@ -286,6 +286,6 @@ func (n *Counters) fields(c *codec) {
 
 const keptText = 256 // bytes that Text keeps
 
-// Text prepares a text from another machine for a row. It cuts the text to keptText bytes and
+// CleanText prepares a text from another machine for a row. It cuts the text to keptText bytes and
 // removes invalid UTF-8, which protobuf cannot send.
-func Text(s string) string { return strings.ToValidUTF8(s[:min(len(s), keptText)], "") }
+func CleanText(s string) string { return strings.ToValidUTF8(s[:min(len(s), keptText)], "") }

@@ -41,8 +41,9 @@ func (k *Chunk) Rule() (r Rule) {
 	return r
 }
 
-// Wanted returns the number of replicas that the chunk should have: its wanted margin plus 1.
-func (k *Chunk) Wanted(s Settings) int { return k.Rule().Replicas(s) }
+// WantedReplicas returns the number of replicas that the chunk should have: its wanted margin plus
+// 1.
+func (k *Chunk) WantedReplicas(s Settings) int { return k.Rule().Replicas(s) }
 
 // RuledBytes has at index n-1 the part of a chunk's Live and Kept whose projects ask for n
 // replicas. All other bytes follow the cluster's setting.
@@ -108,7 +109,7 @@ func (cs *chunkSet) countAt(c *Chunk, level, by int) {
 // Tally counts the chunks that are not DOOMED.
 type Tally struct {
 	Chunks   Levels                       // all of them
-	ByWanted [lcfs.MaxReplicas + 1]Levels // by Chunk.Wanted
+	ByWanted [lcfs.MaxReplicas + 1]Levels // by Chunk.WantedReplicas
 	Rules    []Rule                       // 0, and all other rules that a chunk has; ascending
 }
 
@@ -132,9 +133,9 @@ func (v *View) CountChunks() Tally {
 	return t
 }
 
-// Uneven counts the chunks with fewer replicas than wanted, and the chunks with more. No chunk can
-// have more replicas than there are servers, so that number suffices.
-func (t *Tally) Uneven(servers int) (under, over uint64) {
+// CountUneven counts the chunks with fewer replicas than wanted, and the chunks with more. No chunk
+// can have more replicas than there are servers, so that number suffices.
+func (t *Tally) CountUneven(servers int) (under, over uint64) {
 	for wanted := range t.ByWanted {
 		for level, n := range t.ByWanted[wanted] {
 			if level < min(wanted, servers) {
@@ -147,8 +148,8 @@ func (t *Tally) Uneven(servers int) (under, over uint64) {
 	return under, over
 }
 
-// Numbers returns the numbers of replicas that chunks want, in ascending order.
-func (t *Tally) Numbers() (numbers []int) {
+// WantedNumbers returns the numbers of replicas that chunks want, in ascending order.
+func (t *Tally) WantedNumbers() (numbers []int) {
 	for wanted, levels := range t.ByWanted {
 		if levels != (Levels{}) {
 			numbers = append(numbers, wanted)

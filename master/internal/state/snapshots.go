@@ -36,12 +36,12 @@ type Snapshot struct {
 // name.
 const TemporaryPrefix = "-"
 
-// Temporary reports whether the snapshot belongs to a session; see package snapshots. Applying a
+// IsTemporary reports whether the snapshot belongs to a session; see package snapshots. Applying a
 // command must not depend on that, because older masters do not know it.
-func (s *Snapshot) Temporary() bool { return strings.HasPrefix(s.Name, TemporaryPrefix) }
+func (s *Snapshot) IsTemporary() bool { return strings.HasPrefix(s.Name, TemporaryPrefix) }
 
-// Manual reports whether a person took the snapshot, so that only a person may drop it.
-func (s *Snapshot) Manual() bool { return !s.Scheduled && !s.Temporary() }
+// IsManual reports whether a person took the snapshot, so that only a person may drop it.
+func (s *Snapshot) IsManual() bool { return !s.Scheduled && !s.IsTemporary() }
 
 func (s *Snapshot) fields(c *codec) {
 	u64(c, &s.Number)

@@ -195,7 +195,7 @@ func (w *workload) checkChanged(from, to uint64, taken map[uint64]map[string]str
 		for next, more := []byte(nil), true; more; more = next != nil {
 			var inos []lcfs.Ino
 			var ok bool
-			if inos, next, ok = v.Changed(from, to, next); !ok {
+			if inos, next, ok = v.ChangedInodes(from, to, next); !ok {
 				w.t.Errorf("snapshot %d or %d is not there", from, to)
 			}
 			for _, ino := range inos {

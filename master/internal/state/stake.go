@@ -50,7 +50,7 @@ func (r *ruleChange) fields(c *codec) {
 
 // AskedReplicas returns the number of replicas that a project or an outer one asks for, or 0 if the
 // cluster's setting holds. A chunk for the project's bytes should be opened with this number.
-func (v *View) AskedReplicas(id lcfs.ProjectID) uint8 { return askedReplicas(v.Chain(id)) }
+func (v *View) AskedReplicas(id lcfs.ProjectID) uint8 { return askedReplicas(v.ProjectChain(id)) }
 
 func askedReplicas(chain []Project) uint8 {
 	for _, p := range chain {

@@ -222,7 +222,7 @@ func (w *ruleWorld) wanted(id lcfs.ChunkID) (n int) {
 	w.m.View(func(v *View) {
 		cluster, _ := v.Cluster()
 		c, _ := v.Chunk(id)
-		n = c.Wanted(cluster.Settings)
+		n = c.WantedReplicas(cluster.Settings)
 	})
 	return n
 }
@@ -310,7 +310,7 @@ func TestRuleChangesInSteps(t *testing.T) {
 		more := w.ok(&Sweep{}).More
 		var n Tally
 		w.m.View(func(v *View) { n = v.CountChunks() })
-		under, _ := n.Uneven(len(fourServers))
+		under, _ := n.CountUneven(len(fourServers))
 		if under > done+uint64(w.m.tx.page) || under == done || under < chunks && !more {
 			t.Fatalf("a step goes from %d to %d chunks with too few replicas; more steps: %v", done, under, more)
 		}
@@ -352,7 +352,7 @@ func (w *ruleWorld) checkFiles() {
 			for _, id := range chunks {
 				c, _ := v.Chunk(id)
 				asked := int(v.Rules(n.Project()).Replicas)
-				if got := c.Wanted(cluster.Settings); got < asked && !v.RulesChanging() {
+				if got := c.WantedReplicas(cluster.Settings); got < asked && !v.RulesChanging() {
 					w.t.Errorf("%s wants %d replicas, and file %d asks for %d", describeChunk(c), got, ino, asked)
 				}
 			}

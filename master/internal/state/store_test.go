@@ -25,7 +25,7 @@ func TestDamagedFile(t *testing.T) {
 	for range 2000 {
 		w.step()
 	}
-	dir, want, applied := w.m.cfg.Dir, digest(w.m), w.m.Applied()
+	dir, want, applied := w.m.cfg.Dir, digest(w.m), w.m.AppliedIndex()
 	if err := w.m.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -58,13 +58,13 @@ func TestDamagedFile(t *testing.T) {
 		m := openTest(t, dir)
 		_, err := os.Stat(filepath.Join(dir, fileName+damagedSuffix))
 		switch {
-		case err == nil && m.Applied() == 0:
+		case err == nil && m.AppliedIndex() == 0:
 			found++
-		case err != nil && at < 2*os.Getpagesize() && m.Applied() < applied:
+		case err != nil && at < 2*os.Getpagesize() && m.AppliedIndex() < applied:
 			// one of bbolt's two headers is damaged: the other has the state before the last write,
 			// and the log what came since
-		case err == nil || m.Applied() != applied || digest(m) != want:
-			t.Errorf("byte %d of %d: entry %d is applied, want %d", at, len(whole), m.Applied(), applied)
+		case err == nil || m.AppliedIndex() != applied || digest(m) != want:
+			t.Errorf("byte %d of %d: entry %d is applied, want %d", at, len(whole), m.AppliedIndex(), applied)
 		}
 		if err := m.Close(); err != nil {
 			t.Fatal(err)

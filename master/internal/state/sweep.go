@@ -120,7 +120,7 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
 	for _, k := range keys {
 		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
-		if r := c.Replica(u.Server); u.Was != u.Is && r.Has() && c.State != ChunkDoomed {
+		if r := c.Replica(u.Server); u.Was != u.Is && r.HasBytes() && c.State != ChunkDoomed {
 			t.moveLive(&c, u.Server)
 		}
 		if u.At = c.ID; u.Left || c.writing() { // all live replicas may be GOOD now
@@ -143,14 +143,14 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 	clear(t.lives)
 }
 
-// Expected returns the counts as they will be after the transitions of all dead and departed
+// ExpectedTally returns the counts as they will be after the transitions of all dead and departed
 // servers. Without it, a caller that waits for all chunks to have their replicas would stop too
 // early. The result is an estimate: it assumes that the affected chunks have the most live
 // replicas, and it ignores the range of ids that a transition is in.
 //
 // firstNew has, for each connected server, View.NextChunk as of its arrival. The server counts at
 // once for those chunks, or data that is written just now would seem to lack a replica.
-func (v *View) Expected(firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
+func (v *View) ExpectedTally(firstNew map[lcfs.ServerID]lcfs.ChunkID) Tally {
 	n := v.CountChunks()
 	transitions := all(v.r, key(tTransition), parse[ServerTransition])
 	n.raiseNew(v, transitions, firstNew)
@@ -194,11 +194,11 @@ func (t *Tally) raiseNew(v *View, transitions []ServerTransition, firstNew map[l
 					first, here := firstNew[r.Server]
 					alive = u.counts(c.ID) || raised && alive && here && c.ID >= first
 				}
-				return r.Has() && alive
+				return r.HasBytes() && alive
 			}))
 		}
 		if was, is := level(false), level(true); c.State != ChunkDoomed {
-			t.move(c.Wanted(cluster.Settings), was, is, 1)
+			t.move(c.WantedReplicas(cluster.Settings), was, is, 1)
 		}
 	}
 }

@@ -56,7 +56,7 @@ func chunksOn(t testing.TB, n int) (m *Machine, servers []lcfs.ServerID) {
 
 func applyNext(t testing.TB, m *Machine, cmd Command) *Result {
 	t.Helper()
-	index := m.Applied() + 1
+	index := m.AppliedIndex() + 1
 	return applyTo(t, m, index, int64(index), cmd)
 }
 
@@ -91,7 +91,7 @@ func TestServerGoesInSteps(t *testing.T) {
 			}
 			checkState(t, m)
 			m.View(func(v *View) {
-				if got := v.Expected(nil).Chunks[2]; got != uint64(on) {
+				if got := v.ExpectedTally(nil).Chunks[2]; got != uint64(on) {
 					t.Errorf("%v: %d chunks are expected to have two live replicas, want %d", to, got, on)
 				}
 			})
@@ -107,7 +107,7 @@ func TestServerGoesInSteps(t *testing.T) {
 				if to == ServerAlive {
 					want = 0
 				}
-				if c := v.Counters(); c.Chunks[2] != uint64(want) || len(v.InClass(2, 0, MaxList)) != want {
+				if c := v.Counters(); c.Chunks[2] != uint64(want) || len(v.ChunksInClass(2, 0, MaxList)) != want {
 					t.Errorf("%v: %d chunks have two live replicas, want %d", to, c.Chunks[2], want)
 				}
 			})
@@ -222,7 +222,7 @@ func TestNewChunksCountAtOnce(t *testing.T) {
 		ok(&SessionCommand{SID: sid, Seq: uint64(i + 1), Body: &OpenChunk{Suite: 1, Servers: on}})
 	}
 	expect := func() (n Tally) {
-		m.View(func(v *View) { n = v.Expected(firstNew) })
+		m.View(func(v *View) { n = v.ExpectedTally(firstNew) })
 		if l := n.Chunks; l[0] != 0 || l[1] != 1 || l[2]+l[3] != 10 || l[4] != 2 || n.ByWanted[3] != l {
 			t.Fatalf("chunks by replicas: %v, by wanted number: %v", l, n.ByWanted[3])
 		}
@@ -253,7 +253,7 @@ func TestClassesOfDeadBytes(t *testing.T) {
 	}
 	m.View(func(v *View) {
 		for k, want := range map[Class]uint64{ClassPartlyDead: 2, ClassHalfDead: 3} {
-			if c := v.InClass(k, 0, 10); len(c) != 1 || uint64(c[0].ID)&0xff != want {
+			if c := v.ChunksInClass(k, 0, 10); len(c) != 1 || uint64(c[0].ID)&0xff != want {
 				t.Errorf("class %d: %v", k, c)
 			}
 		}

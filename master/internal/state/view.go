@@ -35,18 +35,18 @@ const MaxList = 4096
 // Cluster returns the cluster's row, which exists after Init.
 func (v *View) Cluster() (c Cluster, ok bool) { return v.r.cluster() }
 
-// Began returns the term of the first leader of the current incarnation, or 0 if the cluster was
-// never restored.
-func (v *View) Began() (term uint64) { return v.r.number(key(tBegan)) }
+// IncarnationTerm returns the term of the first leader of the current incarnation, or 0 if the
+// cluster was never restored.
+func (v *View) IncarnationTerm() (term uint64) { return v.r.number(key(tBegan)) }
 
-// Applied returns the index of the last command in this view.
-func (v *View) Applied() uint64 { return v.r.m.sys.Applied }
+// AppliedIndex returns the index of the last command in this view.
+func (v *View) AppliedIndex() uint64 { return v.r.m.sys.Applied }
 
 // Counters returns the totals.
 func (v *View) Counters() Counters { return v.r.m.sys.Counters }
 
-// Answered reports whether the state holds the result of a session's command.
-func (v *View) Answered(sid lcfs.SessionID, seq uint64) bool {
+// HasResult reports whether the state holds the result of a session's command.
+func (v *View) HasResult(sid lcfs.SessionID, seq uint64) bool {
 	return v.r.get(resultKey(sid, seq)) != nil
 }
 
@@ -188,9 +188,9 @@ func (v *View) OpenChunks(sid lcfs.SessionID, after lcfs.ChunkID, limit int) []C
 	return v.chunks(key(tOpen), openKey(sid, after+1), limit)
 }
 
-// Unfinalized returns CLOSED chunks above after that have a WRITING replica. The leader orders
-// their servers to finalize them.
-func (v *View) Unfinalized(after lcfs.ChunkID, limit int) []Chunk {
+// UnfinalizedChunks returns CLOSED chunks above after that have a WRITING replica. The leader
+// orders their servers to finalize them.
+func (v *View) UnfinalizedChunks(after lcfs.ChunkID, limit int) []Chunk {
 	return v.chunks(key(tUnfin), idKey(tUnfin, uint64(after)+1), limit)
 }
 
@@ -221,8 +221,8 @@ func (v *View) chunks(prefix, from []byte, limit int) (chunks []Chunk) {
 	return chunks
 }
 
-// Erases returns a server's orders to erase chunks larger than after.
-func (v *View) Erases(s lcfs.ServerID, after lcfs.ChunkID, limit int) []EraseOrder {
+// EraseOrders returns a server's orders to erase chunks larger than after.
+func (v *View) EraseOrders(s lcfs.ServerID, after lcfs.ChunkID, limit int) []EraseOrder {
 	e, _ := rows(v.r, onServer(tErase, s), serverChunkKey(tErase, s, after+1), limit, parse[EraseOrder])
 	return e
 }
@@ -262,8 +262,8 @@ func (v *View) Sessions() []Session {
 	return all(v.r, key(tSession), parse[Session])
 }
 
-// Ended returns the sessions that have ended at since or later.
-func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
+// EndedSessions returns the sessions that have ended at since or later.
+func (v *View) EndedSessions(since time.Time) (sessions []lcfs.SessionID) {
 	v.r.scan(key(tEnded), nil, func(key, val []byte) bool {
 		if int64(parsed(key, val, parse[number])) >= since.UnixNano() {
 			sessions = append(sessions, lcfs.SessionID(key[1:]))
@@ -273,30 +273,30 @@ func (v *View) Ended(since time.Time) (sessions []lcfs.SessionID) {
 	return sessions
 }
 
-// Asleep returns the notes of all silent sessions.
-func (v *View) Asleep() []PutSleepNote {
+// SleepNotes returns the notes of all silent sessions.
+func (v *View) SleepNotes() []PutSleepNote {
 	return all(v.r, key(tSleep), parse[PutSleepNote])
 }
 
-// Visits returns where each member has mounted the volume last.
-func (v *View) Visits() []LastMount {
+// LastMounts returns where each member has mounted the volume last.
+func (v *View) LastMounts() []LastMount {
 	return all(v.r, key(tLastMount), parse[LastMount])
 }
 
-// Visit returns where a member has mounted the volume last.
-func (v *View) Visit(member [32]byte) (LastMount, bool) {
+// LastMount returns where a member has mounted the volume last.
+func (v *View) LastMount(member [32]byte) (LastMount, bool) {
 	return row(v.r, key(tLastMount, member[:]), parse[LastMount])
 }
 
 // Snapshots returns all snapshots, oldest first, including dropped ones that are not freed yet.
 func (v *View) Snapshots() []Snapshot { return v.r.snapshots() }
 
-// Changed lists the inodes whose records or other rows differ between two snapshots; to = 0 means
-// the current state. The list may have duplicates, and inodes that have changed back. One call
-// examines at most MaxList changes behind after; continue at next, which is nil at the end. ok is
-// false if one of the snapshots does not exist. If one of them lacks a project, the first call
+// ChangedInodes lists the inodes whose records or other rows differ between two snapshots; to = 0
+// means the current state. The list may have duplicates, and inodes that have changed back. One
+// call examines at most MaxList changes behind after; continue at next, which is nil at the end. ok
+// is false if one of the snapshots does not exist. If one of them lacks a project, the first call
 // lists the project's top directory, and no call lists the inodes below it.
-func (v *View) Changed(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte, ok bool) {
+func (v *View) ChangedInodes(from, to uint64, after []byte) (inos []lcfs.Ino, next []byte, ok bool) {
 	a, ok := v.At(from)
 	b := v
 	if ok && to != 0 {
@@ -309,7 +309,8 @@ func (v *View) Changed(from, to uint64, after []byte) (inos []lcfs.Ino, next []b
 	if len(after) == 0 {
 		inos = slices.Concat(inos, a.lackingTops(), b.lackingTops())
 	}
-	return slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return a.Lacks(ino) || b.Lacks(ino) }), next, true
+	inos = slices.DeleteFunc(inos, func(ino lcfs.Ino) bool { return a.LacksInode(ino) || b.LacksInode(ino) })
+	return inos, next, true
 }
 
 // Schedule returns the schedule of snapshots.

@@ -16,6 +16,6 @@ func (w *written) note(c *Chunk, bytes uint32) {
 	}
 }
 
-// Written returns a running count of the bytes that commits have added to the replicas on a server.
-// Only the difference between two results has a meaning.
-func (v *View) Written(id lcfs.ServerID) int64 { return v.r.m.written[id] }
+// BytesWritten returns a running count of the bytes that commits have added to the replicas on a
+// server. Only the difference between two results has a meaning.
+func (v *View) BytesWritten(id lcfs.ServerID) int64 { return v.r.m.written[id] }
