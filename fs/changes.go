@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"lcfs/fs/internal/diff"
+	"lcfs/fs/internal/snapshotfs"
 	"lcfs/pkg/lcfs"
 )
 
@@ -26,7 +27,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		return nil, err
 	}
 	var after moment = v.ops
-	bytes := [2]readable{{before.Rows(), before}, {v.names, v.ops}}
+	bytes := [2]readable{{snapshotfs.MetadataOf(before), before}, {v.names, v.ops}}
 	first, last := before.Number, uint64(0)
 	if to == "" {
 		err = persistWhatFits(ctx, v.ops) // the list of changed inodes comes from the masters
@@ -34,7 +35,7 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		err = e
 	} else {
 		after, first, last = s, min(first, s.Number), max(first, s.Number)
-		bytes[1] = readable{s.Rows(), s}
+		bytes[1] = readable{snapshotfs.MetadataOf(s), s}
 	}
 	if err != nil || first == last {
 		return nil, err

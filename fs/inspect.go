@@ -128,7 +128,7 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 			if s, err = open(ctx, parts[0]); err != nil {
 				break
 			}
-			at = tree{s, s.Rows()}
+			at = tree{s, snapshotfs.MetadataOf(s)}
 			if a, err = s.GetAttr(ctx, ino); lcfs.KindOf(err) == lcfs.Stale {
 				err = lcfs.Errorf(op, lcfs.NotFound, "the directory was made after this snapshot")
 			}

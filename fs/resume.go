@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/fs/internal/fusefs"
-	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
@@ -86,7 +85,7 @@ func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err
 		return nil, err
 	}
 	v.rooms.Inherit()
-	promises, err := metadata.Inherit(v.names, v.session.Resend)
+	promises, err := v.names.Inherit(v.session.Resend)
 	if err != nil {
 		return nil, err
 	}

@@ -26,7 +26,7 @@ func sameBytes(ctx context.Context, at [2]readable, a ops.Attr) (equal bool, err
 	var digests [2]seal.Digest
 	var files [2]filecmp.File
 	for i := 0; i < len(at) && err == nil; i++ {
-		digests[i], err = metadata.RowsDigest(ctx, at[i].rows, a.Ino)
+		digests[i], err = at[i].rows.RowsDigest(ctx, a.Ino)
 		files[i] = readableFile{at[i], ops.File{Ino: a.Ino, FID: a.FID}}
 	}
 	if equal = err == nil && digests[0] == digests[1]; err == nil && !equal {

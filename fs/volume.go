@@ -261,7 +261,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		LostPages: v.session.LostPages, Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.past.Join(v.data)
-	v.rooms.Join(v.data, func() { metadata.SendJournal(v.names) })
+	v.rooms.Join(v.data, v.names.SendJournal)
 	v.keeper.Join(v.names, v.data)
 	v.ops = ops.New(v.names, v.data, v.session, written, fragmented, lost, v.cfg.Log)
 	ops.ShareLocks(v.ops, v.shared)

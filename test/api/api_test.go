@@ -27,10 +27,19 @@ var record = flag.String("record", "", "write the API of the checkout in `DIR` t
 var withdrawn = []string{"fs.Volume.Granted", "fs.Volume.Recalled", "fs.Volume.Lent", "fs.Volume.Standing",
 	"fs.Volume.Wanted"}
 
+// behindRows begins the names of the internal types that the deprecated fs.Snapshot.Rows returns.
+// The members that earlier releases list stay, but no later release promises any.
+const behindRows = "fs.Snapshot.Rows#"
+
+// isPromised reports whether the list of a new release has a name.
+func isPromised(name string) bool {
+	return !slices.Contains(withdrawn, name) && !strings.HasPrefix(name, behindRows)
+}
+
 // TestReleases fails for each name of a release that is gone or has another type.
 func TestReleases(t *testing.T) {
 	if *record != "" {
-		list := describe(load(t, *record), func(name string) bool { return !slices.Contains(withdrawn, name) })
+		list := describe(load(t, *record), isPromised)
 		writeList(t, filepath.Join("testdata", filepath.Base(*record)+".txt"), list)
 	}
 	files, _ := filepath.Glob("testdata/*.txt") // the pattern is well-formed
@@ -41,6 +50,20 @@ func TestReleases(t *testing.T) {
 	for _, file := range files {
 		for _, problem := range compare(readList(t, file), present) {
 			t.Errorf("%s: %s", file, problem)
+		}
+	}
+}
+
+// TestMetadataIsNotPromised fails if a new release would promise the methods of the mount's
+// metadata.DB or metadata.Tx, behind fs.Snapshot.Rows or under any other name.
+func TestMetadataIsNotPromised(t *testing.T) {
+	names := describe(load(t, "../.."), isPromised)
+	if names["fs.Snapshot.Rows"] == "" {
+		t.Error("fs.Snapshot.Rows is not listed")
+	}
+	for name := range names {
+		if strings.HasSuffix(name, ".ChangeAndWait") || strings.HasSuffix(name, ".PutExtents") {
+			t.Errorf("a release would promise %s", name)
 		}
 	}
 }

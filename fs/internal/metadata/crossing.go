@@ -16,9 +16,9 @@ func CheckCrossing(dir, n *Node) error {
 	return nil
 }
 
-// Cross asks the masters to move n, which the Tx has renamed into dir, into the project of dir.
-// They may refuse that, so the Tx must come from ChangeAndWait.
-func Cross(tx *Tx, n, dir *Node) {
+// CrossBorder asks the masters to move n, which the Tx has renamed into dir, into the project of
+// dir. They may refuse that, so the Tx must come from ChangeAndWait.
+func (tx *Tx) CrossBorder(n, dir *Node) {
 	if tx.journaled {
 		panic("metadata: a change in the journal crosses a border")
 	}
@@ -38,7 +38,7 @@ type accepted struct {
 // ProjectOfWrite returns the project in which a write to an open file has to claim room: that of
 // the cached record, because the file may have moved. known is the project at the open. It never
 // waits.
-func ProjectOfWrite(v *DB, ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
+func (v *DB) ProjectOfWrite(ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	o := v.opens[ino]
@@ -58,7 +58,8 @@ func ProjectOfWrite(v *DB, ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
 }
 
 // number returns the Quota with which the batch sends the record of n; see meta.Crossing. A batch
-// with names marks only the inodes of Cross, because the masters would try to move the others, too.
+// with names marks only the inodes of CrossBorder, because the masters would try to move the
+// others, too.
 func (b *batch) number(known *cache, n *Node) lcfs.Ino {
 	if slices.Contains(b.crossing, n) {
 		return meta.Crossing

@@ -7,7 +7,8 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Programs reach a DB through fs.Snapshot.Rows, so DB and Tx keep the methods that were released.
+// Programs reach a DB through the deprecated fs.Snapshot.Rows. So DB, Tx and Node keep the members
+// that test/api lists; members that were added later are promised to no program.
 
 // Apply calls ChangeAndWait.
 //

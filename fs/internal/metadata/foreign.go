@@ -19,7 +19,7 @@ type contentHistory struct {
 
 // ForeignChange returns the ctime at which another session than own last changed the content of a
 // file, or 0. If the mount had not seen the file before, any change counts.
-func ForeignChange(n *Node, own lcfs.SessionID) int64 {
+func (n *Node) ForeignChange(own lcfs.SessionID) int64 {
 	if n.content.by == own {
 		return 0
 	}

@@ -30,7 +30,7 @@ var errRecord = errors.New("the record of a pending change is damaged")
 // Inherit takes over the leases, the pending changes, the promises and the kernel's holds of the
 // previous process. Call it before any other use of v, and before the session says hello. The
 // caller must keep the promises.
-func Inherit(v *DB, resend Resend) ([]*Promise, error) {
+func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.journal
@@ -64,13 +64,13 @@ func Inherit(v *DB, resend Resend) ([]*Promise, error) {
 	return v.inheritPromises(), nil
 }
 
-// Inherited returns a channel that is closed once the masters have answered the pending changes of
-// the previous process. It is nil if there were none.
-func Inherited(v *DB) <-chan struct{} { return v.journal.inherited.settled }
+// TakeoverSettled returns a channel that is closed once the masters have answered the pending
+// changes of the previous process. It is nil if there were none.
+func (v *DB) TakeoverSettled() <-chan struct{} { return v.journal.inherited.settled }
 
 // Reopen counts a handle that the previous process had on an inode. fid may be zero. Call it before
 // the session says hello, which reports the handle to the masters. DB.Close releases it.
-func Reopen(v *DB, ino lcfs.Ino, fid lcfs.FID) {
+func (v *DB) Reopen(ino lcfs.Ino, fid lcfs.FID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.opens.reopen(ino, fid)
@@ -105,7 +105,7 @@ func (o *open) remember(shared *handover.Memory, ino lcfs.Ino) {
 // Reopen, and before the session says hello. The commit of inherited bytes needs to know the
 // project that has accepted them, so each file for which dirty is true gets a further handle. The
 // caller closes the returned files after it has flushed them.
-func InheritOpens(v *DB, dirty func(lcfs.Ino) bool) (held []lcfs.Ino) {
+func (v *DB) InheritOpens(dirty func(lcfs.Ino) bool) (held []lcfs.Ino) {
 	for _, r := range v.journal.shared.Inherited(handover.Open) { // oldest first
 		ino := lcfs.Ino(r.Word(openIno))
 		holds := dirty(ino) // without mu, as package filedata commits under its own locks

@@ -41,7 +41,7 @@ const (
 // HoldForKernel keeps an inode without a name until ReleaseForKernel. It does nothing if the inode
 // has a name, or if the user has a full share of the holds in the inode's project. The Tx must not
 // fail after HoldForKernel.
-func HoldForKernel(tx *Tx, n *Node, user shares.User) {
+func (tx *Tx) HoldForKernel(n *Node, user shares.User) {
 	v, ino := tx.v, n.Rec.Ino
 	if n.Rec.Nlink > 0 {
 		return
@@ -84,7 +84,7 @@ func (h *kernelHold) endWait() {
 }
 
 // ReleaseForKernel ends the hold of HoldForKernel, if the inode has one. gone is as for DB.Close.
-func ReleaseForKernel(v *DB, ino lcfs.Ino) (gone bool) {
+func (v *DB) ReleaseForKernel(ino lcfs.Ino) (gone bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.releaseForKernel(ino)
@@ -107,7 +107,7 @@ func (v *DB) releaseForKernel(ino lcfs.Ino) (gone bool) {
 
 // ReviewKernelHolds calls review, without the lock, for each inode that only the kernel has held
 // since the previous call. If all is set, it calls review for every hold.
-func ReviewKernelHolds(v *DB, all bool, review func(ino lcfs.Ino, file bool)) {
+func (v *DB) ReviewKernelHolds(all bool, review func(ino lcfs.Ino, file bool)) {
 	due := map[lcfs.Ino]*kernelHold{}
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -17,7 +17,7 @@ func TestInheritKernelHold(t *testing.T) {
 			kernelHolds: shares.NewPool(2)}
 	}
 	memory := handovertest.New(t)
-	HoldForKernel(&Tx{v: process(memory.Memory)}, &Node{Rec: meta.Inode{Ino: 7, Mode: meta.TypeFile, Quota: 3}}, 5)
+	(&Tx{v: process(memory.Memory)}).HoldForKernel(&Node{Rec: meta.Inode{Ino: 7, Mode: meta.TypeFile, Quota: 3}}, 5)
 	next := process(memory.Heir(t).Memory)
 	next.inheritKernelHolds()
 	if h := next.opens.kernelHold(7); h == nil || !h.file || h.Party != (shares.Party{Project: 3, User: 5}) ||
@@ -34,7 +34,7 @@ func TestSharesOfKernelHolds(t *testing.T) {
 		held bool
 	}{{1, true}, {1, true}, {1, false}, {2, true}} {
 		ino := lcfs.Ino(7 + i)
-		HoldForKernel(&Tx{v: v}, &Node{Rec: meta.Inode{Ino: ino, Mode: meta.TypeFile}}, c.user)
+		(&Tx{v: v}).HoldForKernel(&Node{Rec: meta.Inode{Ino: ino, Mode: meta.TypeFile}}, c.user)
 		if held := v.opens[ino] != nil; held != c.held {
 			t.Errorf("inode %d is held: %v", ino, held)
 		}

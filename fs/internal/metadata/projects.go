@@ -22,7 +22,7 @@ type projectWork struct {
 
 // ClaimRoom claims room for the growth of an operation in the project of n. It returns less than
 // need only if the project is full. Call it once, before the first write.
-func ClaimRoom(tx *Tx, n *Node, need lcfs.Amount) (lcfs.Amount, error) {
+func (tx *Tx) ClaimRoom(n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
 	if id == 0 || all == nil {
 		return need, nil
@@ -46,8 +46,8 @@ func ClaimRoom(tx *Tx, n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 }
 
 // NeedRoom is like ClaimRoom, but fails with Kind Quota unless all of need fits.
-func NeedRoom(tx *Tx, n *Node, need lcfs.Amount) error {
-	got, err := ClaimRoom(tx, n, need)
+func (tx *Tx) NeedRoom(n *Node, need lcfs.Amount) error {
+	got, err := tx.ClaimRoom(n, need)
 	if err == nil && got != need {
 		return Full(n.Rec.Project())
 	}
@@ -62,16 +62,16 @@ func Full(id lcfs.ProjectID) error {
 // SpendAllowance takes the cost of the metadata that an operation adds from the allowance of the
 // project of n. Kind Quota. Call it once, before the first write, and after ClaimRoom: the answer
 // to that request renews the mount's credit.
-func SpendAllowance(tx *Tx, n *Node, bytes int64) error {
-	return spend(tx, n, rooms.Cost{Bytes: bytes})
+func (tx *Tx) SpendAllowance(n *Node, bytes int64) error {
+	return tx.spend(n, rooms.Cost{Bytes: bytes})
 }
 
 // OverdrawAllowance is like SpendAllowance, for an operation that frees data; see rooms.Cost.
-func OverdrawAllowance(tx *Tx, n *Node, bytes int64) error {
-	return spend(tx, n, rooms.Cost{Bytes: bytes, Frees: true})
+func (tx *Tx) OverdrawAllowance(n *Node, bytes int64) error {
+	return tx.spend(n, rooms.Cost{Bytes: bytes, Frees: true})
 }
 
-func spend(tx *Tx, n *Node, cost rooms.Cost) error {
+func (tx *Tx) spend(n *Node, cost rooms.Cost) error {
 	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
 	if id == 0 || all == nil || w.spentIn == id && w.spent >= cost.Bytes {
 		return nil
@@ -96,7 +96,7 @@ func NoAllowance(id lcfs.ProjectID) error {
 
 // CheckBorder fails with Kind CrossDomain if the border of a project lies between two inodes. Call
 // it before the first write.
-func CheckBorder(tx *Tx, a, b *Node) error {
+func (tx *Tx) CheckBorder(a, b *Node) error {
 	pair, all, w := [2]lcfs.ProjectID{a.Rec.Project(), b.Rec.Project()}, tx.v.rooms, &tx.projects
 	switch {
 	case pair[0] == pair[1] || all == nil || all.Joined(pair[0], pair[1]) || w.asked == pair && w.joined:
@@ -112,11 +112,11 @@ func CheckBorder(tx *Tx, a, b *Node) error {
 }
 
 // SendJournal submits the changes that the journal has collected, and does not wait.
-func SendJournal(v *DB) {
+func (v *DB) SendJournal() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.journal.sendNext()
 }
 
-// RoomsOf returns Config.Rooms.
-func RoomsOf(v *DB) *rooms.Rooms { return v.rooms }
+// Quota returns Config.Rooms.
+func (v *DB) Quota() *rooms.Rooms { return v.rooms }

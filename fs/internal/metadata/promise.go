@@ -98,10 +98,10 @@ func (v *DB) ChangeUnseen(ctx context.Context, fn func(*Tx) error) error {
 	return v.run(ctx, &Tx{v: v, writes: true, unseen: true}, fn)
 }
 
-// NewPromise promises n a free name in dir, and counts a handle on n as Tx.Hold does. The caller
-// must call Keep later. NewPromise returns nil if link must wait for the bytes. That is so, for
+// PromiseName promises n a free name in dir, and counts a handle on n as Tx.Hold does. The caller
+// must call Keep later. PromiseName returns nil if link must wait for the bytes. That is so, for
 // example, without write leases: other mounts would have to wait for the promise.
-func NewPromise(tx *Tx, dir *Node, name string, n *Node) *Promise {
+func (tx *Tx) PromiseName(dir *Node, name string, n *Node) *Promise {
 	v, list := tx.v, tx.v.promises.list
 	if !tx.journaled || !tx.Owns(dir) || !tx.Owns(n) || len(list) == maxPromises ||
 		len(list) > 0 && list[len(list)-1].last || time.Now().Before(v.promises.pause) {
@@ -156,8 +156,8 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 	return v.close(p.Ino)
 }
 
-// Settled waits until an inode has no promised name.
-func Settled(ctx context.Context, v *DB, ino lcfs.Ino) error {
+// AwaitPromise waits until an inode has no promised name.
+func (v *DB) AwaitPromise(ctx context.Context, ino lcfs.Ino) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range v.promises.list {

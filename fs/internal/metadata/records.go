@@ -41,9 +41,9 @@ type mark struct {
 	ino  lcfs.Ino
 }
 
-// Completes says that the change of this Tx is the one that a request must not repeat. ino is the
-// inode that the change creates or changes. note may be nil.
-func Completes(tx *Tx, note *handover.Note, ino lcfs.Ino) {
+// CompleteRequest says that the change of this Tx is the one that a request must not repeat. ino is
+// the inode that the change creates or changes. note may be nil.
+func (tx *Tx) CompleteRequest(note *handover.Note, ino lcfs.Ino) {
 	if note != nil {
 		tx.v.journal.draft.marks = append(tx.v.journal.draft.marks, mark{note, ino})
 	}

@@ -124,7 +124,7 @@ func (f *filling) checkRoom(ctx context.Context, bytes int64) error {
 		if err != nil {
 			return err
 		}
-		return metadata.NeedRoom(tx, n, lcfs.Amount{Bytes: bytes})
+		return tx.NeedRoom(n, lcfs.Amount{Bytes: bytes})
 	})
 }
 
@@ -152,14 +152,14 @@ func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err 
 			part.Len = stored[fillRows].Off - part.Off
 		}
 		holes := holesIn(part, stored)
-		if err := metadata.NeedRoom(tx, n, sizeOf(holes)); err != nil {
+		if err := tx.NeedRoom(n, sizeOf(holes)); err != nil {
 			return err
 		}
 		if f.replace {
 			holes = []lcfs.Range{part}
 		}
 		zeros := f.cover(holes)
-		if err := metadata.SpendAllowance(tx, n, int64(len(zeros))*extentCost); err != nil {
+		if err := tx.SpendAllowance(n, int64(len(zeros))*extentCost); err != nil {
 			return err
 		}
 		if err := tx.PutExtents(n, zeros); err != nil {

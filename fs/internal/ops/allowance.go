@@ -68,7 +68,7 @@ func spendOnXattr(tx *metadata.Tx, n *metadata.Node, name string, cost int64) er
 	if old, err := tx.Xattr(n, name); err == nil {
 		cost -= allowance.Xattr(sealedLength(name), seal.ValueOverhead+len(old))
 	}
-	return metadata.SpendAllowance(tx, n, cost)
+	return tx.SpendAllowance(n, cost)
 }
 
 // spendOnSize spends the cost of a new size that leaves holes for mappings to fill. Call it before
@@ -84,9 +84,9 @@ func (v *Volume) spendOnSize(ctx context.Context, ino lcfs.Ino, size int64) erro
 		}
 		switch was, sparse := v.attr(tx, n).Size, n.Rec.Flags&metadata.FlagHoles != 0; {
 		case size > was:
-			return metadata.SpendAllowance(tx, n, extentCost)
+			return tx.SpendAllowance(n, extentCost)
 		case size < was && size > lcfs.WindowSize && sparse:
-			return metadata.OverdrawAllowance(tx, n, extentCost)
+			return tx.OverdrawAllowance(n, extentCost)
 		}
 		return nil
 	})
@@ -97,7 +97,7 @@ func (v *Volume) spendOnSize(ctx context.Context, ino lcfs.Ino, size int64) erro
 func spendOnHole(tx *metadata.Tx, n *metadata.Node, mode uint32, r lcfs.Range) error {
 	switch {
 	case mode&AllocateKeepSize == 0 && r.End() > n.Rec.Size:
-		return metadata.SpendAllowance(tx, n, extentCost)
+		return tx.SpendAllowance(n, extentCost)
 	case mode&(AllocatePunchHole|AllocateZeroRange) == 0:
 		return nil
 	case r.Len < pageSize:
@@ -106,10 +106,10 @@ func spendOnHole(tx *metadata.Tx, n *metadata.Node, mode uint32, r lcfs.Range) e
 			return err
 		}
 		if len(old) == 1 && old[0].Off < r.Off && r.End() < old[0].Range().End() {
-			return metadata.SpendAllowance(tx, n, extentCost)
+			return tx.SpendAllowance(n, extentCost)
 		}
 	}
-	return metadata.OverdrawAllowance(tx, n, extentCost)
+	return tx.OverdrawAllowance(n, extentCost)
 }
 
 // spend spends the cost of a write to r in a project. Kind Quota.

@@ -163,7 +163,7 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 	}
 	list, stored := c.moved(extents, r)
 	growth := max(0, stored-(to.Len-sizeOf(holesIn(to, old)).Bytes))
-	room, err := metadata.ClaimRoom(tx, n, lcfs.Amount{Bytes: growth})
+	room, err := tx.ClaimRoom(n, lcfs.Amount{Bytes: growth})
 	if err != nil {
 		return 0, err
 	}
@@ -174,7 +174,7 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		to.Len = r.Len
 		list, stored = c.moved(extents, r)
 	}
-	if err := metadata.SpendAllowance(tx, n, int64(max(1, len(list)))*extentCost); err != nil {
+	if err := tx.SpendAllowance(n, int64(max(1, len(list)))*extentCost); err != nil {
 		return 0, err
 	}
 	if len(old) > 0 && len(list) > 0 {

@@ -112,10 +112,10 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, cost int64
 	if err := tx.Reserve(); err != nil {
 		return nil, err
 	}
-	if err := metadata.NeedRoom(tx, dir, lcfs.Amount{Files: 1}); err != nil {
+	if err := tx.NeedRoom(dir, lcfs.Amount{Files: 1}); err != nil {
 		return nil, err
 	}
-	if err := metadata.SpendAllowance(tx, dir, cost+inodeCost(mode, inherited)); err != nil {
+	if err := tx.SpendAllowance(dir, cost+inodeCost(mode, inherited)); err != nil {
 		return nil, err
 	}
 	now := tx.Now(dir)

@@ -193,7 +193,7 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 }
 
 func (s ExtentStore) isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool {
-	return c.Overtaken != nil && c.Overtaken(metadata.ForeignChange(n, s.SessionID()))
+	return c.Overtaken != nil && c.Overtaken(n.ForeignChange(s.SessionID()))
 }
 
 func divide(e meta.Extent, at int64) (head, tail meta.Extent) {
@@ -239,7 +239,7 @@ func (s ExtentStore) apply(tx *metadata.Tx, p piece) error {
 		return err
 	}
 	s.Fragmented.note(p, before)
-	metadata.Completes(tx, p.note, p.n.Rec.Ino)
+	tx.CompleteRequest(p.note, p.n.Rec.Ino)
 	rec := tx.Edit(p.n)
 	dense := rec.Size // how far the file would reach without new holes
 	rec.Size = max(rec.Size, p.size)

@@ -26,7 +26,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return err
 	}
 	// a promised name must get the file as it was before the cut
-	if err := metadata.Settled(ctx, v.names, ino); err != nil {
+	if err := v.names.AwaitPromise(ctx, ino); err != nil {
 		return err
 	}
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
@@ -138,7 +138,7 @@ func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, 
 			end = r.End()
 			if !zeroes && off == r.Off { // behind the end of the file, the room stays unused
 				growth := lcfs.Amount{Bytes: min(r.Len, max(0, end-n.Rec.Size))}
-				if err := metadata.NeedRoom(tx, n, growth); err != nil {
+				if err := tx.NeedRoom(n, growth); err != nil {
 					return err
 				}
 			}

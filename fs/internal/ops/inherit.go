@@ -23,7 +23,7 @@ func KeepPromises(v *Volume, promises []*metadata.Promise) {
 // InheritOpens takes over the rest of what the previous process knew of its open files. Call it
 // after each Reopen, and before the session says hello.
 func InheritOpens(v *Volume) {
-	held := metadata.InheritOpens(v.names, func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
+	held := v.names.InheritOpens(func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
 	if len(held) == 0 {
 		return
 	}
@@ -37,12 +37,12 @@ func InheritOpens(v *Volume) {
 
 // Settled returns a channel that is closed once the notes of inherited requests are final. It is
 // nil if they are.
-func Settled(v *Volume) <-chan struct{} { return metadata.Inherited(v.names) }
+func Settled(v *Volume) <-chan struct{} { return v.names.TakeoverSettled() }
 
 // Reopen opens a file that the previous process had open, without a request to the masters. It
 // fills in f.Heard. Call it before the session says hello. The file needs a Release.
 func Reopen(v *Volume, f *File) {
-	metadata.Reopen(v.names, f.Ino, f.FID)
+	v.names.Reopen(f.Ino, f.FID)
 	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
 }
 
@@ -55,7 +55,7 @@ func made(ctx context.Context) (lcfs.Ino, bool) { return handover.NoteOf(ctx).Ch
 
 // completes says that tx makes the change that the request must not repeat.
 func completes(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
-	metadata.Completes(tx, handover.NoteOf(ctx), n.Rec.Ino)
+	tx.CompleteRequest(handover.NoteOf(ctx), n.Rec.Ino)
 }
 
 // openMade answers a request to create and open a file that the previous process has created.

@@ -65,7 +65,7 @@ func (w *world) process(t *testing.T, conn *fakemaster.Conn, memory handovertest
 		Chunks: chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster}, Keys: w.cluster.Keys}})
 	p.vol = ops.New(p.names, p.data, master{w.locker}, written, fragmented, lost, log)
 	ops.ShareLocks(p.vol, memory.Memory)
-	_, err := metadata.Inherit(p.names, func(cmd *wire.Command, done func(*wire.Result, error)) {
+	_, err := p.names.Inherit(func(cmd *wire.Command, done func(*wire.Result, error)) {
 		p.Submit(func(lcfs.SessionID, uint64) *wire.Command { return cmd }, done)
 	})
 	must(t, err)

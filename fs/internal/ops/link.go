@@ -32,7 +32,7 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 		if err != nil {
 			return err
 		}
-		if err := metadata.SpendAllowance(tx, dir, nameCost(name)); err != nil {
+		if err := tx.SpendAllowance(dir, nameCost(name)); err != nil {
 			return err
 		}
 		now := max(tx.Now(dir), tx.Now(n))
@@ -63,7 +63,7 @@ func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metad
 		err = &lcfs.Error{Op: "link", Kind: lcfs.NotFound, Ino: ino}
 	default:
 		if err = vacant(dir, name); err == nil {
-			err = metadata.CheckBorder(tx, n, dir)
+			err = tx.CheckBorder(n, dir)
 		}
 	}
 	return dir, n, err
@@ -95,10 +95,10 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 		if err != nil {
 			return err
 		}
-		if err := metadata.SpendAllowance(tx, dir, nameCost(name)); err != nil {
+		if err := tx.SpendAllowance(dir, nameCost(name)); err != nil {
 			return err
 		}
-		if p = metadata.NewPromise(tx, dir, name, n); p == nil {
+		if p = tx.PromiseName(dir, name, n); p == nil {
 			return nil
 		}
 		now := max(tx.Now(dir), tx.Now(n))

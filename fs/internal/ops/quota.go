@@ -12,7 +12,7 @@ import (
 )
 
 // quotas finds room for writes to the files of projects. Transactions claim their room themselves,
-// with metadata.ClaimRoom.
+// with Tx.ClaimRoom.
 type quotas struct {
 	files        *openFiles
 	defragmenter *defragmenter
@@ -48,7 +48,7 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) 
 	if err != nil || q.rooms == nil {
 		return c, r.Len, err
 	}
-	if id = metadata.ProjectOfWrite(q.files.names, f.Ino, id); id == 0 {
+	if id = q.files.names.ProjectOfWrite(f.Ino, id); id == 0 {
 		return c, r.Len, nil
 	}
 	c, ok := q.rooms.Try(id, lcfs.Amount{Bytes: r.Len})

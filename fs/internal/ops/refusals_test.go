@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -80,7 +79,7 @@ func TestRefusalKeepsOrder(t *testing.T) {
 		must(t, m.names.Flush(bg))
 		refuseNext(w, m, lcfs.Quota)
 		for _, dir := range dirs {
-			metadata.SendJournal(m.names.DB)
+			m.names.SendJournal()
 			m.create(t, dir.Ino, "lost", meta.TypeDir)
 		}
 		m.conn.Resume()

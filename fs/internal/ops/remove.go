@@ -182,7 +182,7 @@ func (r *renaming) resolve(tx *metadata.Tx) (src, n, dst, old *metadata.Node, er
 		err = vacant(dst, r.newName)
 	}
 	if err == nil && !r.across {
-		err = metadata.CheckBorder(tx, src, dst)
+		err = tx.CheckBorder(src, dst)
 	}
 	if err == nil {
 		err = mayRename(tx, src, n, dst, old, r.flags)
@@ -223,7 +223,7 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 		}
 	}
 	for _, c := range crossers {
-		metadata.Cross(tx, c.n, c.to)
+		tx.CrossBorder(c.n, c.to)
 	}
 	Touch(tx, src, now)
 	Touch(tx, dst, now)
@@ -243,7 +243,7 @@ func (r *renaming) successor(tx *metadata.Tx, dir, dst, old *metadata.Node) (*me
 	case old != nil || r.across:
 		return nil, nil
 	}
-	return nil, metadata.SpendAllowance(tx, dst, nameCost(r.newName)-nameCost(r.name))
+	return nil, tx.SpendAllowance(dst, nameCost(r.newName)-nameCost(r.name))
 }
 
 // flushBeforeRename commits the data of a file that is about to replace another file. Programs

@@ -50,7 +50,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmente
 	space.written.Store(true)
 	files := &openFiles{inodes: in, names: n, data: d, losses: lost, space: space}
 	joiner := &defragmenter{names: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
-	files.quotas = quotas{files: files, defragmenter: joiner, rooms: metadata.RoomsOf(n)}
+	files.quotas = quotas{files: files, defragmenter: joiner, rooms: n.Quota()}
 	running, stop := context.WithCancel(context.Background())
 	return &Volume{
 		inodes:       in,

@@ -118,7 +118,7 @@ func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byt
 			return err
 		}
 		tx.Edit(n).Ctime = now
-		metadata.Completes(tx, note, ino)
+		tx.CompleteRequest(note, ino)
 		return nil
 	})
 }

@@ -189,8 +189,13 @@ func (s *Snapshots) newSnapshot(i *Info) *Snapshot {
 		Reader: ops.NewReader(n, s.data, func(ino lcfs.Ino) lcfs.Ino { return nodeOf(slot, ino) })}
 }
 
+// MetadataOf returns a snapshot's metadata. It is no method, as programs can reach a Snapshot.
+func MetadataOf(s *Snapshot) *metadata.DB { return s.files.Names }
+
 // Rows returns the snapshot's metadata.
-func (s *Snapshot) Rows() *metadata.DB { return s.files.Names }
+//
+// Deprecated: the result is internal to the mount. Read a snapshot with its other methods.
+func (s *Snapshot) Rows() *metadata.DB { return MetadataOf(s) }
 
 // Extents returns the extents of a file that overlap r, and the file's size, for package filedata.
 func (s *Snapshots) Extents(ctx context.Context, number lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
