@@ -67,7 +67,7 @@ func (c chunks) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []stri
 	return err
 }
 
-// Redo reads committed bytes that no replica may have yet.
-func (c chunks) Redo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
-	return c.s.Redo(ctx, id, off, n)
+// ReadRedo reads committed bytes that no replica may have yet.
+func (c chunks) ReadRedo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
+	return c.s.ReadRedo(ctx, id, off, n)
 }

@@ -102,7 +102,7 @@ func (v *Volume) Ended(err error, renew func()) {
 		renew()
 		return
 	}
-	v.data.Lose(err)
+	v.data.LoseDirty(err)
 	v.ops.LoseLocks()
 	v.rooms.Reset()
 	v.names.Reset(err, renew)

@@ -78,7 +78,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 
 // CheckProjectName refuses the one directory that cannot be a project: the volume's lost+found.
 func CheckProjectName(parent lcfs.Ino, name string) error {
-	if parent == lcfs.RootIno && name == salvage.Home(1) {
+	if parent == lcfs.RootIno && name == salvage.HomeName(1) {
 		return lcfs.Errorf("create project", lcfs.Invalid,
 			"mounts rescue data into lost+found, which no quota may hinder; choose another directory")
 	}

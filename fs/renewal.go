@@ -28,8 +28,8 @@ func (v *Volume) renewOn(ctx context.Context) {
 		return
 	}
 	ctx = metadata.ForUpkeep(ctx)
-	w := keyrenewal.New(keyrenewal.Config{Older: v.session.Older, Renew: v.names.ResealInode, Small: v.names.RenewSmall,
-		Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
+	w := keyrenewal.New(keyrenewal.Config{Older: v.session.InodesBeforeEpoch, Renew: v.names.ResealInode,
+		Small: v.names.RenewSmall, Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
 	for {
 		// masters with an old keyring may lack the key with which the rows would be sealed
 		if write, oldest := v.Keyring().Epochs(); write != oldest && v.old.Load() == nil {

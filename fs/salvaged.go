@@ -13,7 +13,7 @@ import (
 // are relative to the volume's root directory.
 func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 	for i := 1; ; i++ {
-		home := salvage.Home(i)
+		home := salvage.HomeName(i)
 		a, err := in.ops.Lookup(ctx, lcfs.RootIno, home)
 		if lcfs.KindOf(err) == lcfs.NotFound {
 			return dirs, nil
@@ -29,7 +29,7 @@ func (in *inspector) Salvaged(ctx context.Context) (dirs []string, err error) {
 			return nil, err
 		}
 		for _, d := range list {
-			if d.Type != meta.TypeDir>>12 || !salvage.Plain(d.Name) { // not made by a mount
+			if d.Type != meta.TypeDir>>12 || !salvage.IsPlainName(d.Name) { // not made by a mount
 				continue
 			}
 			_, err := in.ops.Lookup(ctx, d.Ino, salvage.ListName)

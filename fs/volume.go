@@ -17,7 +17,7 @@ import (
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
 	"lcfs/fs/internal/ops"
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/salvage"
 	"lcfs/fs/internal/session"
 	"lcfs/fs/internal/snapshotfs"
@@ -107,7 +107,7 @@ type Volume struct {
 	chunks  chunks
 	names   *metadata.DB
 	data    *filedata.Data
-	rooms   *rooms.Rooms
+	rooms   *quota.Rooms
 	ops     *ops.Volume
 	opened  openInodes // through Files
 	keeper  *salvage.Salvager
@@ -124,7 +124,7 @@ type Volume struct {
 
 // Lives reports whether the process of a session runs on this machine. It finds only sessions whose
 // Config.Remains is a subdirectory of dir.
-func Lives(dir string, sid lcfs.SessionID) bool { return session.Lives(dir, sid) }
+func Lives(dir string, sid lcfs.SessionID) bool { return session.IsAlive(dir, sid) }
 
 // ErrNoSlot is in the error of Open if the keyring has no slot for the keys. The holder of the
 // volume's root key has to add one.
@@ -235,10 +235,10 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	for _, s := range k.Slots() { // the masters would refuse the changes of a read-only member
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
-	lost, who := losses.Shared(v.shared), v.cfg.mounter()
+	lost, who := losses.NewShared(v.shared), v.cfg.mounter()
 	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
-		Told: v.session.Undid, Log: v.cfg.Log})
-	v.rooms = rooms.New(v.session)
+		Told: v.session.ReportUndone, Log: v.cfg.Log})
+	v.rooms = quota.New(v.session)
 	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
 		Keep: v.keeper, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
 		Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
@@ -257,17 +257,17 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 			Servers: dataPlane{v.servers}, Keys: ring.Keys, BlockSize: p.BlockSize, Tree: p.Tree, Log: v.cfg.Log,
 			Fault: v.cfg.Fault,
 		},
-		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.keeper.Lost, Log: v.cfg.Log, Now: v.session.Now,
-		LostPages: v.session.LostPages, Shared: v.shared, Fault: v.cfg.Fault,
+		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.keeper.AddLostBytes, Log: v.cfg.Log, Now: v.session.Now,
+		LostPages: v.session.ReportLostPages, Shared: v.shared, Fault: v.cfg.Fault,
 	})
 	v.past.Join(v.data)
-	v.rooms.Join(v.data, v.names.SendJournal)
-	v.keeper.Join(v.names, v.data)
+	v.rooms.Connect(v.data, v.names.SendJournal)
+	v.keeper.Connect(v.names, v.data)
 	v.ops = ops.New(v.names, v.data, v.session, written, fragmented, lost, v.cfg.Log)
 	ops.ShareLocks(v.ops, v.shared)
 	v.inspector = inspector{ops: v.ops, names: v.names, past: v.past, chunks: v.chunks, servers: v.servers,
 		keys: ring.Keys, params: p}
-	return v.data.Rekeyed
+	return v.data.UseNewKey
 }
 
 // run starts the goroutines of the parts.

@@ -1,6 +1,6 @@
 package sim
 
-const rooms, mountStreams = "fs/internal/rooms/", "master/internal/mounts/"
+const quota, mountStreams = "fs/internal/quota/", "master/internal/mounts/"
 
 // projectPlants are the plants that TestSimProjects must find, unless elsewhere names another test.
 var projectPlants = []plant{
@@ -37,15 +37,15 @@ var projectPlants = []plant{
 		"r.complete = all.freeWithin(project)", "r.complete = PLANTED || all.freeWithin(project)"},
 	{"quota: spare room outlasts a lower quota", mountStreams + "room.go",
 		"if len(excess) == 0 {", "if len(excess) == 0 || PLANTED {"},
-	{"quota: a request forgets the dirty data", rooms + "request.go",
+	{"quota: a request forgets the dirty data", quota + "request.go",
 		"pending.Bytes += rs.uncommitted(r)", "if n := rs.uncommitted(r); !PLANTED { pending.Bytes += n }"},
-	{"quota: a request overtakes the journal", rooms + "request.go",
+	{"quota: a request overtakes the journal", quota + "request.go",
 		"rs.sendJournal()", "if !PLANTED { rs.sendJournal() }"},
-	{"quota: a busy project counts as full", rooms + "request.go",
+	{"quota: a busy project counts as full", quota + "request.go",
 		"full := !answer.GetOthers()", "full := PLANTED || !answer.GetOthers()"},
-	{"quota: a mount trusts its room for ever", rooms + "claim.go",
+	{"quota: a mount trusts its room for ever", quota + "claim.go",
 		"now >= r.trusted ||", "now >= r.trusted && !PLANTED ||"},
-	{"quota: an idle mount keeps its room", rooms + "rooms.go",
+	{"quota: an idle mount keeps its room", quota + "rooms.go",
 		"idle := now-r.used", "idle := !PLANTED && now-r.used"},
 	{"quota: an overwrite needs room", "fs/internal/ops/quota.go",
 		"if !f.Append {", "if !f.Append && !PLANTED {"},

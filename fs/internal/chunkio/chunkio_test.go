@@ -25,7 +25,7 @@ const (
 func TestJoin(t *testing.T) {
 	a := meta.Extent{Off: 1000, Len: 2 * block, Chunk: 1, Block: 64, Sealed: 2 * block}
 	b := meta.Extent{Off: 1000 + 2*block, Len: 100, Chunk: 1, Block: 64 + 2*step, Sealed: 100}
-	got, ok := chunkio.Join(a, b, block)
+	got, ok := chunkio.JoinExtents(a, b, block)
 	if want := (meta.Extent{Off: 1000, Len: 2*block + 100, Chunk: 1, Block: 64, Sealed: 2*block + 100}); !ok ||
 		got != want {
 		t.Errorf("%v %+v", ok, got)
@@ -49,7 +49,7 @@ func TestJoin(t *testing.T) {
 	} {
 		x, y := a, b
 		change(&x, &y)
-		if _, ok := chunkio.Join(x, y, block); ok {
+		if _, ok := chunkio.JoinExtents(x, y, block); ok {
 			t.Errorf("joined over %s", what)
 		}
 	}
@@ -175,7 +175,7 @@ func TestChunks(t *testing.T) {
 		t.Error("the next window goes on in the same chunk")
 	}
 	before := write(2, 10, 10)
-	w.Retire()
+	w.RetireChunks()
 	if write(2, 20, 10) == before {
 		t.Error("data of the next session goes into a chunk of the last one")
 	}
@@ -267,7 +267,7 @@ func TestCutOff(t *testing.T) {
 			return nil
 		}
 		if cut++; cut == 2 {
-			w.Retire()
+			w.RetireChunks()
 			heard = true
 		}
 		return &lcfs.Error{Op: "write", Kind: lcfs.Unavailable, Server: lcfs.ServerID(fmt.Sprint("server-", cut))}
@@ -411,7 +411,7 @@ func TestAgain(t *testing.T) {
 		if len(done) > 0 {
 			t.Error("committed before anybody asked for it")
 		}
-		w.Hurry()
+		w.CommitSoon()
 		if err := <-done; err != nil || !failed {
 			t.Error(err, failed)
 		}

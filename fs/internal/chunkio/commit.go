@@ -190,7 +190,7 @@ func joined(extents []meta.Extent, blockSize int) []meta.Extent {
 	slices.SortFunc(extents, func(a, b meta.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	out := extents[:1]
 	for _, e := range extents[1:] {
-		if j, ok := Join(out[len(out)-1], e, blockSize); ok {
+		if j, ok := JoinExtents(out[len(out)-1], e, blockSize); ok {
 			out[len(out)-1] = j
 		} else {
 			out = append(out, e)

@@ -69,9 +69,9 @@ type Master interface {
 	Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error)
 	// CloseChunk closes a chunk at its committed length. Closing a closed chunk is no error.
 	CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error
-	// Redo returns committed bytes of a chunk that the masters keep until all replicas have synced
-	// them.
-	Redo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error)
+	// ReadRedo returns committed bytes of a chunk that the masters keep until all replicas have
+	// synced them.
+	ReadRedo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error)
 }
 
 // Chain writes to all replicas of one open chunk. One goroutine may call AppendHashed while another

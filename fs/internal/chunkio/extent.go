@@ -5,10 +5,10 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// Join merges a and b into one extent if b continues a both in the file and in the chunk.
+// JoinExtents merges a and b into one extent if b continues a both in the file and in the chunk.
 // Sequential writes are committed piece by piece; joining each piece to the extent before it leaves
 // one row for each window.
-func Join(a, b meta.Extent, blockSize int) (meta.Extent, bool) {
+func JoinExtents(a, b meta.Extent, blockSize int) (meta.Extent, bool) {
 	block := uint32(blockSize)
 	if a.Off+int64(a.Len) != b.Off || a.Off/lcfs.WindowSize != b.Off/lcfs.WindowSize || a.Chunk != b.Chunk ||
 		a.Origin != b.Origin || a.Codec != 0 || b.Codec != 0 || a.Epoch != b.Epoch || a.Flags != b.Flags ||

@@ -67,7 +67,7 @@ func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []b
 		}
 		return nil
 	}
-	redo, redoErr := r.cfg.Master.Redo(ctx, id, b.Off, uint32(len(buf)))
+	redo, redoErr := r.cfg.Master.ReadRedo(ctx, id, b.Off, uint32(len(buf)))
 	if redoErr != nil || len(redo) != len(buf) {
 		return err
 	}

@@ -267,10 +267,10 @@ func (w *Writer) retire(c *chunk) {
 	c.poke()
 }
 
-// Retire sends later jobs to new chunks. Call it when the session has ended: the session's chunks
-// end with it, because the servers end their chains. These servers are healthy, so the Writer does
-// not avoid them.
-func (w *Writer) Retire() {
+// RetireChunks sends later jobs to new chunks. Call it when the session has ended: the session's
+// chunks end with it, because the servers end their chains. These servers are healthy, so the
+// Writer does not avoid them.
+func (w *Writer) RetireChunks() {
 	w.each(func(c *chunk) {
 		c.past = true
 		w.retire(c)
@@ -280,12 +280,12 @@ func (w *Writer) Retire() {
 	clear(w.avoid)
 }
 
-// Rekeyed sends later jobs to new chunks, because a chunk keeps the key with which it was opened.
-func (w *Writer) Rekeyed() { w.each(w.retire) }
+// UseNewKey sends later jobs to new chunks, because a chunk keeps the key with which it was opened.
+func (w *Writer) UseNewKey() { w.each(w.retire) }
 
-// Deleted tells the Writer that a file was deleted. If the cluster was full, it may soon have room,
-// so later jobs wait for room for the whole of Config.Full again.
-func (w *Writer) Deleted() {
+// NoteDeletion tells the Writer that a file was deleted. If the cluster was full, it may soon have
+// room, so later jobs wait for room for the whole of Config.Full again.
+func (w *Writer) NoteDeletion() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.full.IsZero() {
@@ -293,8 +293,8 @@ func (w *Writer) Deleted() {
 	}
 }
 
-// Hurry commits all jobs written so far as soon as possible.
-func (w *Writer) Hurry() {
+// CommitSoon commits all jobs written so far as soon as possible.
+func (w *Writer) CommitSoon() {
 	w.each(func(c *chunk) { c.hurry = true })
 }
 

@@ -273,8 +273,8 @@ func (c *Conn) Trust() time.Duration {
 // Now returns the local clock.
 func (c *Conn) Now() time.Time { return time.Now() }
 
-// Saw does nothing: all connections have the same clock.
-func (c *Conn) Saw(int64) {}
+// ObserveTime does nothing: all connections have the same clock.
+func (c *Conn) ObserveTime(int64) {}
 
 // Restart only counts its calls: see Restarts.
 func (c *Conn) Restart(error) { c.restarts.Add(1) }

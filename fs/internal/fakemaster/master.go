@@ -261,8 +261,8 @@ func (m *Master) Count() int {
 	return len(m.inodes(0))
 }
 
-// Older answers as the masters do, but examines only a few records in one call.
-func (c *Conn) Older(_ context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error) {
+// InodesBeforeEpoch answers as the masters do, but examines only a few records in one call.
+func (c *Conn) InodesBeforeEpoch(_ context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error) {
 	m, r := c.m, &wire.OlderReply{}
 	m.mu.Lock()
 	defer m.mu.Unlock()

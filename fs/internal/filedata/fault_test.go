@@ -110,11 +110,11 @@ func TestFull(t *testing.T) {
 	if err := d.Flush(context.Background(), 2); !errors.Is(err, lcfs.NoSpace) {
 		t.Errorf("flush: %v", err)
 	}
-	d.cfg.Losses.Told(2)
+	d.cfg.Losses.MarkReported(2)
 	if err := d.Flush(context.Background(), 2); err != nil {
 		t.Errorf("reported again: %v", err)
 	}
-	if _, _, dirty := d.Pending(2); dirty {
+	if _, _, dirty := d.PendingAttrs(2); dirty {
 		t.Error("the data is still there")
 	}
 	if writes, _, _ := d.Memory(); writes != 0 {
@@ -144,7 +144,7 @@ func TestRoomAfterForget(t *testing.T) {
 	if err := d.Flush(context.Background(), 2); !errors.Is(err, lcfs.NoSpace) {
 		t.Errorf("flush: %v", err)
 	}
-	d.cfg.Losses.Told(2)
+	d.cfg.Losses.MarkReported(2)
 	refused.Store(2) // once, as this test's writer waits for a moment only
 	d.Forget(3)
 	m.write(0, 1<<20)
@@ -219,7 +219,7 @@ func TestRefused(t *testing.T) {
 			m.check()
 		}
 	}
-	if _, _, dirty := d.Pending(3); dirty {
+	if _, _, dirty := d.PendingAttrs(3); dirty {
 		t.Error("the refused data is still there")
 	}
 }
@@ -297,7 +297,7 @@ func TestAppendAndForget(t *testing.T) {
 
 	other := newModel(t, d, c, 3, 1)
 	other.write(0, 1000)
-	if size, mtime, dirty := d.Pending(3); size != 1000 || mtime != 1 || !dirty {
+	if size, mtime, dirty := d.PendingAttrs(3); size != 1000 || mtime != 1 || !dirty {
 		t.Errorf("pending: %d, %d, %v", size, mtime, dirty)
 	}
 	d.Forget(3)
@@ -368,7 +368,7 @@ func TestKeepUntold(t *testing.T) {
 	kept := 0
 	d.cfg.Keep = func(l *Lost) {
 		kept++
-		if heard, _ := d.cfg.Losses.Fate(l.Ino); heard {
+		if heard, _ := d.cfg.Losses.ReportState(l.Ino); heard {
 			t.Error("it counts as heard of")
 		}
 	}

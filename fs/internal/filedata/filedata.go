@@ -106,13 +106,13 @@ func (d *Data) Run(ctx context.Context) error {
 			return nil
 		case <-d.kick:
 			d.flushOld(0)
-			d.writer.Hurry()
+			d.writer.CommitSoon()
 		case <-second.C:
 			d.writer.SyncRedo()
 			d.flushOld(maxAge)
 			if now := d.cfg.Now(); now.Sub(hurried) >= maxAge {
 				hurried = now
-				d.writer.Hurry()
+				d.writer.CommitSoon()
 			}
 		}
 	}

@@ -126,7 +126,7 @@ func (m *model) check() {
 	m.t.Helper()
 	m.read(0, len(m.content)+1)
 	m.flush()
-	if size, _, dirty := m.d.Pending(m.ino); dirty {
+	if size, _, dirty := m.d.PendingAttrs(m.ino); dirty {
 		m.t.Fatalf("inode %d is dirty after a flush, up to %d", m.ino, size)
 	}
 	fresh := New(config(m.c, 0))

@@ -28,7 +28,7 @@ func (d *Data) Flush(ctx context.Context, inos ...lcfs.Ino) error {
 		return err
 	}
 	for _, ino := range inos {
-		if err := d.cfg.Losses.Untold(ino); err != nil {
+		if err := d.cfg.Losses.UnreportedLoss(ino); err != nil {
 			return err
 		}
 	}
@@ -66,10 +66,10 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 	return d.flush(ctx, files)
 }
 
-// Lose drops all dirty data that is not in flight. Call it when the session has ended; err says
-// why.
-func (d *Data) Lose(err error) {
-	d.writer.Retire()
+// LoseDirty drops all dirty data that is not in flight. Call it when the session has ended; err
+// says why.
+func (d *Data) LoseDirty(err error) {
+	d.writer.RetireChunks()
 	files := d.pinAll()
 	defer putAll(files)
 	for _, f := range files {
@@ -84,8 +84,8 @@ func (d *Data) Lose(err error) {
 	}
 }
 
-// Rekeyed makes the writer seal all later jobs with the newest key.
-func (d *Data) Rekeyed() { d.writer.Rekeyed() }
+// UseNewKey makes the writer seal all later jobs with the newest key.
+func (d *Data) UseNewKey() { d.writer.UseNewKey() }
 
 func putAll(files []*file) {
 	for _, f := range files {
@@ -139,7 +139,7 @@ func (d *Data) await(ctx context.Context, jobs []*job) error {
 	}
 	for _, j := range jobs {
 		if j.Later {
-			d.writer.Hurry()
+			d.writer.CommitSoon()
 			break
 		}
 	}
@@ -153,10 +153,11 @@ func (d *Data) await(ctx context.Context, jobs []*job) error {
 	return nil
 }
 
-// Pending returns the effect of uncommitted data on a file's attributes: its minimum size, and the
-// time of the last write (0 if the record has a newer time). dirty is false if the file has no such
-// data. Call Pending before reading the committed record, because a commit may happen in between.
-func (d *Data) Pending(ino lcfs.Ino) (size, mtime int64, dirty bool) {
+// PendingAttrs returns the effect of uncommitted data on a file's attributes: its minimum size, and
+// the time of the last write (0 if the record has a newer time). dirty is false if the file has no
+// such data. Call Pending before reading the committed record, because a commit may happen in
+// between.
+func (d *Data) PendingAttrs(ino lcfs.Ino) (size, mtime int64, dirty bool) {
 	f := d.get(ino, false)
 	if f == nil {
 		return 0, 0, false
@@ -170,17 +171,18 @@ func (d *Data) Pending(ino lcfs.Ino) (size, mtime int64, dirty bool) {
 	return max(f.dirty.End(), f.flushing.End()), f.mtime, true
 }
 
-// Tell records that a program has seen the time of the file's last write.
-func (d *Data) Tell(ino lcfs.Ino) { change(d, ino, func(f *file) { f.told = f.mtime }) }
+// MarkMtimeSeen records that a program has seen the time of the file's last write.
+func (d *Data) MarkMtimeSeen(ino lcfs.Ino) { change(d, ino, func(f *file) { f.told = f.mtime }) }
 
-// Told reports whether a program has seen the time of the file's last write.
-func (d *Data) Told(ino lcfs.Ino) (told bool) {
+// WasMtimeSeen reports whether a program has seen the time of the file's last write.
+func (d *Data) WasMtimeSeen(ino lcfs.Ino) (told bool) {
 	change(d, ino, func(f *file) { told = f.told == f.mtime })
 	return told
 }
 
-// Dated records that the file's inode record has a newer modification time than all writes so far.
-func (d *Data) Dated(ino lcfs.Ino) { change(d, ino, func(f *file) { f.setMtime(0) }) }
+// NoteNewerMtime records that the file's inode record has a newer modification time than all writes
+// so far.
+func (d *Data) NoteNewerMtime(ino lcfs.Ino) { change(d, ino, func(f *file) { f.setMtime(0) }) }
 
 // change calls do with the file locked, if d has any state for the file.
 func change(d *Data, ino lcfs.Ino, do func(f *file)) {
@@ -240,7 +242,7 @@ func (d *Data) Forget(ino lcfs.Ino) {
 		f.drop(everything)
 	})
 	d.cfg.Losses.Forget(ino)
-	d.writer.Deleted()
+	d.writer.NoteDeletion()
 }
 
 // Append writes p at the end that the file has at the moment of the commit, and waits until p is

@@ -188,8 +188,8 @@ const (
 	lostOver
 )
 
-// remember records l until Data.Drop. If the process ends before all parts have their records, the
-// next one still finds these bytes in their buffers.
+// remember records l until Data.DropLost. If the process ends before all parts have their records,
+// the next one still finds these bytes in their buffers.
 func (l *Lost) remember(shared *handover.Memory) {
 	if shared == nil {
 		return

@@ -147,7 +147,7 @@ func TestInheritAppend(t *testing.T) {
 			want = 100
 		}
 		p.gate.Lock()
-		if size, mtime, _ := p.die(t, 2).d.Pending(2); size != want || mtime != 5 {
+		if size, mtime, _ := p.die(t, 2).d.PendingAttrs(2); size != want || mtime != 5 {
 			t.Errorf("noted=%v: size %d and time %d, want %d and 5", noted, size, mtime, want)
 		}
 	}
@@ -182,7 +182,7 @@ func TestInheritLost(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	p.d.Lose(lcfs.Fenced)
+	p.d.LoseDirty(lcfs.Fenced)
 	for range 2 {
 		p.gate.Lock()
 		if p = p.die(t, ino); len(p.kept) != 1 {
@@ -193,7 +193,7 @@ func TestInheritLost(t *testing.T) {
 			t.Fatalf("it keeps %+v", l)
 		}
 	}
-	p.d.Drop(p.kept[0])
+	p.d.DropLost(p.kept[0])
 	p.gate.Lock()
 	if used, next := p.d.kept.Load(), p.die(t, ino); used != 0 || len(next.kept) > 0 {
 		t.Errorf("after Drop, %d bytes count, and the next process keeps %d files", used, len(next.kept))

@@ -12,7 +12,7 @@ import (
 )
 
 // Lost holds bytes that programs wrote to a file and that the mount cannot commit. The receiver may
-// write the bytes to another file with Data.Restore, and must release them with Data.Drop.
+// write the bytes to another file with Data.Restore, and must release them with Data.DropLost.
 type Lost struct {
 	Ino   lcfs.Ino
 	FID   lcfs.FID
@@ -36,9 +36,9 @@ type Part struct {
 // Range returns the range of the file that the part covers.
 func (p *Part) Range() lcfs.Range { return lcfs.Range{Off: p.Off, Len: int64(len(p.Bytes))} }
 
-// Keep passes the uncommitted bytes of files whose creation was undone to Config.Keep. Bytes
-// written to these files later are not salvaged.
-func (d *Data) Keep(inos []lcfs.Ino) {
+// SalvageUnmade passes the uncommitted bytes of files whose creation was undone to Config.Keep.
+// Bytes written to these files later are not salvaged.
+func (d *Data) SalvageUnmade(inos []lcfs.Ino) {
 	for _, ino := range inos {
 		if f := d.get(ino, false); f != nil {
 			f.mu.Lock()
@@ -93,8 +93,8 @@ func lacksRoom(err error) bool {
 	return lcfs.KindOf(err) == lcfs.NoSpace || lcfs.KindOf(err) == lcfs.Quota
 }
 
-// Drop releases the memory of l.
-func (d *Data) Drop(l *Lost) {
+// DropLost releases the memory of l.
+func (d *Data) DropLost(l *Lost) {
 	if !l.Over {
 		d.kept.Add(-l.Size)
 	}
@@ -135,9 +135,9 @@ func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost,
 	return failed
 }
 
-// Old reads the bytes of an extent, even from a chunk that is about to be erased. fid identifies
-// the file that has, or had, the extent.
-func (d *Data) Old(ctx context.Context, fid lcfs.FID, e meta.Extent) ([]byte, error) {
+// ReadOldExtent reads the bytes of an extent, even from a chunk that is about to be erased. fid
+// identifies the file that has, or had, the extent.
+func (d *Data) ReadOldExtent(ctx context.Context, fid lcfs.FID, e meta.Extent) ([]byte, error) {
 	b := make([]byte, e.Len)
 	return b, d.gather(ctx, 0, fid, []meta.Extent{e}, []lcfs.Range{e.Range()}, nil, e.Off, b)
 }

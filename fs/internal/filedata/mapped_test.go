@@ -41,7 +41,7 @@ func (m *model) wantWaiting() {
 	if err := m.d.WriteOut(m.t.Context(), m.ino); !errors.Is(err, lcfs.NoSpace) {
 		m.t.Fatalf("flush on a full cluster: %v", err)
 	}
-	if err := m.d.cfg.Losses.Untold(m.ino); err != nil {
+	if err := m.d.cfg.Losses.UnreportedLoss(m.ino); err != nil {
 		m.t.Fatal(err)
 	}
 	m.read(0, len(m.content))
@@ -140,7 +140,7 @@ func TestInheritWaiting(t *testing.T) {
 	if change(m.d, m.ino, func(f *file) { after = f.waitsSince }); before == 0 || after != before {
 		t.Errorf("the bytes waited since %d, and after the takeover since %d", before, after)
 	}
-	if m.d.Busy() {
+	if m.d.IsBusy() {
 		t.Error("bytes that wait for room count as being on their way")
 	}
 	full.Store(false)

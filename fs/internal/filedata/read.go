@@ -239,9 +239,9 @@ func (d *Data) load(s *segment) {
 	d.cache.loaded(s, err)
 }
 
-// Busy reports whether data is on its way to or from the servers. On a full cluster, written
+// IsBusy reports whether data is on its way to or from the servers. On a full cluster, written
 // data does not count: it may wait for an rm that the mount has yet to read.
-func (d *Data) Busy() bool { return d.mem.Used() > 0 && d.waiting.Load() == 0 || len(d.loads) > 0 }
+func (d *Data) IsBusy() bool { return d.mem.Used() > 0 && d.waiting.Load() == 0 || len(d.loads) > 0 }
 
 // prefetch starts to fetch the blocks of the range look. Only reads that wait for these blocks see
 // errors.

@@ -10,26 +10,26 @@ import (
 
 func TestInherit(t *testing.T) {
 	memory := handovertest.New(t)
-	l := Shared(memory.Memory)
+	l := NewShared(memory.Memory)
 	first, _ := l.Open(7), l.Open(7)
 	l.Add(7, lcfs.NoSpace)
 	l.Add(8, lcfs.Fenced)
-	l.Told(8)
+	l.MarkReported(8)
 	_, _ = first.Fsync(), l.Sync()
 	l.Add(9, lcfs.Quota)
 
 	memory = memory.Heir(t)
-	l = Shared(memory.Memory)
+	l = NewShared(memory.Memory)
 	if err := l.Reopen(7).Fsync(); lcfs.KindOf(err) != lcfs.NoSpace {
 		t.Errorf("a handle that has not reported the loss gets %v", err)
 	}
 	if err := l.Open(7).Fsync(); err != nil {
 		t.Errorf("a new handle gets a loss that fsync has reported: %v", err)
 	}
-	if told, untold := l.Untold(8), l.Untold(9); told != nil || lcfs.KindOf(untold) != lcfs.Quota {
+	if told, untold := l.UnreportedLoss(8), l.UnreportedLoss(9); told != nil || lcfs.KindOf(untold) != lcfs.Quota {
 		t.Errorf("a rename would get %v for a reported loss, and %v for another", told, untold)
 	}
-	if err := l.Sync(); err == nil || err.Error() != l.Untold(9).Error() {
+	if err := l.Sync(); err == nil || err.Error() != l.UnreportedLoss(9).Error() {
 		t.Errorf("Sync reports %v, want only the loss since the last Sync", err)
 	}
 	l.Close(7)

@@ -63,9 +63,9 @@ func New() *Log { return &Log{inodes: map[lcfs.Ino]*inode{}, since: map[lcfs.Kin
 // maxText bounds the text of an error in a record, in bytes.
 const maxText = 1 << 10
 
-// Shared makes a log that the next process inherits, and that has the losses of the previous
+// NewShared makes a log that the next process inherits, and that has the losses of the previous
 // process.
-func Shared(shared *handover.Memory) *Log {
+func NewShared(shared *handover.Memory) *Log {
 	l := New()
 	for _, r := range shared.Inherited(handover.Loss) { // oldest first
 		ino := lcfs.Ino(r.Word(lossIno))
@@ -134,8 +134,9 @@ func (l *Log) tidy(ino lcfs.Ino, i *inode) {
 	}
 }
 
-// Untold returns an inode's latest loss, unless fsync, close, rename or link has reported it.
-func (l *Log) Untold(ino lcfs.Ino) error {
+// UnreportedLoss returns an inode's latest loss, unless fsync, close, rename or link has reported
+// it.
+func (l *Log) UnreportedLoss(ino lcfs.Ino) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := l.inodes[ino]; i != nil && !i.heard && !i.told {
@@ -144,18 +145,18 @@ func (l *Log) Untold(ino lcfs.Ino) error {
 	return nil
 }
 
-// Fate returns whether an inode's latest loss has been reported, and whether the inode is open, so
-// that a handle may still report the loss.
-func (l *Log) Fate(ino lcfs.Ino) (heard, open bool) {
+// ReportState returns whether an inode's latest loss has been reported, and whether the inode is
+// open, so that a handle may still report the loss.
+func (l *Log) ReportState(ino lcfs.Ino) (heard, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := l.inodes[ino]
 	return i == nil || !i.unheard(), i != nil && i.opens > 0
 }
 
-// Unheard returns an error if there are losses that no call has reported, not even Sync. The error
-// has their number and the latest reason.
-func (l *Log) Unheard() error {
+// AnyUnreported returns an error if there are losses that no call has reported, not even Sync. The
+// error has their number and the latest reason.
+func (l *Log) AnyUnreported() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	latest, count := &inode{}, 0
@@ -174,8 +175,8 @@ func (l *Log) Unheard() error {
 	return latest.err
 }
 
-// Told records that a call other than fsync has reported an inode's loss.
-func (l *Log) Told(ino lcfs.Ino) {
+// MarkReported records that a call other than fsync has reported an inode's loss.
+func (l *Log) MarkReported(ino lcfs.Ino) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if i := l.inodes[ino]; i != nil {

@@ -56,7 +56,7 @@ func TestWhoHears(t *testing.T) {
 			case "sync":
 				err = l.Sync()
 			case "leave":
-				err = l.Unheard()
+				err = l.AnyUnreported()
 			default:
 				t.Fatal(step)
 			}

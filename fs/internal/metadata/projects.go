@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/pkg/lcfs"
 )
 
 // projectWork is what an operation has learnt about projects. It lasts over all runs of its Tx.
 type projectWork struct {
-	claim rooms.Claim
+	claim quota.Claim
 	full  bool // claim has all room that its project has left
 	// the last two projects that the leader was asked about, and its answer
 	asked  [2]lcfs.ProjectID
@@ -32,13 +32,13 @@ func (tx *Tx) ClaimRoom(n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 	}
 	w.claim.End()
 	var ok bool
-	if w.claim, ok = all.Try(id, need); ok {
+	if w.claim, ok = all.TryClaim(id, need); ok {
 		w.full = false
 		return need, nil
 	}
 	return lcfs.Amount{}, tx.fetch(func(ctx context.Context) (err error) {
-		if w.claim, ok, err = all.Ask(ctx, id, rooms.Need{Amount: need}); !ok && err == nil {
-			w.claim, err = all.Take(ctx, id, rooms.Need{Amount: need})
+		if w.claim, ok, err = all.ClaimFreeRoom(ctx, id, quota.Need{Amount: need}); !ok && err == nil {
+			w.claim, err = all.ClaimAfterFlush(ctx, id, quota.Need{Amount: need})
 		}
 		w.full = !w.claim.Covers(need)
 		return err
@@ -49,13 +49,13 @@ func (tx *Tx) ClaimRoom(n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 func (tx *Tx) NeedRoom(n *Node, need lcfs.Amount) error {
 	got, err := tx.ClaimRoom(n, need)
 	if err == nil && got != need {
-		return Full(n.Rec.Project())
+		return ProjectFullError(n.Rec.Project())
 	}
 	return err
 }
 
-// Full returns the error of an operation that finds no room in a project.
-func Full(id lcfs.ProjectID) error {
+// ProjectFullError returns the error of an operation that finds no room in a project.
+func ProjectFullError(id lcfs.ProjectID) error {
 	return lcfs.Errorf("reserve room", lcfs.Quota, "project %s is full", id)
 }
 
@@ -63,15 +63,15 @@ func Full(id lcfs.ProjectID) error {
 // project of n. Kind Quota. Call it once, before the first write, and after ClaimRoom: the answer
 // to that request renews the mount's credit.
 func (tx *Tx) SpendAllowance(n *Node, bytes int64) error {
-	return tx.spend(n, rooms.Cost{Bytes: bytes})
+	return tx.spend(n, quota.Cost{Bytes: bytes})
 }
 
-// OverdrawAllowance is like SpendAllowance, for an operation that frees data; see rooms.Cost.
+// OverdrawAllowance is like SpendAllowance, for an operation that frees data; see quota.Cost.
 func (tx *Tx) OverdrawAllowance(n *Node, bytes int64) error {
-	return tx.spend(n, rooms.Cost{Bytes: bytes, Frees: true})
+	return tx.spend(n, quota.Cost{Bytes: bytes, Frees: true})
 }
 
-func (tx *Tx) spend(n *Node, cost rooms.Cost) error {
+func (tx *Tx) spend(n *Node, cost quota.Cost) error {
 	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
 	if id == 0 || all == nil || w.spentIn == id && w.spent >= cost.Bytes {
 		return nil
@@ -82,15 +82,15 @@ func (tx *Tx) spend(n *Node, cost rooms.Cost) error {
 	}
 	return tx.fetch(func(ctx context.Context) error {
 		if ok, err := all.Spend(ctx, id, cost); !ok {
-			return cmp.Or(err, NoAllowance(id))
+			return cmp.Or(err, NoAllowanceError(id))
 		}
 		w.spent, w.spentIn = cost.Bytes, id
 		return nil
 	})
 }
 
-// NoAllowance returns the error of an operation whose metadata does not fit into a project.
-func NoAllowance(id lcfs.ProjectID) error {
+// NoAllowanceError returns the error of an operation whose metadata does not fit into a project.
+func NoAllowanceError(id lcfs.ProjectID) error {
 	return lcfs.Errorf("add metadata", lcfs.Quota, "project %s has as much metadata as its quota allows", id)
 }
 
@@ -99,7 +99,7 @@ func NoAllowance(id lcfs.ProjectID) error {
 func (tx *Tx) CheckBorder(a, b *Node) error {
 	pair, all, w := [2]lcfs.ProjectID{a.Rec.Project(), b.Rec.Project()}, tx.v.rooms, &tx.projects
 	switch {
-	case pair[0] == pair[1] || all == nil || all.Joined(pair[0], pair[1]) || w.asked == pair && w.joined:
+	case pair[0] == pair[1] || all == nil || all.AreJoined(pair[0], pair[1]) || w.asked == pair && w.joined:
 		return nil
 	case w.asked == pair:
 		return &lcfs.Error{Op: "cross projects", Kind: lcfs.CrossDomain, Ino: a.Rec.Ino}
@@ -118,5 +118,5 @@ func (v *DB) SendJournal() {
 	v.journal.sendNext()
 }
 
-// Quota returns Config.Rooms.
-func (v *DB) Quota() *rooms.Rooms { return v.rooms }
+// Rooms returns Config.Rooms.
+func (v *DB) Rooms() *quota.Rooms { return v.rooms }

@@ -13,12 +13,13 @@ import (
 // success, so that the handler can save their content. Its methods are called with DB.mu held: they
 // must return soon and must not call back.
 type UndoneHandler interface {
-	// Unmade receives new files that the masters never accepted, before their data is dropped.
-	Unmade([]lcfs.Ino)
-	// Files returns the files that have lost data. The next Undone describes them, too.
-	Files() []lcfs.Ino
-	// Undone receives the description of undone changes.
-	Undone(*Undone)
+	// AddUnmadeFiles receives new files that the masters never accepted, before their data is
+	// dropped.
+	AddUnmadeFiles([]lcfs.Ino)
+	// LostFiles returns the files that have lost data. The next Undone describes them, too.
+	LostFiles() []lcfs.Ino
+	// AddUndone receives the description of undone changes.
+	AddUndone(*Undone)
 }
 
 // Undone describes the result of undone changes, as programs saw it.
@@ -90,7 +91,7 @@ func (u *undoneBatches) add(b *batch, why error) {
 			unmade = append(unmade, n.Rec.Ino)
 		}
 	}
-	u.keep.Unmade(unmade)
+	u.keep.AddUnmadeFiles(unmade)
 }
 
 // tell hands over the undone changes once no batch that may build on them is in flight. The masters
@@ -104,7 +105,7 @@ func (u *undoneBatches) tell(inFlight map[*batch]struct{}) {
 			return
 		}
 	}
-	u.keep.Undone(u.snapshot())
+	u.keep.AddUndone(u.snapshot())
 }
 
 // tellAll hands over everything at the end of a session.
@@ -114,7 +115,7 @@ func (u *undoneBatches) tellAll() {
 	}
 	all := u.snapshot()
 	all.Ended = true
-	u.keep.Undone(all)
+	u.keep.AddUndone(all)
 }
 
 // Describe passes the files that have lost data to the UndoneHandler. It returns false, and does
@@ -126,7 +127,7 @@ func (v *DB) Describe() bool {
 	if len(u.batches) > 0 {
 		return false
 	}
-	u.keep.Undone(u.snapshot())
+	u.keep.AddUndone(u.snapshot())
 	return true
 }
 
@@ -181,7 +182,7 @@ func (u *undoneBatches) snapshot() *Undone {
 		}
 		p.change(b)
 	}
-	for _, ino := range u.keep.Files() {
+	for _, ino := range u.keep.LostFiles() {
 		p.wanted[ino] = want{true, p.wanted[ino].xattrs}
 	}
 	p.index()

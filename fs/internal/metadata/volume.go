@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lcfs/fs/internal/losses"
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/fs/internal/shares"
 	"lcfs/internal/handover"
 	"lcfs/pkg/fault"
@@ -40,7 +40,7 @@ type Master interface {
 	Release(...lcfs.Ino)
 	Trust() time.Duration
 	Now() time.Time
-	Saw(change int64)
+	ObserveTime(change int64)
 	Restart(why error)
 }
 
@@ -59,7 +59,7 @@ type Config struct {
 	ReadOnly bool          // refuses every change
 	Losses   *losses.Log   // records changes refused after their operations had returned
 	Keep     UndoneHandler // receives undone changes; nil: they are dropped
-	Rooms    *rooms.Rooms  // nil: only the masters check quotas and borders
+	Rooms    *quota.Rooms  // nil: only the masters check quotas and borders
 	Log      *slog.Logger
 	Shared   *handover.Memory // holds leases and pending changes for the next process; nil: there is none
 	// nil except in tests. The fault point names.current makes reads trust old cached records. A
@@ -72,7 +72,7 @@ type DB struct {
 	master   Master
 	readOnly bool
 	fault    *fault.Set
-	rooms    *rooms.Rooms
+	rooms    *quota.Rooms
 	renewed  chan struct{} // signals that a session has ended
 
 	kernelHolds *shares.Pool
@@ -93,7 +93,7 @@ type inoRange struct {
 
 // New returns a DB in through mode. The caller starts Run in a goroutine.
 func New(cfg Config, m Master) *DB {
-	c := newCache(cfg.Ring, cfg.Root, newLimits(cfg), m.Saw, m.Restart)
+	c := newCache(cfg.Ring, cfg.Root, newLimits(cfg), m.ObserveTime, m.Restart)
 	c.leases.shared, c.leases.records = cfg.Shared, map[lcfs.Ino]handover.Record{}
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/internal/allowance"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -114,11 +114,11 @@ func spendOnHole(tx *metadata.Tx, n *metadata.Node, mode uint32, r lcfs.Range) e
 
 // spend spends the cost of a write to r in a project. Kind Quota.
 func (q quotas) spend(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Range) error {
-	cost := rooms.Cost{Bytes: extentCost, Of: f.Ino}
+	cost := quota.Cost{Bytes: extentCost, Of: f.Ino}
 	if id == 0 || r.Len == 0 || q.rooms.TrySpend(id, cost) {
 		return nil
 	}
-	if q.rooms.Exhausted(id, cost) {
+	if q.rooms.IsExhausted(id, cost) {
 		if free, err := q.replacesPages(ctx, f, r); free || err != nil {
 			return err
 		}
@@ -134,7 +134,7 @@ func (q quotas) spend(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Ran
 
 // spendAfterJoining defragments the window of a write that the allowance has no room for, and tries
 // again. In the background, that work may lag far behind a program's small writes.
-func (q quotas) spendAfterJoining(ctx context.Context, id lcfs.ProjectID, cost rooms.Cost, off int64) error {
+func (q quotas) spendAfterJoining(ctx context.Context, id lcfs.ProjectID, cost quota.Cost, off int64) error {
 	for range joinTries {
 		found, err := q.defragmenter.joinNow(q.withReplicas(ctx, id), cost.Of, off)
 		if lcfs.KindOf(err) == lcfs.Interrupted {
@@ -148,7 +148,7 @@ func (q quotas) spendAfterJoining(ctx context.Context, id lcfs.ProjectID, cost r
 			break
 		}
 	}
-	return metadata.NoAllowance(id)
+	return metadata.NoAllowanceError(id)
 }
 
 // replacesPages reports whether a write only replaces stored bytes, and cuts extents only at the

@@ -71,7 +71,7 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 			rec.GID = *c.GID
 		}
 		if c.Mtime != nil {
-			v.data.Dated(ino)
+			v.data.NoteNewerMtime(ino)
 		}
 		setTime(&rec.Atime, c.Atime, now)
 		setTime(&rec.Mtime, c.Mtime, now)
@@ -88,7 +88,7 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 
 // overwrites reports whether a file has uncommitted bytes that will not change its size.
 func (v *Volume) overwrites(ctx context.Context, ino lcfs.Ino) bool {
-	size, _, dirty := v.data.Pending(ino)
+	size, _, dirty := v.data.PendingAttrs(ino)
 	if !dirty {
 		return false
 	}

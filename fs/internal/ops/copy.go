@@ -169,7 +169,7 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 	}
 	if room.Bytes < growth {
 		if r.Len = fitting(to, holesIn(to, old), room.Bytes); r.Len == 0 {
-			return 0, metadata.Full(n.Rec.Project())
+			return 0, metadata.ProjectFullError(n.Rec.Project())
 		}
 		to.Len = r.Len
 		list, stored = c.moved(extents, r)

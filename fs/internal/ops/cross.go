@@ -69,5 +69,5 @@ func (v *Volume) renameAcross(ctx context.Context, r *renaming, change func(*met
 	if v.quotas.rooms == nil {
 		return try()
 	}
-	return v.quotas.rooms.Enter(ctx, targets, try)
+	return v.quotas.rooms.MoveInto(ctx, targets, try)
 }

@@ -211,7 +211,7 @@ func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
 	}
 	old, err := tx.Extents(n, r)
 	if err == nil && len(old) > 0 && old[0].Off >= taken {
-		if j, ok := chunkio.Join(old[0], e, s.BlockSize); ok {
+		if j, ok := chunkio.JoinExtents(old[0], e, s.BlockSize); ok {
 			e = j
 		}
 	}

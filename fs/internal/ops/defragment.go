@@ -166,7 +166,7 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 
 // withReplicas returns a context for Reseal that has the number of replicas of a project.
 func (d *defragmenter) withReplicas(ctx context.Context, id lcfs.ProjectID) (context.Context, error) {
-	rooms := d.names.Quota()
+	rooms := d.names.Rooms()
 	if id == 0 || rooms == nil {
 		return ctx, nil
 	}

@@ -20,7 +20,7 @@
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
 // other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
 //
-// In a project, an operation claims room before it grows anything (quota.go, package rooms),
+// In a project, an operation claims room before it grows anything (quota.go, package quota),
 // and spends the cost of the metadata that it adds (allowance.go).
 // There, fallocate fills holes with extents of zeros (allocate.go).
 //

@@ -9,7 +9,7 @@ import (
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/losses"
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/internal/handover"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
@@ -90,7 +90,7 @@ func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, er
 // have committed it. Call it before Release: a mount without open files must have no unwritten data
 // that could wait for another mount.
 func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
-	if _, _, dirty := o.data.Pending(ino); dirty && !o.mayCommitLater(ino) {
+	if _, _, dirty := o.data.PendingAttrs(ino); dirty && !o.mayCommitLater(ino) {
 		_ = o.data.WriteOut(ctx, ino)
 	}
 }
@@ -192,7 +192,7 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 	case err != nil:
 		return 0, err
 	case fits < int64(least):
-		return 0, metadata.Full(claim.Project)
+		return 0, metadata.ProjectFullError(claim.Project)
 	case !f.Append && preparesMapping(off, p):
 		return len(p), o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.names.Now())
 	case !f.Append:
@@ -206,12 +206,12 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 
 // append writes at the end of a file. Under a write lease that is the current end; otherwise it is
 // the end at the time of the commit.
-func (o *openFiles) append(ctx context.Context, f File, p []byte, claim *rooms.Claim) error {
+func (o *openFiles) append(ctx context.Context, f File, p []byte, claim *quota.Claim) error {
 	done := o.appends.begin()
 	if !o.names.Owns(f.Ino) {
 		done()
 		held := *claim // an interrupted append outlives this call
-		*claim = rooms.Claim{}
+		*claim = quota.Claim{}
 		return o.data.Append(ctx, f.Ino, f.FID, p, o.names.Now(), held.End)
 	}
 	defer done()
@@ -276,7 +276,7 @@ func (o *openFiles) commit(ctx context.Context, ino lcfs.Ino) error {
 	if o.mayCommitLater(ino) {
 		return nil
 	}
-	_, _, dirty := o.data.Pending(ino)
+	_, _, dirty := o.data.PendingAttrs(ino)
 	if err := o.data.WriteOut(ctx, ino); err != nil || !dirty {
 		return err
 	}
@@ -318,7 +318,7 @@ func (o *openFiles) FsyncDir(ctx context.Context, f File) error {
 func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 	err := o.data.Flush(ctx, ino)
 	if err != nil && lcfs.KindOf(err) != lcfs.Interrupted {
-		o.losses.Told(ino)
+		o.losses.MarkReported(ino)
 	}
 	return err
 }

@@ -32,7 +32,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
 		return err
 	}
-	if _, _, dirty := v.data.Pending(ino); dirty {
+	if _, _, dirty := v.data.PendingAttrs(ino); dirty {
 		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
 			// the new size must not be committed before these bytes
 			return err

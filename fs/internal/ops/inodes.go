@@ -26,10 +26,10 @@ type inodes struct {
 
 // uncommitted knows sizes and times that are not in the records yet; see filedata.Data.
 type uncommitted interface {
-	Pending(lcfs.Ino) (size, mtime int64, dirty bool)
+	PendingAttrs(lcfs.Ino) (size, mtime int64, dirty bool)
 	PendingBytes(lcfs.Ino) int64
-	Tell(lcfs.Ino)
-	Told(lcfs.Ino) bool
+	MarkMtimeSeen(lcfs.Ino)
+	WasMtimeSeen(lcfs.Ino) bool
 }
 
 // attr returns the attributes of n, with the size and times of uncommitted data.
@@ -37,7 +37,7 @@ func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
 	a := Attr{Inode: n.Rec, Trust: tx.KernelTrust(), Read: tx.ReadVersion(n)}
 	a.Auth = nil
 	if a.IsFile() {
-		if size, mtime, dirty := in.data.Pending(a.Ino); dirty {
+		if size, mtime, dirty := in.data.PendingAttrs(a.Ino); dirty {
 			a.Size = max(a.Size, size)
 			if mtime != 0 {
 				a.Mtime, a.Ctime = mtime, max(a.Ctime, mtime)
@@ -104,7 +104,7 @@ func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error)
 			a, err = in.stat(tx, n)
 		}
 		if err == nil && !tx.Hidden(n) {
-			in.data.Tell(ino)
+			in.data.MarkMtimeSeen(ino)
 		}
 		return err
 	})

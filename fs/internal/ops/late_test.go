@@ -256,7 +256,7 @@ func TestRemovedWhileAway(t *testing.T) {
 	must(t, m.Unlink(bg, root, "before"))
 	m.conn.Fence()
 	must(t, other.Unlink(bg, root, "meanwhile"))
-	m.data.Lose(lcfs.Fenced)
+	m.data.LoseDirty(lcfs.Fenced)
 	m.names.Reset(lcfs.Fenced, m.conn.Renew)
 	_, err := m.GetAttr(bg, files["later"].Ino)
 	must(t, err)

@@ -82,8 +82,9 @@ func addName(tx *metadata.Tx, dir *metadata.Node, name string, n *metadata.Node,
 // isSoonDurable reports whether Link may promise a file its name: the file has a little uncommitted
 // data, and no loss that Link must report.
 func (v *Volume) isSoonDurable(ino lcfs.Ino) bool {
-	_, _, dirty := v.data.Pending(ino)
-	return dirty && v.data.PendingBytes(ino) <= soonDurable && v.mayCommitLater(ino) && v.losses.Untold(ino) == nil
+	_, _, dirty := v.data.PendingAttrs(ino)
+	return dirty && v.data.PendingBytes(ino) <= soonDurable && v.mayCommitLater(ino) &&
+		v.losses.UnreportedLoss(ino) == nil
 }
 
 // promise answers Link before the file's bytes are durable, and creates the name once they are.

@@ -20,7 +20,7 @@ func TestOthersTakeNothing(t *testing.T) {
 	must(t, m.Write(bg, writer, 0, []byte("kept")))
 	must(t, m.FsyncFile(bg, writer))
 	must(t, m.Write(bg, writer, 4, []byte(", lost")))
-	m.data.Lose(lcfs.NoSpace)
+	m.data.LoseDirty(lcfs.NoSpace)
 
 	must(t, m.Write(bg, other, 100, []byte("later")))
 	_, err := m.Seek(bg, ino, 0, true)
@@ -62,7 +62,7 @@ func TestLostBeforeRename(t *testing.T) {
 	must(t, m.Write(bg, f, 0, []byte("lost")))
 	must(t, m.FlushFile(bg, f))
 	m.Release(ino)
-	m.data.Lose(lcfs.NoSpace)
+	m.data.LoseDirty(lcfs.NoSpace)
 	wantKind(t, "rename", m.Rename(bg, root, "new", root, "old", 0), lcfs.NoSpace)
 	must(t, m.Rename(bg, root, "new", root, "old", 0))
 	wantKind(t, "fsync of who opens it next", m.Fsync(bg, ino), lcfs.NoSpace)

@@ -6,7 +6,7 @@ import (
 
 	"lcfs/fs/internal/filedata"
 	"lcfs/fs/internal/metadata"
-	"lcfs/fs/internal/rooms"
+	"lcfs/fs/internal/quota"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/meta"
 )
@@ -16,7 +16,7 @@ import (
 type quotas struct {
 	files        *openFiles
 	defragmenter *defragmenter
-	rooms        *rooms.Rooms // nil: only the masters check quotas
+	rooms        *quota.Rooms // nil: only the masters check quotas
 }
 
 // lateProject holds the project of a file that the previous process has opened, once it is known.
@@ -41,8 +41,8 @@ func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
 }
 
 // claim claims room for a write to r. fits is how many bytes from the start of r have room. The
-// caller ends the claim. overdraw is as in rooms.Need.
-func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c rooms.Claim, fits int64,
+// caller ends the claim. overdraw is as in quota.Need.
+func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c quota.Claim, fits int64,
 	err error) {
 	id, err := q.projectOf(ctx, f)
 	if err != nil || q.rooms == nil {
@@ -51,17 +51,18 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) 
 	if id = q.files.names.ProjectOfWrite(f.Ino, id); id == 0 {
 		return c, r.Len, nil
 	}
-	c, ok := q.rooms.Try(id, lcfs.Amount{Bytes: r.Len})
+	c, ok := q.rooms.TryClaim(id, lcfs.Amount{Bytes: r.Len})
 	if ok {
 		return c, r.Len, nil
 	}
 	holes := []lcfs.Range{r}
-	if q.rooms.Scarce(id) {
+	if q.rooms.IsNearlyFull(id) {
 		if holes, err = q.holes(ctx, f, r); err != nil {
 			return c, 0, err
 		}
 	}
-	if c, ok, err = q.rooms.Ask(ctx, id, rooms.Need{Amount: sizeOf(holes), Overdraw: overdraw}); ok || err != nil {
+	c, ok, err = q.rooms.ClaimFreeRoom(ctx, id, quota.Need{Amount: sizeOf(holes), Overdraw: overdraw})
+	if ok || err != nil {
 		return c, r.Len, err
 	}
 	// bytes that replace the file's own dirty data need no room either
@@ -69,12 +70,12 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) 
 		holes, err = q.holes(ctx, f, r)
 	}
 	if err == nil {
-		c, err = q.rooms.Take(ctx, id, rooms.Need{Amount: sizeOf(holes), Overdraw: overdraw})
+		c, err = q.rooms.ClaimAfterFlush(ctx, id, quota.Need{Amount: sizeOf(holes), Overdraw: overdraw})
 	}
 	return c, fitting(r, holes, c.Bytes), err
 }
 
-// expectRoom is like rooms.Rooms.ExpectRoom, for any project.
+// expectRoom is like quota.Rooms.ExpectRoom, for any project.
 func (q quotas) expectRoom(id lcfs.ProjectID) (released func()) {
 	if id == 0 || q.rooms == nil {
 		return func() {}
@@ -140,7 +141,7 @@ func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) er
 	case err != nil:
 		return err
 	case fits < r.Len:
-		err := metadata.Full(claim.Project)
+		err := metadata.ProjectFullError(claim.Project)
 		v.data.RefuseMapped(f.Ino, err)
 		return err
 	}

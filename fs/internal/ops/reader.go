@@ -27,10 +27,10 @@ func NewReader(n *metadata.DB, d *filedata.Data, key func(lcfs.Ino) lcfs.Ino) *R
 // committed implements uncommitted for a volume without uncommitted data.
 type committed struct{}
 
-func (committed) Pending(lcfs.Ino) (size, mtime int64, dirty bool) { return 0, 0, false }
-func (committed) PendingBytes(lcfs.Ino) int64                      { return 0 }
-func (committed) Tell(lcfs.Ino)                                    {}
-func (committed) Told(lcfs.Ino) bool                               { return true }
+func (committed) PendingAttrs(lcfs.Ino) (size, mtime int64, dirty bool) { return 0, 0, false }
+func (committed) PendingBytes(lcfs.Ino) int64                           { return 0 }
+func (committed) MarkMtimeSeen(lcfs.Ino)                                {}
+func (committed) WasMtimeSeen(lcfs.Ino) bool                            { return true }
 
 // Open returns the File for an inode. It needs no Release.
 func (r *Reader) Open(ctx context.Context, ino lcfs.Ino, _ bool) (f File, err error) {

@@ -59,8 +59,8 @@ func (w *world) left(t testing.TB) func(*metadata.Config) {
 
 // renewal returns the worker that seals everything again on m.
 func (w *world) renewal(m *mount) *keyrenewal.Worker {
-	return keyrenewal.New(keyrenewal.Config{Older: m.conn.Older, Renew: m.names.ResealInode, Small: m.names.RenewSmall,
-		Epoch: w.epoch, Log: slog.New(slog.DiscardHandler)})
+	return keyrenewal.New(keyrenewal.Config{Older: m.conn.InodesBeforeEpoch, Renew: m.names.ResealInode,
+		Small: m.names.RenewSmall, Epoch: w.epoch, Log: slog.New(slog.DiscardHandler)})
 }
 
 // finishRenewal has all mounts refuse what is from before an epoch.

@@ -62,7 +62,7 @@ func (w *world) salvaged(t testing.TB) (files map[string]string, undone string) 
 // end has the session end with all that was pending.
 func (m *mount) end() {
 	m.conn.Fence()
-	m.data.Lose(lcfs.Fenced)
+	m.data.LoseDirty(lcfs.Fenced)
 	m.names.Reset(lcfs.Fenced, m.conn.Renew)
 }
 

@@ -87,7 +87,7 @@ func CommitGrowth(ctx context.Context, v *Volume) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, countWithin)
 	defer cancel()
-	if files := v.quotas.rooms.Written(); len(files) > 0 {
+	if files := v.quotas.rooms.WrittenFiles(); len(files) > 0 {
 		_ = v.data.WriteOut(ctx, files...)
 	}
 	_ = v.names.Flush(ctx) // programs get the error of a loss from their own calls

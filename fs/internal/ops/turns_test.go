@@ -152,7 +152,7 @@ func TestRefused(t *testing.T) {
 					if kind == lcfs.Fenced {
 						m.conn.Fence()
 						_ = random.Step()
-						m.data.Lose(lcfs.Fenced)
+						m.data.LoseDirty(lcfs.Fenced)
 						m.names.Reset(lcfs.Fenced, m.conn.Renew)
 						if alone {
 							m.alone()

@@ -50,7 +50,7 @@ func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmente
 	space.written.Store(true)
 	files := &openFiles{inodes: in, names: n, data: d, losses: lost, space: space}
 	joiner := &defragmenter{names: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
-	files.quotas = quotas{files: files, defragmenter: joiner, rooms: n.Quota()}
+	files.quotas = quotas{files: files, defragmenter: joiner, rooms: n.Rooms()}
 	running, stop := context.WithCancel(context.Background())
 	return &Volume{
 		inodes:       in,
@@ -114,7 +114,7 @@ func (v *Volume) persistAll(ctx context.Context, report func() error) error {
 
 // Leave persists all files of a mount that is ending. It returns the losses that no program has
 // been told of.
-func (v *Volume) Leave(ctx context.Context) error { return v.persistAll(ctx, v.losses.Unheard) }
+func (v *Volume) Leave(ctx context.Context) error { return v.persistAll(ctx, v.losses.AnyUnreported) }
 
 // SyncAll persists all files, and returns the losses since its last call.
 func (v *Volume) SyncAll(ctx context.Context) error { return v.persistAll(ctx, v.losses.Sync) }

@@ -118,13 +118,13 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 	written, fragmented := &ops.Written{}, ops.NewFragmented()
 	m.store = ops.ExtentStore{Names: m.names.DB, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented}
 	data := filedata.Config{Meta: m.store, Losses: cfg.Losses, Chunks: chunkio.Config{Keys: w.ring.Keys},
-		Keep: m.keeper.Lost}
+		Keep: m.keeper.AddLostBytes}
 	if w.cluster != nil {
 		data.Chunks = chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster},
 			Keys: w.cluster.Keys}
 	}
 	m.data = filedata.New(data)
-	m.keeper.Join(m.names.DB, m.data)
+	m.keeper.Connect(m.names.DB, m.data)
 	m.Volume = ops.New(m.names.DB, m.data, master{w.locker}, written, fragmented, cfg.Losses, cfg.Log)
 	ctx, cancel := context.WithCancel(bg)
 	var running sync.WaitGroup

@@ -19,7 +19,7 @@ func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
 	if w.data == nil {
 		return 0, false
 	}
-	_, mtime, pending = w.data.Pending(ino)
+	_, mtime, pending = w.data.PendingAttrs(ino)
 	return mtime, pending
 }
 
@@ -36,7 +36,7 @@ func (w *Written) mtime(tx *metadata.Tx, p piece) int64 {
 		return 0
 	case (pending || p.appends) && !tx.Hidden(p.n):
 		now := tx.Now(p.n)
-		if pending && now-last < int64(justTold) && w.data.Told(p.n.Rec.Ino) {
+		if pending && now-last < int64(justTold) && w.data.WasMtimeSeen(p.n.Rec.Ino) {
 			return last
 		}
 		return now

@@ -42,7 +42,7 @@ func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 			}
 			r.filled = true
 			for _, l := range r.lost {
-				k.data.Drop(l)
+				k.data.DropLost(l)
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func (k *Salvager) copy(ctx context.Context, r *inode, e meta.Extent) error {
 	defer cancel()
 	for rest := e.Range(); rest.Len > 0; {
 		part := lcfs.Range{Off: rest.Off, Len: min(rest.Len, copyBytes)}
-		b, err := k.data.Old(ctx, e.Origin, e.Slice(part))
+		b, err := k.data.ReadOldExtent(ctx, e.Origin, e.Slice(part))
 		if err == nil {
 			l := &filedata.Lost{Parts: []filedata.Part{{Off: part.Off, Bytes: b}}, Size: part.Len}
 			err = k.data.Restore(ctx, r.ino, r.fid, l, r.Rec.Mtime)

@@ -62,22 +62,23 @@ func New(cfg Config) *Salvager {
 		files: map[lcfs.Ino][]*filedata.Lost{}}
 }
 
-// Join connects the Salvager to the other parts of the mount. Call it before they run.
-func (k *Salvager) Join(n *metadata.DB, d *filedata.Data) { k.names, k.data = n, d }
+// Connect connects the Salvager to the other parts of the mount. Call it before they run.
+func (k *Salvager) Connect(n *metadata.DB, d *filedata.Data) { k.names, k.data = n, d }
 
-// Lost receives the lost bytes of a file; see filedata.Config.Keep.
-func (k *Salvager) Lost(l *filedata.Lost) {
+// AddLostBytes receives the lost bytes of a file; see filedata.Config.Keep.
+func (k *Salvager) AddLostBytes(l *filedata.Lost) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.files[l.Ino] = append(k.files[l.Ino], l)
 	k.poke()
 }
 
-// Unmade has package filedata hand over the bytes of new files that the masters never accepted.
-func (k *Salvager) Unmade(inos []lcfs.Ino) { k.data.Keep(inos) }
+// AddUnmadeFiles has package filedata hand over the bytes of new files that the masters never
+// accepted.
+func (k *Salvager) AddUnmadeFiles(inos []lcfs.Ino) { k.data.SalvageUnmade(inos) }
 
-// Files returns the files whose lost bytes are to be saved and whose names are not known yet.
-func (k *Salvager) Files() (now []lcfs.Ino) {
+// LostFiles returns the files whose lost bytes are to be saved and whose names are not known yet.
+func (k *Salvager) LostFiles() (now []lcfs.Ino) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for ino, lost := range k.files {
@@ -96,7 +97,7 @@ func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	if slices.ContainsFunc(lost, func(l *filedata.Lost) bool { return !l.Full }) {
 		return true, false
 	}
-	heard, open := k.cfg.Losses.Fate(ino)
+	heard, open := k.cfg.Losses.ReportState(ino)
 	return !heard && !open, heard
 }
 
@@ -108,7 +109,7 @@ func (k *Salvager) tidy() (later bool) {
 		keep, drop := k.fate(ino, lost)
 		if later = later || !keep && !drop; drop {
 			for _, l := range lost {
-				k.data.Drop(l)
+				k.data.DropLost(l)
 			}
 			delete(k.files, ino)
 		}
@@ -116,8 +117,8 @@ func (k *Salvager) tidy() (later bool) {
 	return later
 }
 
-// Undone queues undone changes for Run to save.
-func (k *Salvager) Undone(u *metadata.Undone) {
+// AddUndone queues undone changes for Run to save.
+func (k *Salvager) AddUndone(u *metadata.Undone) {
 	if len(u.Inodes) == 0 {
 		return
 	}
@@ -187,7 +188,7 @@ func (k *Salvager) Save(ctx context.Context) error {
 	}
 	defer func() { <-k.turn }()
 	k.tidy()
-	if len(k.Files()) > 0 && !k.names.Describe() {
+	if len(k.LostFiles()) > 0 && !k.names.Describe() {
 		return lcfs.Errorf("keep what was undone", lcfs.Busy, "more is about to be undone")
 	}
 	k.mu.Lock()
@@ -233,7 +234,7 @@ func (k *Salvager) Finish(ctx context.Context) (err error) {
 func (k *Salvager) drop(w *incident) {
 	for _, list := range w.lost {
 		for _, l := range list {
-			k.data.Drop(l)
+			k.data.DropLost(l)
 		}
 	}
 }

@@ -22,9 +22,9 @@ const (
 	lostFound = "lost+found"
 )
 
-// Home returns candidate i, from 1 on, for the name of lost+found in the volume's root. A mount
+// HomeName returns candidate i, from 1 on, for the name of lost+found in the volume's root. A mount
 // uses the first candidate that is free or a directory.
-func Home(i int) string {
+func HomeName(i int) string {
 	if i == 1 {
 		return lostFound
 	}
@@ -165,7 +165,7 @@ func (k *Salvager) begin(ctx context.Context, w *incident) error {
 	p := w.plan
 	home := ""
 	for i := 1; home == ""; i++ {
-		home = Home(i)
+		home = HomeName(i)
 		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := directory(tx, lcfs.RootIno, home, k.cfg.mine(w, meta.TypeDir))
 			if err != nil {
@@ -227,9 +227,9 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	return idOf(n), nil
 }
 
-// Plain reports whether a name has only harmless characters, like the names that mounts create in
-// lost+found.
-func Plain(name string) bool { return !strings.ContainsFunc(name, odd) }
+// IsPlainName reports whether a name has only harmless characters, like the names that mounts
+// create in lost+found.
+func IsPlainName(name string) bool { return !strings.ContainsFunc(name, odd) }
 
 func odd(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '.' && r != '_'

@@ -79,9 +79,9 @@ func private(dir string) bool {
 		st.Mode&0o022 == 0
 }
 
-// Lives reports whether the process of a session is alive. The session's file must be in a
+// IsAlive reports whether the process of a session is alive. The session's file must be in a
 // subdirectory of dir.
-func Lives(dir string, sid lcfs.SessionID) bool {
+func IsAlive(dir string, sid lcfs.SessionID) bool {
 	// the pattern is well-formed
 	files, _ := filepath.Glob(filepath.Join(dir, "*", hex.EncodeToString(sid[:])))
 	for _, name := range files {

@@ -22,9 +22,10 @@ func (cs *calls) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 	return d.GetStatFs(), err
 }
 
-// Older lists at most limit inodes, with numbers above after, whose records are sealed under a key
-// older than epoch. Kind Unsupported: the master runs an older release.
-func (cs *calls) Older(ctx context.Context, epoch uint32, after lcfs.Ino, limit int) (*wire.OlderReply, error) {
+// InodesBeforeEpoch lists at most limit inodes, with numbers above after, whose records are sealed
+// under a key older than epoch. Kind Unsupported: the master runs an older release.
+func (cs *calls) InodesBeforeEpoch(ctx context.Context, epoch uint32, after lcfs.Ino,
+	limit int) (*wire.OlderReply, error) {
 	older := &wire.Older{Epoch: epoch, After: uint64(after), Limit: uint32(limit)}
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Older{Older: older}})
 	return d.GetOlder(), err
@@ -63,8 +64,8 @@ func (cs *calls) Changes(ctx context.Context, from, to uint64, after []byte) (*w
 	return d.GetChanges(), err
 }
 
-// Redo reads committed bytes of a chunk that its replicas may not have yet.
-func (cs *calls) Redo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([]byte, error) {
+// ReadRedo reads committed bytes of a chunk that its replicas may not have yet.
+func (cs *calls) ReadRedo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([]byte, error) {
 	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_GetRedo{GetRedo: &wire.GetRedo{Chunk: uint64(chunk), Offset: off,
 		Length: n}}})
 	return d.GetRedo().GetData(), err
@@ -75,11 +76,11 @@ func (cs *calls) Redo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([
 func (cs *calls) Release(inos ...lcfs.Ino) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.send(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: Numbers(inos)}}}})
+	cs.send(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: InosOnWire(inos)}}}})
 }
 
-// Numbers turns inode numbers into their form on the wire.
-func Numbers(inos []lcfs.Ino) []uint64 {
+// InosOnWire turns inode numbers into their form on the wire.
+func InosOnWire(inos []lcfs.Ino) []uint64 {
 	out := make([]uint64, len(inos))
 	for i, n := range inos {
 		out[i] = uint64(n)

@@ -247,9 +247,9 @@ func (s *Session) Now() time.Time {
 	return s.time.at(now)
 }
 
-// Saw records the change time of an inode that this mount has just read. Now returns later times
-// from then on.
-func (s *Session) Saw(change int64) {
+// ObserveTime records the change time of an inode that this mount has just read. Now returns later
+// times from then on.
+func (s *Session) ObserveTime(change int64) {
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -44,7 +44,7 @@ func (rowSource) Trust() time.Duration { return time.Hour }
 
 func (rowSource) Now() time.Time { return time.Now() }
 
-func (rowSource) Saw(int64) {}
+func (rowSource) ObserveTime(int64) {}
 
 // Restart does nothing: a new session would not repair a faulty snapshot.
 func (rowSource) Restart(error) {}

@@ -187,8 +187,8 @@ func rootOf(b []byte) lcfs.Hash {
 	return t.Root()
 }
 
-// Redo is for chunkio.Master.
-func (c *Cluster) Redo(_ context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
+// ReadRedo is for chunkio.Master.
+func (c *Cluster) ReadRedo(_ context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ch := c.chunks[id]

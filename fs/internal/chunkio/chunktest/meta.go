@@ -131,7 +131,7 @@ func (c *Cluster) put(cut *chunkio.FileUpdate) {
 		e.Off += base
 		f.extents.Put(e.Range(), extent{e})
 		if before := f.extents.Before(e.Off); before != nil {
-			if j, ok := chunkio.Join(before.Value.Extent, e, lcfs.BlockSize); ok {
+			if j, ok := chunkio.JoinExtents(before.Value.Extent, e, lcfs.BlockSize); ok {
 				f.extents.Put(j.Range(), extent{j})
 			}
 		}

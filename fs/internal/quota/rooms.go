@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -88,8 +88,8 @@ func New(m Master) *Rooms {
 		rulings: map[lcfs.ProjectID]lcfs.ProjectID{}}
 }
 
-// Join connects the parts that hold pending growth. sendJournal submits the journal's changes.
-func (rs *Rooms) Join(data Data, sendJournal func()) { rs.data, rs.sendJournal = data, sendJournal }
+// Connect connects the parts that hold pending growth. sendJournal submits the journal's changes.
+func (rs *Rooms) Connect(data Data, sendJournal func()) { rs.data, rs.sendJournal = data, sendJournal }
 
 // Inherit says that the dirty data of the previous process is there.
 func (rs *Rooms) Inherit() {

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -32,7 +32,7 @@ type world struct {
 func newWorld(t *testing.T, quota int64) *world {
 	w := &world{t: t, began: time.Now(), quota: quota}
 	w.rooms = New(w)
-	w.rooms.Join(w, func() {})
+	w.rooms.Connect(w, func() {})
 	go w.rooms.Run(t.Context())
 	return w
 }
@@ -95,9 +95,9 @@ func (w *world) WriteOut(ctx context.Context, _ ...lcfs.Ino) error {
 
 // write returns how many of n bytes were accepted.
 func (w *world) write(n int64) int64 {
-	c, ok, err := w.rooms.Ask(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
+	c, ok, err := w.rooms.ClaimFreeRoom(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
 	if !ok && err == nil {
-		c, err = w.rooms.Take(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
+		c, err = w.rooms.ClaimAfterFlush(w.t.Context(), project, Need{Amount: lcfs.Amount{Bytes: n}})
 	}
 	if err != nil {
 		w.t.Error(err)
@@ -144,10 +144,10 @@ func TestRecallFlushesAndReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1<<30)
 		w.write(10)
-		open, _ := w.rooms.Try(project, lcfs.Amount{Bytes: 5})
+		open, _ := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 5})
 		w.rooms.Recall(project)
 		w.expect(10, 5)
-		if _, ok := w.rooms.Try(project, lcfs.Amount{Bytes: 1}); ok {
+		if _, ok := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 1}); ok {
 			t.Error("the mount uses room that it has returned")
 		}
 		open.End()
@@ -159,17 +159,17 @@ func TestSpareRoomEnds(t *testing.T) {
 		"with the session": func(w *world) { w.rooms.Reset() },
 		"with time": func(w *world) {
 			for range trustFor / time.Second { // never idle
-				w.rooms.Try(project, lcfs.Amount{Bytes: 1})
+				w.rooms.TryClaim(project, lcfs.Amount{Bytes: 1})
 				time.Sleep(time.Second)
 			}
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(t, 1<<30)
-			open, _, _ := w.rooms.Ask(t.Context(), project, Need{Amount: lcfs.Amount{Bytes: 1}})
+			open, _, _ := w.rooms.ClaimFreeRoom(t.Context(), project, Need{Amount: lcfs.Amount{Bytes: 1}})
 			defer open.End()
 			end(w)
-			if _, ok := w.rooms.Try(project, lcfs.Amount{Bytes: 1}); ok {
+			if _, ok := w.rooms.TryClaim(project, lcfs.Amount{Bytes: 1}); ok {
 				t.Errorf("the room does not end %s", name)
 			}
 		})

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -89,7 +89,7 @@ func (rs *Rooms) Spend(ctx context.Context, id lcfs.ProjectID, c Cost) (ok bool,
 			return ok, err
 		}
 		switch began := rs.master.Clock(); {
-		case !rs.Exhausted(id, c): // only estimates are in the way
+		case !rs.IsExhausted(id, c): // only estimates are in the way
 			err = rs.flushUnseen(ctx, r)
 		case freed || waited >= patience:
 			return false, nil
@@ -108,8 +108,8 @@ func (rs *Rooms) Spend(ctx context.Context, id lcfs.ProjectID, c Cost) (ok bool,
 	}
 }
 
-// Exhausted reports whether the masters' last answer has left too little for a cost.
-func (rs *Rooms) Exhausted(id lcfs.ProjectID, c Cost) bool {
+// IsExhausted reports whether the masters' last answer has left too little for a cost.
+func (rs *Rooms) IsExhausted(id lcfs.ProjectID, c Cost) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r := rs.of[id]

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -7,9 +7,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// Joined reports whether the inodes of two projects are known to lie inside one border. That is so
-// once the inner project is deleted, and then for ever. It never waits.
-func (rs *Rooms) Joined(a, b lcfs.ProjectID) bool {
+// AreJoined reports whether the inodes of two projects are known to lie inside one border. That is
+// so once the inner project is deleted, and then for ever. It never waits.
+func (rs *Rooms) AreJoined(a, b lcfs.ProjectID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return rs.ruling(a) == rs.ruling(b)
@@ -46,10 +46,10 @@ func (rs *Rooms) remember(id, ruling lcfs.ProjectID) {
 	rs.rulings[id] = ruling
 }
 
-// Enter calls try, which asks the masters to move inodes into these projects, until the masters
+// MoveInto calls try, which asks the masters to move inodes into these projects, until the masters
 // give a verdict that freeing room would not change. A move claims no room: only the masters know
 // which of the outer projects count the inodes already. Kind Quota: a project is full.
-func (rs *Rooms) Enter(ctx context.Context, ids []lcfs.ProjectID, try func() error) error {
+func (rs *Rooms) MoveInto(ctx context.Context, ids []lcfs.ProjectID, try func() error) error {
 	var targets []*room
 	var expected []int
 	for _, id := range ids {

@@ -1,4 +1,4 @@
-// Package rooms keeps a mount within the quotas of projects. It reserves room at the masters, and
+// Package quota keeps a mount within the quotas of projects. It reserves room at the masters, and
 // hands the room out to operations before they accept data or change anything. It also remembers
 // which projects have no border between them (borders.go), and how many replicas they ask for
 // (replicas.go).
@@ -32,4 +32,4 @@
 // taken after the lock of package metadata, and is never held over a call. room.turn admits one
 // request at a time. Its holder waits only for the masters, and no flush waits for room. So mounts
 // cannot block one another for good.
-package rooms
+package quota

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -32,8 +32,8 @@ func (c *Claim) EndWrite(ino lcfs.Ino) {
 	*c = Claim{}
 }
 
-// Try claims spare room. It never waits.
-func (rs *Rooms) Try(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
+// TryClaim claims spare room. It never waits.
+func (rs *Rooms) TryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return rs.try(id, need)
@@ -52,9 +52,9 @@ func (rs *Rooms) try(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	return Claim{Amount: need, Project: id, rooms: rs, room: r}, true
 }
 
-// Scarce reports whether a project is nearly full. A write should then claim no room for the stored
-// bytes that it replaces.
-func (rs *Rooms) Scarce(id lcfs.ProjectID) bool {
+// IsNearlyFull reports whether a project is nearly full. A write should then claim no room for the
+// stored bytes that it replaces.
+func (rs *Rooms) IsNearlyFull(id lcfs.ProjectID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r := rs.of[id]
@@ -69,9 +69,9 @@ type Need struct {
 	Overdraw bool
 }
 
-// Ask is like Try, but asks the masters for free room if the spare room is too small.
-func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim, ok bool, err error) {
-	if c, ok := rs.Try(id, need.Amount); ok {
+// ClaimFreeRoom is like Try, but asks the masters for free room if the spare room is too small.
+func (rs *Rooms) ClaimFreeRoom(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim, ok bool, err error) {
+	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, true, nil
 	}
 	r, leave := rs.use(id)
@@ -79,11 +79,11 @@ func (rs *Rooms) Ask(ctx context.Context, id lcfs.ProjectID, need Need) (c Claim
 	return rs.request(ctx, r, request{need: need.Amount, overdraw: need.Overdraw})
 }
 
-// Take claims room after Ask has failed. It flushes the mount's changes in the project, and has the
-// leader recall other mounts' room and free removed files. If the project is full even then, the
-// claim has the room that is left for this mount, which may be none.
-func (rs *Rooms) Take(ctx context.Context, id lcfs.ProjectID, need Need) (Claim, error) {
-	if c, ok := rs.Try(id, need.Amount); ok {
+// ClaimAfterFlush claims room after Ask has failed. It flushes the mount's changes in the project,
+// and has the leader recall other mounts' room and free removed files. If the project is full even
+// then, the claim has the room that is left for this mount, which may be none.
+func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Need) (Claim, error) {
+	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, nil
 	}
 	r, leave := rs.use(id)

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -33,7 +33,7 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 	}
 	defer func() { <-r.turn }()
 	if q.need != (lcfs.Amount{}) {
-		if c, ok := rs.Try(r.id, q.need); ok { // the previous holder of the turn has reserved enough
+		if c, ok := rs.TryClaim(r.id, q.need); ok { // the previous holder of the turn has reserved enough
 			return c, true, nil
 		}
 	}

@@ -1,4 +1,4 @@
-package rooms
+package quota
 
 import (
 	"context"
@@ -85,8 +85,8 @@ func (rs *Rooms) flush(ctx context.Context, r *room) error {
 	return nil
 }
 
-// Written returns the files that may have uncommitted growth, in any project.
-func (rs *Rooms) Written() (files []lcfs.Ino) {
+// WrittenFiles returns the files that may have uncommitted growth, in any project.
+func (rs *Rooms) WrittenFiles() (files []lcfs.Ino) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, r := range rs.of {
