@@ -33,7 +33,7 @@ var layers = []struct {
 	{folders: []string{"pkg/seal", "pkg/merkle", "pkg/disk", "pkg/locks", "internal/disktest", "internal/handover"}},
 	{folders: []string{"pkg/meta", "pkg/ranges", "pkg/buf", "pkg/fault", "pkg/tally", "pkg/erasure",
 		"internal/allowance"}, sealed: true},
-	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp"}, sealed: true},
+	{folders: []string{"pkg/lcfs", "pkg/fields", "internal/ownaddr", "internal/filecmp", "internal/wait"}, sealed: true},
 }
 
 // soleImporters names, for libraries that shape the code around them, the only folders that may
