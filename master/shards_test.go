@@ -257,7 +257,7 @@ func TestDrainWithShards(t *testing.T) {
 				t.Fatal(err)
 			}
 			c := w.row(id)
-			if c.Margin(func(r *state.Replica) bool { return r.HasBytes() && r.Server != leaving }) < 1 {
+			if c.Margin(func(r *state.Replica) bool { return r.Has() && r.Server != leaving }) < 1 {
 				t.Errorf("the drain of %s ends with %+v", leaving, c.Replicas)
 			}
 			w.settle(id, "1 2 3", "0 0") // three servers keep shards, but convert to none

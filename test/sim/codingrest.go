@@ -122,13 +122,13 @@ func (c *coding) hasForm(k master.Chunk) error {
 		}
 		have = append(have, r.Shard)
 		zone := c.servers[i].zone
-		if zones[zone]++; k.IsCoded() && zone != "" && zones[zone] > k.Code.Parity && len(c.leaving) == 0 {
+		if zones[zone]++; k.Coded() && zone != "" && zones[zone] > k.Code.Parity && len(c.leaving) == 0 {
 			return fmt.Errorf("zone %s has too many shards", zone)
 		}
 	}
 	slices.Sort(have)
 	want := make([]erasure.Shard, c.replicas)
-	if k.IsCoded() {
+	if k.Coded() {
 		want = nil
 		for s := range k.Code.Shards() {
 			want = append(want, s+1)
@@ -137,11 +137,11 @@ func (c *coding) hasForm(k master.Chunk) error {
 	switch {
 	case !slices.Equal(have, want):
 		return fmt.Errorf("the shards are %v, want %v", have, want)
-	case k.IsCoded() && !c.on:
+	case k.Coded() && !c.on:
 		return errors.New("coding is off")
-	case k.IsCoded() && int(k.Code.Parity) < c.replicas-1:
+	case k.Coded() && int(k.Code.Parity) < c.replicas-1:
 		return errors.New("too few parity shards")
-	case !k.IsCoded() && c.on && c.allowsCode() && k.Length >= codingLeast && k.Live >= int64(k.Length)*95/100:
+	case !k.Coded() && c.on && c.allowsCode() && k.Length >= codingLeast && k.Live >= int64(k.Length)*95/100:
 		return errors.New("it should be shards")
 	}
 	return nil

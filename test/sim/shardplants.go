@@ -6,7 +6,7 @@ const replicas, chunkservers = "master/internal/replicas/", "master/internal/chu
 var shardPlants = []plant{
 	{"whole replicas give way to shards that are not proven", replicas + "trim.go",
 		"if err := m.servers.Prove(",
-		"if PLANTED && c.IsCoded() { proven = append(proven, p); continue }\nif err := m.servers.Prove("},
+		"if PLANTED && c.Coded() { proven = append(proven, p); continue }\nif err := m.servers.Prove("},
 	{"the state replaces a good replica without proofs", state + "shards.go",
 		"(r.State != ReplicaGood || !t.isSpare(", "(r.State != ReplicaGood || !PLANTED && !t.isSpare("},
 	{"the margin counts a shard twice that lies on two servers", "pkg/erasure/code.go",

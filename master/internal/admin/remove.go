@@ -85,7 +85,7 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 	for _, s := range l.Self.Servers() {
 		left[s.ID] = s.State == state.ServerLeft
 	}
-	with := func(r *state.Replica) bool { return r.HasBytes() && !left[r.Server] }
+	with := func(r *state.Replica) bool { return r.Has() && !left[r.Server] }
 	without := func(r *state.Replica) bool { return with(r) && r.Server != id }
 	for after, more := lcfs.ChunkID(0), true; more; {
 		var page []state.Chunk
@@ -98,7 +98,7 @@ func (l *Leader) countReplicas(id lcfs.ServerID) (all, lost uint64, coded bool) 
 				continue
 			}
 			if all++; !c.IsHeld() && c.Margin(with) >= 0 && c.Margin(without) < 0 {
-				lost, coded = lost+1, coded || c.IsCoded()
+				lost, coded = lost+1, coded || c.Coded()
 			}
 		}
 	}

@@ -211,7 +211,7 @@ func (all *Servers) copyOrder(c *state.Chunk, to state.Replica, alive map[lcfs.S
 	sources := slices.Clone(c.Replicas)
 	rand.Shuffle(len(sources), func(i, j int) { sources[i], sources[j] = sources[j], sources[i] })
 	states := []state.ReplicaState{state.ReplicaGood, state.ReplicaStale}
-	if c.IsCoded() {
+	if c.Coded() {
 		states = append(states, state.ReplicaCopying)
 	}
 	for _, wanted := range states {

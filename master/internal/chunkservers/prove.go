@@ -40,7 +40,7 @@ func (all *Servers) PingServer(id lcfs.ServerID) error {
 // the replica is bad, missing or another shard; Unavailable.
 func (all *Servers) Prove(c *state.Chunk, p state.Replica, which uint32) error {
 	const op = "prove replica"
-	if c.WantedReplicas(all.term.Cluster().Settings) == 1 {
+	if c.Wanted(all.term.Cluster().Settings) == 1 {
 		// this may be the only replica that remains: a check some hours ago is not enough
 		which = wire.LeavesAnew
 	}

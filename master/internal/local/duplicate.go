@@ -72,7 +72,8 @@ func (m *Master) FindOriginal(ctx context.Context, q *wire.FindOriginalRequest) 
 		if m.duplicates.byID == nil {
 			m.duplicates.byID = map[lcfs.ServerID]sighting{}
 		}
-		m.duplicates.byID[id] = sighting{status.Duplicate{Addr: state.CleanText(q.Addr), Host: status.CleanHost(q.Host)},
+		m.duplicates.byID[id] = sighting{status.Duplicate{Addr: state.CleanText(q.Addr),
+			Host: status.CleanHost(q.Host)},
 			time.Now()}
 	}
 	return r

@@ -333,7 +333,7 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 	rows := make([]*wire.ChunkRow, len(chunks))
 	for i := range chunks {
 		c := &chunks[i]
-		wanted := c.WantedReplicas(settings)
+		wanted := c.Wanted(settings)
 		rows[i] = &wire.ChunkRow{Id: uint64(c.ID), Header: c.Header[:], Length: c.Length, Synced: c.Synced,
 			Root: c.Root[:],
 			Mac:  c.MAC[:], State: uint32(c.State), Wanted: uint32(min(wanted, servers))}
@@ -354,7 +354,7 @@ func (t *mountStream) chunkRows(chunks []state.Chunk, write bool) []*wire.ChunkR
 			}
 			rows[i].Replicas = append(rows[i].Replicas, replica)
 		}
-		if c.IsCoded() {
+		if c.Coded() {
 			rows[i].Code = &wire.Code{Data: uint32(c.Code.Data), Parity: uint32(c.Code.Parity)}
 			slices.SortStableFunc(rows[i].Replicas, byShard)
 		}

@@ -155,7 +155,8 @@ func (t *mountStream) begin(h *wire.Hello) error {
 	if err := t.admitKeyless(); err != nil {
 		return err
 	}
-	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host), MountPoint: state.CleanText(h.Mount),
+	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host),
+		MountPoint: state.CleanText(h.Mount),
 		Began: time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
 	if err != nil && lcfs.KindOf(err) != lcfs.Exist {

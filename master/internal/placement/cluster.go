@@ -49,7 +49,7 @@ func (cl *Cluster) server(id lcfs.ServerID) *Server {
 }
 
 // Counts reports whether a replica has the committed bytes, and is on a live server that stays.
-func (cl *Cluster) Counts(r *state.Replica) bool { return r.HasBytes() && cl.server(r.Server) != nil }
+func (cl *Cluster) Counts(r *state.Replica) bool { return r.Has() && cl.server(r.Server) != nil }
 
 // Code returns the code for the next chunks, or the zero Code if the cluster allows none. Dead
 // servers count, because a chunk keeps its code.

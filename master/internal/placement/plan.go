@@ -69,7 +69,7 @@ func Plan(c *state.Chunk, cl *Cluster, f Facts) Step {
 		step.Need = Repair
 	case margin+1 < cl.Wanted:
 		step = p.repair()
-	case c.IsCoded() && p.busy:
+	case c.Coded() && p.busy:
 	default:
 		if step = p.trim(); step.Need == Nothing && !p.busy {
 			step = p.convert()
@@ -101,12 +101,12 @@ type planner struct {
 
 func newPlanner(c *state.Chunk, cl *Cluster, f Facts) *planner {
 	p := &planner{c: c, cl: cl, Facts: f, code: c.Code.Code}
-	if !c.IsCoded() {
+	if !c.Coded() {
 		p.code = f.Code
 	}
 	for _, r := range c.Replicas {
 		s := cl.server(r.Server)
-		if s == nil || !r.HasBytes() && r.State != state.ReplicaCopying {
+		if s == nil || !r.Has() && r.State != state.ReplicaCopying {
 			continue
 		}
 		grows := slices.Contains(f.Growing, r.Server)
@@ -150,7 +150,7 @@ func (p *planner) repair() Step {
 
 // lacking returns the replica that a repair should make next.
 func (p *planner) lacking() erasure.Shard {
-	if !p.c.IsCoded() || len(p.missing) == 0 {
+	if !p.c.Coded() || len(p.missing) == 0 {
 		return erasure.Whole
 	}
 	shard := p.missing[0]
@@ -177,7 +177,7 @@ func (p *planner) trim() Step {
 	r := p.spare(func(r *state.Replica) bool { return r.State == state.ReplicaStale })
 	switch {
 	case r != nil:
-	case !p.c.IsCoded():
+	case !p.c.Coded():
 		r = p.spare(isWhole)
 	case !p.sharded && p.wholes >= p.cl.Replicas:
 		r = cmp.Or(p.spare(func(r *state.Replica) bool { return !isWhole(r) }), p.spare(isWhole))
@@ -197,7 +197,7 @@ func (p *planner) convert() (step Step) {
 		step = p.addShard()
 	case p.sharded:
 		step = p.spread()
-	case p.c.IsCoded() && p.wholes < p.cl.Wanted:
+	case p.c.Coded() && p.wholes < p.cl.Wanted:
 		step = p.choose(Add, erasure.Whole, func(s *Server, r *state.Replica) bool {
 			return p.isFree(s, r) || p.canGrow(s, r)
 		})
@@ -250,14 +250,14 @@ func (p *planner) addShard() Step {
 	if r != nil {
 		return Step{Action: Replace, Server: r.Server, Shard: last}
 	}
-	if !p.c.IsCoded() && !p.canFinish() {
+	if !p.c.Coded() && !p.canFinish() {
 		return Step{Full: slices.ContainsFunc(p.cl.Servers, func(s Server) bool { return s.IsFull(p.size(1)) })}
 	}
 	step := p.choose(Add, p.missing[0], func(s *Server, r *state.Replica) bool {
 		return p.isFree(s, r) && p.zoneTakes(s)
 	})
 	// If only the zones of whole replicas lack shards, one more whole replica frees such a place.
-	if step.Action == None && p.c.IsCoded() &&
+	if step.Action == None && p.c.Coded() &&
 		slices.ContainsFunc(p.c.Replicas, func(r state.Replica) bool { return replaceable(&r) }) {
 		step = p.choose(Add, erasure.Whole, p.isFree)
 	}
@@ -332,7 +332,7 @@ func (p *planner) choose(a Action, shard erasure.Shard, ok func(*Server, *state.
 		if p.fragile && r != nil && r.State == state.ReplicaStale && r.Shard != shard {
 			continue
 		}
-		if ok(s, r) && (s.Shards || !p.c.IsCoded() && shard == erasure.Whole) {
+		if ok(s, r) && (s.Shards || !p.c.Coded() && shard == erasure.Whole) {
 			among = append(among, *s)
 		}
 	}

@@ -81,7 +81,7 @@ func (m *model) step(t *testing.T, seed uint64) bool {
 	}
 	if !slices.ContainsFunc(m.c.Replicas, func(r state.Replica) bool { return !isWhole(&r) }) {
 		m.c.Code = state.Code{}
-	} else if !m.c.IsCoded() {
+	} else if !m.c.Coded() {
 		m.c.Code.Code = f.Code
 	}
 	if m.margin() < min(before, m.replicas-1) {
@@ -267,11 +267,11 @@ func TestRandomHistories(t *testing.T) {
 		clear(m.dead)
 		m.rest(t, seed)
 		want := strings.TrimSpace(strings.Repeat("w ", m.replicas))
-		if m.c.IsCoded() {
+		if m.c.Coded() {
 			want = "1 2 3 4 5 6 7 8"[:2*m.c.Code.Shards()-1]
 		}
 		possible := m.coding && m.cluster().Code().Valid()
-		if m.forms() != want || m.margin() != m.replicas-1 || possible && !m.c.IsCoded() || !m.coding && m.c.IsCoded() {
+		if m.forms() != want || m.margin() != m.replicas-1 || possible && !m.c.Coded() || !m.coding && m.c.Coded() {
 			t.Fatalf("seed %d: the chunk rests in the wrong form: %s", seed, m)
 		}
 	}

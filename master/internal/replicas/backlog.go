@@ -61,12 +61,12 @@ func (b *Backlog) count(r *repair, c *state.Chunk, why WaitReason) {
 	}
 	var dead []state.Replica
 	for _, p := range c.Replicas {
-		if p.HasBytes() && !r.alive[p.Server] && p.Server != r.leaving {
+		if p.Has() && !r.alive[p.Server] && p.Server != r.leaving {
 			dead = append(dead, p)
 		}
 	}
 	size := int64(c.Length)
-	if c.IsCoded() {
+	if c.Coded() {
 		size = c.Size(1)
 	}
 	b.Chunks++

@@ -283,7 +283,7 @@ func (b *balance) begin(from, to *serverFill, now *survey) bool {
 // on from once to has the same. The plan keeps that replica if the chunk's zones need it.
 func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) bool {
 	most := lcfs.MaxReplicas
-	if c.IsCoded() {
+	if c.Coded() {
 		most = state.MaxCodedReplicas
 	}
 	if c.State != state.ChunkClosed || c.Synced < c.Length || c.Replica(to) != nil || len(c.Replicas) >= most ||
@@ -291,7 +291,7 @@ func worthMoving(c *state.Chunk, from, to lcfs.ServerID, cl *placement.Cluster) 
 		return false
 	}
 	for _, s := range cl.Servers { // replicas on dead servers do not matter: they may be gone for long
-		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.IsCoded() && !s.Shards {
+		if p := c.Replica(s.ID); p != nil && p.State != state.ReplicaGood || s.ID == to && c.Coded() && !s.Shards {
 			return false
 		}
 	}

@@ -86,7 +86,7 @@ func (n *census) add(c *state.Chunk, now *survey) {
 	length := uint64(c.Length)
 	var wholes, shards, stored, seen uint64 // seen has a bit for each shard
 	for i := range c.Replicas {
-		if p := &c.Replicas[i]; p.HasBytes() && now.alive[p.Server] {
+		if p := &c.Replicas[i]; p.Has() && now.alive[p.Server] {
 			if stored += uint64(c.Size(p.Shard)); p.Shard == erasure.Whole {
 				wholes++
 			} else {
@@ -94,7 +94,7 @@ func (n *census) add(c *state.Chunk, now *survey) {
 			}
 		}
 	}
-	if !c.IsCoded() || shards == 0 && wholes > 0 { // a shard on a dead server, or in erasure, keeps the code
+	if !c.Coded() || shards == 0 && wholes > 0 { // a shard on a dead server, or in erasure, keeps the code
 		n.addWhole(c)
 		return
 	}

@@ -57,7 +57,7 @@ func (m *Manager) policy(now *survey) policy {
 }
 
 // code returns the code that a chunk without shards should get.
-func (p *policy) code(c *state.Chunk) erasure.Code { return p.codes[c.WantedReplicas(p.settings)] }
+func (p *policy) code(c *state.Chunk) erasure.Code { return p.codes[c.Wanted(p.settings)] }
 
 // whyWhole returns the reason why a chunk without shards stays whole, one of the constants
 // status.Uncoded…, or "" if the chunk should become shards.
@@ -78,7 +78,7 @@ func (p *policy) whyWhole(c *state.Chunk) string {
 // mergeable reports whether a chunk would become shards if it were not too small. It goes by the
 // policy of the last census.
 func (m *Manager) mergeable(c *state.Chunk) bool {
-	return !c.IsCoded() && m.converter.census.Load().policy.whyWhole(c) == status.UncodedSmall
+	return !c.Coded() && m.converter.census.Load().policy.whyWhole(c) == status.UncodedSmall
 }
 
 // Coding describes erasure coding. The figures are those of the last census.

@@ -144,7 +144,7 @@ func (c *compactor) roomToMove() (fits func(*state.Chunk) bool) {
 	for n := range room {
 		room[n] = freeOnEach(candidates, uint8(n)) - moveMargin
 	}
-	return func(k *state.Chunk) bool { return k.Live <= room[k.WantedReplicas(settings)] }
+	return func(k *state.Chunk) bool { return k.Live <= room[k.Wanted(settings)] }
 }
 
 // freeOnEach returns the size of the largest chunk for which enough servers have room.
@@ -210,9 +210,9 @@ func (d *deadScan) mostlyDead(tight bool, but map[lcfs.ChunkID]time.Time) (ids [
 	}
 	gain := func(c *state.Chunk) int64 { // chunks that go at once come first
 		if now, _ := pins.wins(c); now {
-			return c.DeadBytes() + lcfs.MaxChunkSize
+			return c.Dead() + lcfs.MaxChunkSize
 		}
-		return c.DeadBytes()
+		return c.Dead()
 	}
 	slices.SortFunc(best, func(a, b *state.Chunk) int { return cmp.Compare(gain(b), gain(a)) })
 	most := maxCompact
@@ -238,15 +238,15 @@ type deadScan struct {
 // countWaiting counts the garbage of a chunk that snapshots keep. fits says that there is room for
 // its live bytes.
 func (d *deadScan) countWaiting(c *state.Chunk, p pins, fits bool) {
-	d.waiting += c.DeadBytes()
+	d.waiting += c.Dead()
 	if _, later := p.wins(c); later && fits {
-		d.pinned += c.DeadBytes()
+		d.pinned += c.Dead()
 	}
 }
 
 // worthwhile reports whether a chunk has enough garbage to be compacted.
 func worthwhile(c *state.Chunk, tight bool) bool {
-	dead := c.DeadBytes()
+	dead := c.Dead()
 	return c.State == state.ChunkClosed && c.Synced >= c.Length && dead >= state.WorthIt &&
 		(dead >= int64(c.Length)/2 || tight && dead >= int64(c.Length)/10)
 }

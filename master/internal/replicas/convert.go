@@ -106,7 +106,7 @@ func (v *converter) look() *outlook {
 // next returns the next step for a chunk.
 func (o *outlook) next(c *state.Chunk) placement.Step {
 	f := placement.Facts{NeedOnly: true}
-	if !c.IsCoded() && o.whyWhole(c) == "" {
+	if !c.Coded() && o.whyWhole(c) == "" {
 		f.Code = o.code(c)
 	}
 	return o.plan(c, f)
@@ -125,7 +125,7 @@ func (v *converter) pass() bool {
 		}
 		// A surplus shard may leave the margin as it is, and then repair does not meet the chunk.
 		step := o.next(c)
-		due := step.Need == placement.Conversion || step.Need == placement.Trimming && c.IsCoded()
+		due := step.Need == placement.Conversion || step.Need == placement.Trimming && c.Coded()
 		if step.Full {
 			full.Store(true)
 		}
@@ -195,7 +195,7 @@ func (v *converter) convert(id lcfs.ChunkID) (err error) {
 // copy makes the replica of a step, and waits until the replica is good.
 func (v *converter) copy(c *state.Chunk, step placement.Step, o *outlook) (err error) {
 	m, code := v.m, c.Code
-	if !c.IsCoded() {
+	if !c.Coded() {
 		if code, err = v.agreeOnParity(c, o); err != nil {
 			return err
 		}

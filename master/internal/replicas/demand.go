@@ -137,7 +137,7 @@ func (c *compactor) canGain(bytes int64) bool {
 		for i := range page {
 			chunk := &page[i]
 			if wins, _ := pins.wins(chunk); wins && worthwhile(chunk, true) {
-				bytes -= chunk.DeadBytes()
+				bytes -= chunk.Dead()
 				begins = begins || fits(chunk)
 			}
 		}

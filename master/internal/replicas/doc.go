@@ -22,7 +22,7 @@
 //
 // # Invariants
 //
-//   - The wanted margin is that of the chunk's own rule (state.Chunk.WantedReplicas), which projects may
+//   - The wanted margin is that of the chunk's own rule (state.Chunk.Wanted), which projects may
 //     set above or below the cluster's setting.
 //   - Each round derives its work from the state, so a lost message, a restart or a new leader
 //     changes nothing.

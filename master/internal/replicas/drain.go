@@ -161,7 +161,7 @@ func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
 	d.sourceless, stuck = map[lcfs.ChunkID]time.Time{}, map[lcfs.ChunkID]bool{}
 	settings := d.m.term.Cluster().Settings
 	d.each(func(c *state.Chunk, good []state.Replica) {
-		wanted := c.WantedReplicas(settings)
+		wanted := c.Wanted(settings)
 		isGood := func(p *state.Replica) bool { return slices.Contains(good, *p) }
 		proven := c.Margin(func(p *state.Replica) bool { return isGood(p) && d.isProven(c, *p) })
 		if c.State == state.ChunkDoomed || c.State == state.ChunkClosed && proven+1 >= wanted && !changing {
@@ -170,7 +170,7 @@ func (d *drain) needing() (n uint64, most int, stuck map[lcfs.ChunkID]bool) {
 		if c.State == state.ChunkClosed && !now.canRead(c) {
 			switch {
 			case !d.hasWaited(c, waited[c.ID], &now):
-			case c.IsHeld() || c.Live == 0 && !c.Replica(d.id).HasBytes():
+			case c.IsHeld() || c.Live == 0 && !c.Replica(d.id).Has():
 				return // no file has the chunk, and no snapshot could get it back from this server
 			default:
 				stuck[c.ID] = c.Live > 0

@@ -133,7 +133,7 @@ func (h *holder) release() (oldest *state.Backup, err error) {
 		settings := h.m.term.Cluster().Settings
 		for i := range page {
 			c := &page[i]
-			if !holds.Keeps(c) || c.WantedReplicas(settings) > int(settings.Replicas) { // the state then lowers its number
+			if !holds.Keeps(c) || c.Wanted(settings) > int(settings.Replicas) { // the state then lowers its number
 				spare = append(spare, c.ID)
 				continue
 			}

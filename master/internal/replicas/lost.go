@@ -43,7 +43,7 @@ func (f *Fileless) count(c *state.Chunk, damaged bool) {
 
 // canRead reports whether the intact replicas on live servers give a chunk.
 func (s *survey) canRead(c *state.Chunk) bool {
-	return c.Margin(func(p *state.Replica) bool { return p.HasBytes() && s.alive[p.Server] }) >= 0
+	return c.Margin(func(p *state.Replica) bool { return p.Has() && s.alive[p.Server] }) >= 0
 }
 
 // keepers finds the snapshots that have bytes in the chunks of Fileless.Kept.

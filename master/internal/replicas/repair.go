@@ -175,7 +175,7 @@ func (r *repair) due(n *state.Tally) bool {
 // them from one another.
 func (r *repair) visit(c *state.Chunk) WaitReason {
 	why := r.look(c)
-	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() || c.Margin((*state.Replica).HasBytes) >= 0 {
+	if c.State != state.ChunkClosed || c.Length == 0 || c.IsHeld() || c.Margin((*state.Replica).Has) >= 0 {
 		delete(r.damaged, c.ID)
 		return why
 	}
@@ -368,7 +368,7 @@ func (r *repair) waits(c *state.Chunk, w *shortage, step placement.Step) (why Wa
 			p.State == state.ReplicaCopying && p.Shard != erasure.Whole)
 	}) >= 0
 	until := w.since.Add(RepairDelay)
-	if c.IsCoded() && c.Replica(r.leaving) == nil {
+	if c.Coded() && c.Replica(r.leaving) == nil {
 		until = w.since.Add(r.m.cfg.ShardDelay)
 	}
 	// Growing doubles the room that a chunk takes, so it waits even if the chunk has no margin.

@@ -97,7 +97,7 @@ func (r *repair) again(c *state.Chunk, why reason) bool {
 	if why != byState && why != byServer {
 		return false
 	}
-	live := 1 + c.Margin(func(p *state.Replica) bool { return p.HasBytes() && r.alive[p.Server] })
+	live := 1 + c.Margin(func(p *state.Replica) bool { return p.Has() && r.alive[p.Server] })
 	odd := slices.ContainsFunc(c.Replicas, func(p state.Replica) bool {
 		return p.State == state.ReplicaCopying || p.State == state.ReplicaStale
 	})

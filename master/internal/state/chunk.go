@@ -56,7 +56,7 @@ func (cs *chunkSet) placed(id lcfs.ChunkID, s lcfs.ServerID, e lcfs.Epoch) (*Chu
 // Counters.Chunks. The server flipped, if any, counts as alive if it is dead, and the reverse.
 func (cs *chunkSet) level(c *Chunk, flipped lcfs.ServerID) int {
 	margin := c.Margin(func(r *Replica) bool {
-		return r.HasBytes() && cs.alive(r.Server, c.ID) != (r.Server == flipped)
+		return r.Has() && cs.alive(r.Server, c.ID) != (r.Server == flipped)
 	})
 	return min(margin+1, lcfs.MaxReplicas)
 }
@@ -157,8 +157,8 @@ func (cs *chunkSet) erase(c *Chunk, r *Replica) {
 		After: cs.now + cluster.Settings.EraseAfter})
 }
 
-// HasBytes reports whether the replica should have all committed bytes, as far as the masters know.
-func (r *Replica) HasBytes() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
+// Has reports whether the replica should have all committed bytes, as far as the masters know.
+func (r *Replica) Has() bool { return r.State == ReplicaWriting || r.State == ReplicaGood }
 
 func (c *Chunk) writing() bool {
 	return slices.ContainsFunc(c.Replicas, func(r Replica) bool { return r.State == ReplicaWriting })

@@ -208,7 +208,7 @@ type MarkStale struct {
 
 // EraseReplica orders a server to erase a surplus replica. Proven lists other servers whose
 // replicas have shown the chunk's root in this term. Invalid: fewer of these replicas than
-// Chunk.WantedReplicas are GOOD and on live servers.
+// Chunk.Wanted are GOOD and on live servers.
 type EraseReplica struct {
 	Chunk  lcfs.ChunkID
 	Server lcfs.ServerID

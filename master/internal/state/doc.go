@@ -70,7 +70,7 @@
 //
 // A stake (stake.go) counts one project's bytes in one chunk, old extents included, under the
 // number of replicas that the project asks for. The chunk's row sums its stakes by that number, and
-// Chunk.WantedReplicas (rule.go) derives the chunk's number from the row and the settings alone.
+// Chunk.Wanted (rule.go) derives the chunk's number from the row and the settings alone.
 // When a project's number changes, Sweep passes over its stakes. No replica is trimmed or replaced
 // until Sweep is done, so no trim rests on an outdated number. A file that moves takes its extents
 // into the stakes of its new project, and leaves those of the snapshots behind.

@@ -148,7 +148,7 @@ func describeChunk(c Chunk) string {
 			fmt.Fprintf(&b, "#%d", r.Shard)
 		}
 	}
-	if c.IsCoded() {
+	if c.Coded() {
 		fmt.Fprintf(&b, " code=%s", c.Code)
 	}
 	return b.String()

@@ -37,7 +37,7 @@ func (c *Chunk) dead() Class {
 	if c.State != ChunkClosed || c.Synced < c.Length {
 		return 0
 	}
-	switch n := c.DeadBytes(); {
+	switch n := c.Dead(); {
 	case n < WorthIt:
 		return 0
 	case n >= int64(c.Length)/2:
@@ -48,8 +48,8 @@ func (c *Chunk) dead() Class {
 	return 0
 }
 
-// DeadBytes returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
-func (c *Chunk) DeadBytes() int64 { return int64(c.Length) - c.Live - c.Kept }
+// Dead returns the bytes of garbage in the chunk: bytes that no file or snapshot uses.
+func (c *Chunk) Dead() int64 { return int64(c.Length) - c.Live - c.Kept }
 
 func (c *Chunk) uneven() bool {
 	if c.State == ChunkDoomed {
@@ -142,7 +142,7 @@ func (cs *chunkSet) reindexHeld(old, c *Chunk) {
 	}
 	cs.flag(classKey(ClassUneven, c.ID), old.uneven(), c.uneven())
 	cs.flag(classKey(ClassCoded, c.ID),
-		old.IsCoded() && old.State == ChunkClosed, c.IsCoded() && c.State == ChunkClosed)
+		old.Coded() && old.State == ChunkClosed, c.Coded() && c.State == ChunkClosed)
 }
 
 // indexChunk writes the index rows of a chunk that has none yet.

@@ -50,7 +50,7 @@ func (x *indexRows) live(c *Chunk, alive map[lcfs.ServerID]bool) int {
 				is = u.Is
 			}
 		}
-		if is && r.HasBytes() {
+		if is && r.Has() {
 			held = append(held, r.Shard)
 		}
 	}
@@ -93,7 +93,7 @@ func (x *indexRows) check(t testing.TB, chunks []Chunk, alive map[lcfs.ServerID]
 		if c.uneven() {
 			flag(classKey(ClassUneven, c.ID))
 		}
-		if c.IsCoded() && c.State != ChunkDoomed {
+		if c.Coded() && c.State != ChunkDoomed {
 			flag(classKey(ClassCoded, c.ID))
 		}
 		if d := c.dead(); d != 0 {

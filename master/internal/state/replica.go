@@ -47,7 +47,7 @@ func (t *tx) eraseReplica(k *EraseReplica) *Result {
 	if r == nil || r.State == ReplicaErasing || c.State != ChunkClosed {
 		return refuse(lcfs.NotFound, "no such replica of a closed chunk")
 	}
-	if c.IsCoded() {
+	if c.Coded() {
 		return refuse(lcfs.Invalid, "the chunk has shards") // a replica may have become one since its proof
 	}
 	if !(coder{t}).isSpare(c, r, func(p *Replica) bool { return slices.Contains(k.Proven, p.Server) }) {
@@ -101,7 +101,7 @@ func (t *tx) recount(s *Server, was, is bool) {
 	for _, k := range t.keys(onServer(tHeld, s.ID), math.MaxInt) {
 		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
 		r := c.Replica(s.ID)
-		if r.HasBytes() && was != is && c.State != ChunkDoomed {
+		if r.Has() && was != is && c.State != ChunkDoomed {
 			n.Chunks[t.level(&c, "")]--
 			n.Chunks[t.level(&c, s.ID)]++
 		}

@@ -195,10 +195,10 @@ func (k *Chunk) fields(c *codec) {
 	})
 	moves := k.ForMoves || k.Moved != 0
 	ruled := k.Asked != 0 || k.Ruled != RuledBytes{} || moves
-	if c.more(k.Kept != 0 || k.IsCoded() || ruled) {
+	if c.more(k.Kept != 0 || k.Coded() || ruled) {
 		u64(c, &k.Kept)
 	}
-	if c.more(k.IsCoded() || ruled) {
+	if c.more(k.Coded() || ruled) {
 		k.Code.fields(c)
 		for i := range k.Replicas {
 			u8(c, &k.Replicas[i].Shard)

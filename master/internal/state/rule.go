@@ -41,9 +41,9 @@ func (k *Chunk) Rule() (r Rule) {
 	return r
 }
 
-// WantedReplicas returns the number of replicas that the chunk should have: its wanted margin plus
+// Wanted returns the number of replicas that the chunk should have: its wanted margin plus
 // 1.
-func (k *Chunk) WantedReplicas(s Settings) int { return k.Rule().Replicas(s) }
+func (k *Chunk) Wanted(s Settings) int { return k.Rule().Replicas(s) }
 
 // RuledBytes has at index n-1 the part of a chunk's Live and Kept whose projects ask for n
 // replicas. All other bytes follow the cluster's setting.
@@ -109,7 +109,7 @@ func (cs *chunkSet) countAt(c *Chunk, level, by int) {
 // Tally counts the chunks that are not DOOMED.
 type Tally struct {
 	Chunks   Levels                       // all of them
-	ByWanted [lcfs.MaxReplicas + 1]Levels // by Chunk.WantedReplicas
+	ByWanted [lcfs.MaxReplicas + 1]Levels // by Chunk.Wanted
 	Rules    []Rule                       // 0, and all other rules that a chunk has; ascending
 }
 

@@ -25,8 +25,8 @@ func (k *Code) fields(c *codec) {
 	}
 }
 
-// IsCoded reports whether a replica of the chunk is a shard.
-func (k *Chunk) IsCoded() bool { return k.Code.Data != 0 }
+// Coded reports whether a replica of the chunk is a shard.
+func (k *Chunk) Coded() bool { return k.Code.Data != 0 }
 
 // Margin returns how many more servers may be lost, if the chunk has only the replicas that count.
 // It is -1 if these replicas do not give the chunk.
@@ -196,12 +196,12 @@ func (t coder) set(c *Chunk, r Replica, code Code) *Result {
 		if !code.Fits(c.Length) || r.Shard > code.Shards() || c.Synced < c.Length {
 			return refuse(lcfs.Invalid, "the chunk cannot have this shard")
 		}
-		if c.IsCoded() && c.Code != code {
+		if c.Coded() && c.Code != code {
 			return refuse(lcfs.Conflict, "the chunk has shards of another code")
 		}
 		c.Code, t.m.sys.format = code, max(t.m.sys.format, codedSys)
 	}
-	if c.IsCoded() {
+	if c.Coded() {
 		most = MaxCodedReplicas
 	}
 	if old := c.Replica(r.Server); old != nil {
@@ -220,7 +220,7 @@ func (t coder) isSpare(c *Chunk, r *Replica, proven func(*Replica) bool) bool {
 	return !t.rulesChanging() && c.Margin(func(p *Replica) bool {
 		s, _ := t.server(p.Server)
 		return p != r && p.State == ReplicaGood && s.State == ServerAlive && proven(p)
-	}) >= c.WantedReplicas(cluster.Settings)-1
+	}) >= c.Wanted(cluster.Settings)-1
 }
 
 func among(proofs []Proof) func(*Replica) bool {

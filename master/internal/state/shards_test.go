@@ -236,7 +236,7 @@ func TestWideRow(t *testing.T) {
 		proven = append(proven, Proof{r.Server, r.Epoch})
 	}
 	c := w.chunk(id)
-	if c.IsCoded() || len(c.Replicas) != MaxCodedReplicas {
+	if c.Coded() || len(c.Replicas) != MaxCodedReplicas {
 		t.Fatal(describeChunk(c))
 	}
 	checkState(t, w.m)
@@ -252,7 +252,7 @@ func TestMarginAllocations(t *testing.T) {
 	for i := range c.Replicas {
 		c.Replicas[i] = Replica{State: ReplicaGood, Shard: erasure.Shard(i % 9)}
 	}
-	if n := testing.AllocsPerRun(10, func() { c.Margin((*Replica).HasBytes) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { c.Margin((*Replica).Has) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

@@ -222,7 +222,7 @@ func (w *ruleWorld) wanted(id lcfs.ChunkID) (n int) {
 	w.m.View(func(v *View) {
 		cluster, _ := v.Cluster()
 		c, _ := v.Chunk(id)
-		n = c.WantedReplicas(cluster.Settings)
+		n = c.Wanted(cluster.Settings)
 	})
 	return n
 }
@@ -352,7 +352,7 @@ func (w *ruleWorld) checkFiles() {
 			for _, id := range chunks {
 				c, _ := v.Chunk(id)
 				asked := int(v.Rules(n.Project()).Replicas)
-				if got := c.WantedReplicas(cluster.Settings); got < asked && !v.RulesChanging() {
+				if got := c.Wanted(cluster.Settings); got < asked && !v.RulesChanging() {
 					w.t.Errorf("%s wants %d replicas, and file %d asks for %d", describeChunk(c), got, ino, asked)
 				}
 			}

@@ -120,7 +120,7 @@ func (t sweeper) continueTransition(u *ServerTransition) {
 	keys := t.rest(onServer(tHeld, u.Server), serverChunkKey(tHeld, u.Server, u.At+1))
 	for _, k := range keys {
 		c, _ := t.chunk(lcfs.ChunkID(lastID(k)))
-		if r := c.Replica(u.Server); u.Was != u.Is && r.HasBytes() && c.State != ChunkDoomed {
+		if r := c.Replica(u.Server); u.Was != u.Is && r.Has() && c.State != ChunkDoomed {
 			t.moveLive(&c, u.Server)
 		}
 		if u.At = c.ID; u.Left || c.writing() { // all live replicas may be GOOD now
@@ -194,11 +194,11 @@ func (t *Tally) raiseNew(v *View, transitions []ServerTransition, firstNew map[l
 					first, here := firstNew[r.Server]
 					alive = u.counts(c.ID) || raised && alive && here && c.ID >= first
 				}
-				return r.HasBytes() && alive
+				return r.Has() && alive
 			}))
 		}
 		if was, is := level(false), level(true); c.State != ChunkDoomed {
-			t.move(c.WantedReplicas(cluster.Settings), was, is, 1)
+			t.move(c.Wanted(cluster.Settings), was, is, 1)
 		}
 	}
 }
