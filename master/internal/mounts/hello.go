@@ -157,7 +157,7 @@ func (t *mountStream) begin(h *wire.Hello) error {
 	}
 	own := state.Session{SID: t.sid, Client: t.client, Host: state.CleanText(h.Host),
 		MountPoint: state.CleanText(h.Mount),
-		Began: time.Now().UnixNano()}
+		Began:      time.Now().UnixNano()}
 	_, err := t.term.Propose(&state.BeginSession{Session: own})
 	if err != nil && lcfs.KindOf(err) != lcfs.Exist {
 		t.all.mu.Lock()
