@@ -3,7 +3,7 @@ package chunkserver
 import (
 	"testing"
 
-	"lcfs/test/monitoring"
+	"lcfs/test/harness/monitoring"
 )
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.

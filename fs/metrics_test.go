@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lcfs/pkg/tally"
-	"lcfs/test/monitoring"
+	"lcfs/test/harness/monitoring"
 )
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.

@@ -7,7 +7,7 @@ import (
 	"lcfs/master/internal/admin"
 	"lcfs/master/internal/report"
 	"lcfs/pkg/wire"
-	"lcfs/test/monitoring"
+	"lcfs/test/harness/monitoring"
 )
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.

@@ -3,7 +3,7 @@
 # NAME is one of
 #
 #   alone        lcfs mount with its own cluster, one replica        local       the disk itself
-#   lcfs         a cluster of separate processes, mounted once       nullfs      a FUSE filesystem that keeps nothing (test/nullfs)
+#   lcfs         a cluster of separate processes, mounted once       nullfs      a FUSE filesystem that keeps nothing (test/bench/nullfs)
 #   gocryptfs, moosefs, glusterfs                                    as Debian packages them, with their defaults
 #
 # place_up NAME [SERVERS COPIES] mounts the place at $dir/NAME/mnt, with its data in $dir/NAME. Each place has a function NAME_start,
@@ -119,7 +119,7 @@ lcfs_mount() { "$root/scripts/cluster-up" --dir "$1"; }
 local_start() { :; }
 
 nullfs_start() {
-  (cd "$root" && go build -o "$1/" ./test/nullfs)
+  (cd "$root" && go build -o "$1/" ./test/bench/nullfs)
   "$1/nullfs" "$1/mnt" 2>"$1/log" &
   until grep -q ready "$1/log"; do sleep 0.05; done
 }

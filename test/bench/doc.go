@@ -6,8 +6,9 @@
 //	bench [FLAG]… NAME=DIR NAME=DIR…
 //
 // A ratio says how many times as good the first directory is as another one. scripts/bench passes
-// lcfs first and the null filesystem (test/nullfs) last. With -versions, the second directory is
-// another instance of lcfs and the third an earlier version; bench then says which rows got slower.
+// lcfs first and the null filesystem (test/bench/nullfs) last. With -versions, the second directory
+// is another instance of lcfs and the third an earlier version; bench then says which rows got
+// slower.
 //
 //	bench -report [-chart SVG] [-only REGEXP] FILE…
 //

@@ -1,3 +1,4 @@
 // Package container tests the container image. It types docs/CONTAINERS.md, word for word, on a
-// machine of test/machine that has Debian's podman, and then stops and kills the containers.
+// machine of test/harness/machine that has Debian's podman, and then stops and kills the
+// containers.
 package container

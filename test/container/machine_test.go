@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // TestMain is also the program "mapper FILE": it stores to a file through a mapping, prints a line,

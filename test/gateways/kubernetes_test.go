@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // podSpec has the fields of a pod that decide whether its lcfs containers work.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // packages are in the image of all tests, so that only one image is built.

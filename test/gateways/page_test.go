@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // codeBlocks returns the blocks in a language ("sh", "ini") that a page of docs has between a

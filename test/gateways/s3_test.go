@@ -22,7 +22,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"lcfs/test/cluster"
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 const s3Address = "127.0.0.1:7070"

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // smb is a machine that has followed SMB.md.

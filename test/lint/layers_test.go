@@ -39,7 +39,8 @@ var layers = []struct {
 // soleImporters names, for libraries that shape the code around them, the only folders that may
 // know them.
 var soleImporters = map[string][]string{
-	"github.com/hanwen/go-fuse": {"fs/internal/fusefs", "test/nullfs", "test/lossfs", "test/conformance"},
+	"github.com/hanwen/go-fuse": {"fs/internal/fusefs", "test/bench/nullfs", "test/harness/lossfs",
+		"test/conformance"},
 	"github.com/hashicorp/raft": {"master/internal/consensus"},
 	"go.etcd.io/bbolt":          {"master/internal/state/boltstore"},
 	"github.com/hashicorp/serf": {"pkg/member"},

@@ -3,7 +3,7 @@ package installed
 import (
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // until returns a script that repeats a command until it succeeds.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lcfs/internal/status"
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // freshMachines starts clean Debian machines, and installs the package on them.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // TestInstalledLinks follows the links in the pages that the package installs.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // TestPackage installs the package on three machines, follows the README there, and takes it away

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // TestImageLikePackage: a lone scripts/image gives the program and the licences of the package, and

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"unicode"
 
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // TestMaintainerScripts has dpkg run the package's scripts in the less usual ways.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lcfs/internal/status"
-	"lcfs/test/machine"
+	"lcfs/test/harness/machine"
 )
 
 // The mounts of TestUpgrade.

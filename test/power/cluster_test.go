@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 // newCluster starts a cluster whose disks lose power together, and the programs in its mount.

@@ -1,16 +1,16 @@
 // Package power cuts the power of whole clusters while programs work in a mount, and checks that
 // all durable data survives.
 //
-// Unmodified servers keep their data directories on test/lossfs. The power fails after a number of
-// disk changes that the seed chooses: the test kills all processes with SIGKILL, and the disk loses
-// all or part of the unsynced changes. The test then restarts the processes and compares the
-// mount's content with the programs' models, which are in the test's memory (test/load).
+// Unmodified servers keep their data directories on test/harness/lossfs. The power fails after a
+// number of disk changes that the seed chooses: the test kills all processes with SIGKILL, and the
+// disk loses all or part of the unsynced changes. The test then restarts the processes and compares
+// the mount's content with the programs' models, which are in the test's memory (test/load).
 //
 // Other tests kill single processes at fault points (pkg/fault). They cover each point of masters,
 // chunkservers and mounts; TestAllPoints checks their list against the sources.
 //
-// Further tests keep the data on ext4 or xfs, in an image file on test/lossfs. The kernel replays
-// the journal when it mounts the image again.
+// Further tests keep the data on ext4 or xfs, in an image file on test/harness/lossfs. The kernel
+// replays the journal when it mounts the image again.
 //
 // LCFS_TEST_SEED chooses the moments, and LCFS_TEST_MOMENTS sets their number. scripts/soak power
 // runs the tests for longer.

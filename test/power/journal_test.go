@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 const imageSize = 4 << 30 // bytes, nearly all a hole

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/test/cluster"
+	"lcfs/test/harness/lossfs"
 	"lcfs/test/load"
-	"lcfs/test/lossfs"
 )
 
 func TestMain(m *testing.M) {

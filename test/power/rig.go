@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"lcfs/test/harness/lossfs"
 	"lcfs/test/load"
-	"lcfs/test/lossfs"
 )
 
 // rig is a cluster whose disks lose power together, and the programs in its mount.

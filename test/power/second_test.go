@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"lcfs/test/cluster"
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 // TestSecondMaster kills a master at each step from one that writes its log alone to two that share

@@ -18,7 +18,7 @@ import (
 	"lcfs/pkg/keys"
 	"lcfs/pkg/lcfs"
 	"lcfs/pkg/pki"
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 // cluster is a whole cluster in this process.

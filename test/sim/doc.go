@@ -4,9 +4,9 @@
 //
 // Masters, chunkservers and mounts run the real code; the mounts have no kernel. Their network is
 // in memory (network.go), because virtual time passes only while every goroutine waits for another
-// goroutine of the process. Their disks are directories of test/lossfs, so that the disks can lose
-// power. A killed process really runs on for a moment, but without a network and on an abandoned
-// disk. Its successor gets a copy of the disk as of the kill (process.go).
+// goroutine of the process. Their disks are directories of test/harness/lossfs, so that the disks
+// can lose power. A killed process really runs on for a moment, but without a network and on an
+// abandoned disk. Its successor gets a copy of the disk as of the kill (process.go).
 //
 // A simulation has rounds. In each round, programs of test/load work in their own directories and
 // on a few shared names. Meanwhile faults.go injects faults: processes die, lose power or are cut

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 func TestMain(m *testing.M) {

@@ -10,7 +10,7 @@ import (
 
 	osdisk "lcfs/pkg/disk"
 	"lcfs/pkg/erasure"
-	"lcfs/test/lossfs"
+	"lcfs/test/harness/lossfs"
 )
 
 func TestMain(m *testing.M) {

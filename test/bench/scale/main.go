@@ -56,18 +56,18 @@ func main() {
 	debug.SetGCPercent(-1)
 	debug.SetMemoryLimit(maxHeap)
 	if flag.NArg() > 0 || *servers < 1 || *mounts < 1 {
-		fmt.Fprintln(os.Stderr, "usage: world [flags], see -h")
+		fmt.Fprintln(os.Stderr, "usage: scale [flags], see -h")
 		os.Exit(2)
 	}
 	if err := run(*dir, *profiles, *servers, *mounts, *chunks, *kills, *rest); err != nil {
-		fmt.Fprintln(os.Stderr, "world:", err)
+		fmt.Fprintln(os.Stderr, "scale:", err)
 		os.Exit(1)
 	}
 }
 
 func run(dir, profiles string, servers, mounts, chunks, kills int, rest time.Duration) (err error) {
 	if dir == "" {
-		if dir, err = os.MkdirTemp("", "world"); err != nil {
+		if dir, err = os.MkdirTemp("", "scale"); err != nil {
 			return err
 		}
 		defer os.RemoveAll(dir)

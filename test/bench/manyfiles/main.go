@@ -29,12 +29,12 @@ func main() {
 	files := flag.Int64("files", 1_000_000, "how many")
 	flag.Parse()
 	if flag.NArg() != 1 || *state == "" {
-		fmt.Fprintln(os.Stderr, "usage: many -state DIR -files N HOST:PORT")
+		fmt.Fprintln(os.Stderr, "usage: manyfiles -state DIR -files N HOST:PORT")
 		os.Exit(2)
 	}
 	began := time.Now()
 	if err := fill(*state, flag.Arg(0), *files); err != nil {
-		fmt.Fprintln(os.Stderr, "many:", err)
+		fmt.Fprintln(os.Stderr, "manyfiles:", err)
 		os.Exit(1)
 	}
 	fmt.Printf("%d files in %.0f s\n", *files, time.Since(began).Seconds())
