@@ -243,7 +243,7 @@ func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 		Keep: v.keeper, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
 		Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
-	written, fragmented := &ops.Written{}, ops.NewFragmented()
+	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
 	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
 		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
 	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,

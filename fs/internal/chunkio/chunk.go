@@ -19,16 +19,17 @@ const (
 	maxCost = 180 << 10
 	// Bytes that a commit has carried as redo go to the replicas when more have gathered, or when
 	// the chunk has been idle for sendAfter. While commits follow one another, the chunk's
-	// goroutine checks for idleness less and less often, up to maxLook apart: each check wakes a
-	// thread.
-	sendAfter = 2 * time.Millisecond
-	maxLook   = 32 * time.Millisecond
+	// goroutine checks for idleness less and less often, up to maxIdleCheck apart: each check wakes
+	// a thread.
+	sendAfter    = 2 * time.Millisecond
+	maxIdleCheck = 32 * time.Millisecond
 	// bytes; merkle.Tree.WriteSmall is faster up to here
 	smallWrite = 17 << 10
 )
 
 // chunk is an open chunk. The holder of turn seals, appends and starts one commit at a time. The
-// holder is the chunk's goroutine or, for quick work, another goroutine in attend or committed.
+// holder is the chunk's goroutine or, for quick work, another goroutine in doQuickWork or
+// handleCommitResult.
 type chunk struct {
 	w        *Writer
 	compacts bool  // the chunk holds bytes that are sealed again
@@ -38,64 +39,64 @@ type chunk struct {
 	turn     sync.Mutex           // taken before w.mu
 
 	// Guarded by w.mu.
-	owner    lcfs.Ino
-	queue    []*Job
-	room     int64 // bytes not yet assigned to a job
-	jobs     int   // queued, appended or being committed
-	left     bool  // queue has jobs that wait for attend
-	hurry    bool  // commit when the queue is empty
-	syncRedo bool  // sync the bytes that the masters hold as redo
-	retired  bool  // the chunk takes no further jobs
-	there    bool  // the masters have opened the chunk
-	past     bool  // the chunk's session has ended
-	opened   time.Time
-	last     time.Time // time of the last commit
+	owner        lcfs.Ino
+	queue        []*Job
+	room         int64 // bytes not yet assigned to a job
+	jobs         int   // queued, appended or being committed
+	awaitsCaller bool  // queue has jobs that wait for doQuickWork
+	hurry        bool  // commit when the queue is empty
+	syncRedo     bool  // sync the bytes that the masters hold as redo
+	retired      bool  // the chunk takes no further jobs
+	isOpen       bool  // the masters have opened the chunk
+	sessionEnded bool  // the chunk's session has ended
+	opened       time.Time
+	lastCommit   time.Time // time of the last commit
 
 	// Guarded by turn.
-	header    []byte // nil: the masters opened no chunk
-	id        lcfs.ChunkID
-	keys      *seal.Keys
-	blocks    *seal.Chunk
-	chain     Chain
-	tree      *merkle.Tree
-	out       []byte            // sealed and not sent
-	hashed    int               // bytes of out that are in the tree
-	tail      uint32            // chunk offset of the end of out
-	length    uint32            // committed
-	root      lcfs.Hash         // covers the first length bytes
-	syncedTo  uint32            // synced on all replicas, as far as the masters know
-	synced    *synced           // a sync that the masters do not know yet
-	batch     batch             // appended since the last commit began
-	busy      bool              // a commit is in flight
-	unsent    func(attend bool) // sends that commit; taken before the turn ends
-	syncing   bool              // a sync of redo is in flight
-	used      time.Time         // when the chunk last had work
-	looks     time.Time         // when the next check for idleness wakes the goroutine
-	lookIn    time.Duration     // the delay of that check; 0 after an idle period
-	spareRedo []byte            // buffer of a committed batch, for reuse
+	header      []byte // nil: the masters opened no chunk
+	id          lcfs.ChunkID
+	keys        *seal.Keys
+	blocks      *seal.Chunk
+	chain       Chain
+	tree        *merkle.Tree
+	out         []byte            // sealed and not sent
+	hashed      int               // bytes of out that are in the tree
+	tail        uint32            // chunk offset of the end of out
+	length      uint32            // committed
+	root        lcfs.Hash         // covers the first length bytes
+	syncedTo    uint32            // synced on all replicas, as far as the masters know
+	synced      *syncResult       // a sync that the masters do not know yet
+	batch       batch             // appended since the last commit began
+	busy        bool              // a commit is in flight
+	unsent      func(attend bool) // sends that commit; taken before the turn ends
+	syncing     bool              // a sync of redo is in flight
+	used        time.Time         // when the chunk last had work
+	idleCheckAt time.Time         // when the next check for idleness wakes the goroutine
+	idleCheckIn time.Duration     // the delay of that check; 0 after an idle period
+	spareRedo   []byte            // buffer of a committed batch, for reuse
 }
 
 // batch holds the jobs of one commit.
 type batch struct {
-	jobs []placed
+	jobs []sealedJob
 	cost int    // estimated bytes of the commit without redo
 	size int64  // bytes appended
 	redo []byte // the appended bytes, while they are few enough for redo
 	wait bool   // a caller waits for one of the jobs
 }
 
-type placed struct {
+type sealedJob struct {
 	*Job
 	extents []meta.Extent
 }
 
-func (j *Job) cost() int { return 400 + 80*len(j.Runs) }
+func (j *Job) commitCost() int { return 400 + 80*len(j.Runs) }
 
-func (b *batch) fits(j *Job) bool {
-	return len(b.jobs) == 0 || b.cost+j.cost() <= maxCost && !j.alone && !b.jobs[0].alone
+func (b *batch) hasRoomFor(j *Job) bool {
+	return len(b.jobs) == 0 || b.cost+j.commitCost() <= maxCost && !j.alone && !b.jobs[0].alone
 }
 
-func (c *chunk) poke() {
+func (c *chunk) wakeUp() {
 	select {
 	case c.wake <- struct{}{}:
 	default:
@@ -108,15 +109,15 @@ func (c *chunk) run() {
 	defer c.w.wg.Done()
 	c.turn.Lock() // stays locked after run returns
 	f := c.open()
-	for f == nil && !c.over() {
-		f = c.step()
-		c.takeUnsent()(false)
+	for f == nil && !c.isDone() {
+		f = c.workOrWait()
+		c.takeUnsentCommit()(false)
 	}
-	c.end(f)
+	c.close(f)
 }
 
 func (c *chunk) open() *failure {
-	avoid, wait := c.w.avoided()
+	avoid, wait := c.w.avoidListAndBackoff()
 	if wait > 0 {
 		select {
 		case <-time.After(wait):
@@ -146,7 +147,7 @@ func (c *chunk) open() *failure {
 		return &failure{writing, err}
 	}
 	c.w.mu.Lock()
-	c.there = true
+	c.isOpen = true
 	c.w.mu.Unlock()
 	c.tree = merkle.NewTree(c.w.cfg.Tree)
 	c.tree.Write(c.header)
@@ -155,31 +156,31 @@ func (c *chunk) open() *failure {
 	return nil
 }
 
-// over reports whether a retired chunk has nothing left to do.
-func (c *chunk) over() bool {
+// isDone reports whether a retired chunk has nothing left to do.
+func (c *chunk) isDone() bool {
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	return c.retired && c.jobs == 0 && !c.busy && !c.syncing
 }
 
-// step does one piece of work. If there is none, it releases turn and waits.
-func (c *chunk) step() *failure {
+// workOrWait does one piece of work. If there is none, it releases turn and waits.
+func (c *chunk) workOrWait() *failure {
 	select {
 	case result := <-c.results:
 		return result()
 	default:
 	}
-	if c.redoIsDue() {
-		return c.startSync()
+	if c.isRedoSyncDue() {
+		return c.startRedoSync()
 	}
-	if did, f := c.act(false); did {
+	if did, f := c.doNextAction(false); did {
 		return f
 	}
 	if len(c.out) > 0 && !c.busy && time.Since(c.used) >= sendAfter {
-		c.lookIn = 0
-		return c.send()
+		c.idleCheckIn = 0
+		return c.sendSealed()
 	}
-	c.look()
+	c.scheduleIdleCheck()
 	c.turn.Unlock()
 	var result func() *failure
 	select {
@@ -197,57 +198,57 @@ func (c *chunk) step() *failure {
 	return nil
 }
 
-// attend does the quick work for a waiting caller in the caller's goroutine, so that the chunk's
-// goroutine need not wake.
-func (c *chunk) attend() {
+// doQuickWork does the quick work for a waiting caller in the caller's goroutine, so that the
+// chunk's goroutine need not wake.
+func (c *chunk) doQuickWork() {
 	if !c.turn.TryLock() {
-		c.poke()
+		c.wakeUp()
 		return
 	}
 	for did := true; did; {
-		did, _ = c.act(true)
+		did, _ = c.doNextAction(true)
 	}
-	send := c.takeUnsent()
-	c.leave()
+	send := c.takeUnsentCommit()
+	c.releaseTurn()
 	send(true) // without turn: other jobs are sealed meanwhile, and the answer needs turn
 }
 
-// leave releases turn for a holder other than the chunk's goroutine, and wakes that goroutine if
-// work remains.
-func (c *chunk) leave() {
-	more := c.redoIsDue()
+// releaseTurn releases turn for a holder other than the chunk's goroutine, and wakes that goroutine
+// if work remains.
+func (c *chunk) releaseTurn() {
+	more := c.isRedoSyncDue()
 	c.w.mu.Lock()
-	more = more || c.retired || c.next() != toRest
+	more = more || c.retired || c.nextAction() != toRest
 	c.w.mu.Unlock()
-	c.look()
+	c.scheduleIdleCheck()
 	c.turn.Unlock()
 	if more {
-		c.poke()
+		c.wakeUp()
 	}
 }
 
-// look schedules a wake-up at which the chunk's goroutine checks whether the chunk has been idle.
-func (c *chunk) look() {
-	if now := time.Now(); len(c.out) > 0 && !c.busy && !now.Before(c.looks) {
-		c.lookIn = min(max(2*c.lookIn, sendAfter), maxLook)
-		c.looks = now.Add(c.lookIn)
-		time.AfterFunc(c.lookIn, c.poke)
+// scheduleIdleCheck schedules a wake-up at which the chunk's goroutine checks whether the chunk has
+// been idle.
+func (c *chunk) scheduleIdleCheck() {
+	if now := time.Now(); len(c.out) > 0 && !c.busy && !now.Before(c.idleCheckAt) {
+		c.idleCheckIn = min(max(2*c.idleCheckIn, sendAfter), maxIdleCheck)
+		c.idleCheckAt = now.Add(c.idleCheckIn)
+		time.AfterFunc(c.idleCheckIn, c.wakeUp)
 	}
 }
 
-// work is a chunk's next action.
-type work int
+type action int
 
 const (
-	toRest work = iota
+	toRest action = iota
 	toSeal
 	toCommit
 )
 
-// next returns the next action. w.mu is held, and so is turn.
-func (c *chunk) next() work {
+// nextAction is called with w.mu and turn held.
+func (c *chunk) nextAction() action {
 	empty := len(c.queue) == 0
-	full := !empty && !c.batch.fits(c.queue[0])
+	full := !empty && !c.batch.hasRoomFor(c.queue[0])
 	some := len(c.batch.jobs) > 0
 	if empty && !some {
 		c.hurry = false
@@ -264,15 +265,15 @@ func (c *chunk) next() work {
 	return toSeal
 }
 
-// act performs the next action and reports whether there was one. With quick, it performs only an
-// action that waits for no server and cannot fail.
-func (c *chunk) act(quick bool) (did bool, f *failure) {
+// doNextAction performs the next action and reports whether there was one. With quick, it performs
+// only an action that waits for no server and cannot fail.
+func (c *chunk) doNextAction(quick bool) (did bool, f *failure) {
 	c.w.mu.Lock()
 	var j *Job
-	switch what := c.next(); {
+	switch what := c.nextAction(); {
 	case what == toRest,
 		quick && what == toSeal && c.queue[0].size > int64(cap(c.out)-len(c.out)),
-		quick && what == toCommit && !c.carries():
+		quick && what == toCommit && !c.carriesRedo():
 		c.w.mu.Unlock()
 		return false, nil
 	case what == toSeal:
@@ -284,16 +285,16 @@ func (c *chunk) act(quick bool) (did bool, f *failure) {
 	}
 	c.w.mu.Unlock()
 	if j != nil {
-		return true, c.seal(j)
+		return true, c.sealJob(j)
 	}
 	return true, c.startCommit()
 }
 
-// seal turns a job into blocks and extents.
-func (c *chunk) seal(j *Job) *failure {
-	c.batch.jobs = append(c.batch.jobs, placed{Job: j})
+// sealJob turns a job into blocks and extents.
+func (c *chunk) sealJob(j *Job) *failure {
+	c.batch.jobs = append(c.batch.jobs, sealedJob{Job: j})
 	p := &c.batch.jobs[len(c.batch.jobs)-1]
-	c.batch.cost += j.cost()
+	c.batch.cost += j.commitCost()
 	c.batch.size += j.size
 	c.batch.wait = c.batch.wait || j.Wait
 	_, epoch := c.keys.Domain()
@@ -314,7 +315,7 @@ func (c *chunk) sealRun(fid lcfs.FID, r Run, n int) *failure {
 	for n > 0 {
 		size := min(n, c.w.cfg.BlockSize)
 		if cap(c.out)-len(c.out) < size+lcfs.BlockOverhead {
-			if f := c.send(); f != nil {
+			if f := c.sendSealed(); f != nil {
 				return f
 			}
 		}
@@ -341,9 +342,9 @@ func (c *chunk) sealRun(fid lcfs.FID, r Run, n int) *failure {
 	return nil
 }
 
-// hash adds the newly sealed bytes to the tree, and to the redo of the next commit while the batch
-// is small.
-func (c *chunk) hash() {
+// hashSealed adds the newly sealed bytes to the tree, and to the redo of the next commit while the
+// batch is small.
+func (c *chunk) hashSealed() {
 	p := c.out[c.hashed:]
 	if len(p) <= smallWrite {
 		c.tree.WriteSmall(p)
@@ -359,12 +360,12 @@ func (c *chunk) hash() {
 	c.hashed = len(c.out)
 }
 
-// send sends the sealed bytes to the replicas.
-func (c *chunk) send() *failure {
+// sendSealed sends the sealed bytes to the replicas.
+func (c *chunk) sendSealed() *failure {
 	if len(c.out) == 0 {
 		return nil
 	}
-	c.hash()
+	c.hashSealed()
 	err := c.w.cfg.Fault.At("chunkio.append")
 	if err == nil {
 		err = c.chain.AppendHashed(c.tail-uint32(len(c.out)), c.out, c.tree.Root())

@@ -347,14 +347,14 @@ type counting struct {
 	attended atomic.Int32
 }
 
-func (c *counting) Start(ctx context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit,
+func (c *counting) Start(ctx context.Context, updates []chunkio.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(bool)) {
 	return func(attend bool) {
 		if attend {
 			c.attended.Add(1)
-			done(c.Commit(ctx, cuts, chunks))
+			done(c.Commit(ctx, updates, chunks))
 		} else {
-			go func() { done(c.Commit(ctx, cuts, chunks)) }()
+			go func() { done(c.Commit(ctx, updates, chunks)) }()
 		}
 	}
 }

@@ -18,16 +18,16 @@ const (
 	mostRedo   = lcfs.MaxRedoChunk * 15 / 16
 )
 
-// synced says that all replicas have the first length bytes.
-type synced struct {
+// syncResult says that all replicas have the first length bytes.
+type syncResult struct {
 	length   uint32
 	root     lcfs.Hash
 	receipts [][]byte
 }
 
-// redoIsDue reports whether the replicas should now sync the bytes that the masters keep as redo:
-// once a second, or when the redo has grown large.
-func (c *chunk) redoIsDue() bool {
+// isRedoSyncDue reports whether the replicas should now sync the bytes that the masters keep as
+// redo: once a second, or when the redo has grown large.
+func (c *chunk) isRedoSyncDue() bool {
 	if c.syncing || c.synced != nil || c.syncedTo >= c.length {
 		return false
 	}
@@ -36,17 +36,17 @@ func (c *chunk) redoIsDue() bool {
 	return c.syncRedo || c.length-max(c.syncedTo, lcfs.ChunkHeaderSize) > syncRedoAt
 }
 
-// startSync has the replicas sync the committed bytes while further commits go on. The next commit
-// reports the sync to the masters.
-func (c *chunk) startSync() *failure {
-	if f := c.send(); f != nil {
+// startRedoSync has the replicas sync the committed bytes while further commits go on. The next
+// commit reports the sync to the masters.
+func (c *chunk) startRedoSync() *failure {
+	if f := c.sendSealed(); f != nil {
 		return f
 	}
 	c.w.mu.Lock()
 	c.syncRedo = false
 	c.w.mu.Unlock()
 	c.syncing = true
-	s := &synced{length: c.length, root: c.root}
+	s := &syncResult{length: c.length, root: c.root}
 	go func() {
 		var err error
 		s.receipts, err = c.chain.Sync(c.w.ctx, s.length, s.root)
@@ -64,9 +64,9 @@ func (c *chunk) startSync() *failure {
 	return nil
 }
 
-// carries reports whether the next commit carries its sealed bytes as redo. It does so for a small
-// batch that a caller waits for. The replicas get and sync the bytes later.
-func (c *chunk) carries() bool {
+// carriesRedo reports whether the next commit carries its sealed bytes as redo. It does so for a
+// small batch that a caller waits for. The replicas get and sync the bytes later.
+func (c *chunk) carriesRedo() bool {
 	synced := max(c.syncedTo, lcfs.ChunkHeaderSize)
 	if c.synced != nil {
 		synced = c.synced.length
@@ -78,12 +78,12 @@ func (c *chunk) carries() bool {
 
 // startCommit starts the commit of all sealed jobs. The chunk can seal further jobs meanwhile.
 func (c *chunk) startCommit() *failure {
-	c.hash()
+	c.hashSealed()
 	commit := &meta.ChunkCommit{Chunk: c.id, Old: c.length, Length: c.tail, Root: c.tree.Root()}
 	commit.MAC = c.keys.CommitMAC(c.header, int64(c.tail), commit.Root)
-	if c.carries() {
+	if c.carriesRedo() {
 		commit.RedoOff, commit.Redo = max(c.length, lcfs.ChunkHeaderSize), c.batch.redo
-	} else if f := c.send(); f != nil {
+	} else if f := c.sendSealed(); f != nil {
 		return f
 	}
 	if s := c.synced; s != nil {
@@ -92,52 +92,52 @@ func (c *chunk) startCommit() *failure {
 	}
 	b := c.batch
 	c.batch = batch{}
-	c.start(b, commit)
+	c.syncAndCommit(b, commit)
 	return nil
 }
 
-// start starts a commit. If the commit has new bytes and does not carry them as redo, the replicas
-// sync them first.
-func (c *chunk) start(b batch, commit *meta.ChunkCommit) {
+// syncAndCommit starts a commit. If the commit has new bytes and does not carry them as redo, the
+// replicas sync them first.
+func (c *chunk) syncAndCommit(b batch, commit *meta.ChunkCommit) {
 	c.busy = true
 	if err := c.w.cfg.Fault.At("chunkio.commit"); err != nil {
-		c.committed(b, commit, &failure{committing, err})
+		c.handleCommitResult(b, commit, &failure{committing, err})
 		return
 	}
 	if commit.Redo != nil || commit.Length == commit.Old {
-		c.unsent = c.commit(b, commit)
+		c.unsent = c.submitCommit(b, commit)
 		return
 	}
 	go func() {
 		receipts, err := c.chain.Sync(c.w.ctx, commit.Length, commit.Root)
 		if err != nil {
-			c.committed(b, commit, &failure{writing, err})
+			c.handleCommitResult(b, commit, &failure{writing, err})
 			return
 		}
 		commit.Synced, commit.SyncedRoot, commit.Receipts = commit.Length, commit.Root, receipts
-		c.commit(b, commit)(false)
+		c.submitCommit(b, commit)(false)
 	}()
 }
 
-// commit passes a batch to the Committer. send works as in Starter.
-func (c *chunk) commit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
-	cuts, chunks := b.cuts(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
+// submitCommit passes a batch to the Committer. send works as in Starter.
+func (c *chunk) submitCommit(b batch, commit *meta.ChunkCommit) (send func(attend bool)) {
+	updates, chunks := b.fileUpdates(c.w.cfg.BlockSize), []meta.ChunkCommit{*commit}
 	done := func(err error) {
 		if err != nil {
-			c.committed(b, commit, &failure{committing, err})
+			c.handleCommitResult(b, commit, &failure{committing, err})
 		} else {
-			c.committed(b, commit, nil)
+			c.handleCommitResult(b, commit, nil)
 		}
 	}
 	if s, ok := c.w.cfg.Commits.(Starter); ok {
-		return s.Start(c.w.ctx, cuts, chunks, done)
+		return s.Start(c.w.ctx, updates, chunks, done)
 	}
-	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, cuts, chunks)) }() }
+	return func(bool) { go func() { done(c.w.cfg.Commits.Commit(c.w.ctx, updates, chunks)) }() }
 }
 
-// takeUnsent returns the function that sends the commit started while turn was held. Without such a
-// commit, the function does nothing.
-func (c *chunk) takeUnsent() (send func(attend bool)) {
+// takeUnsentCommit returns the function that sends the commit started while turn was held. Without
+// such a commit, the function does nothing.
+func (c *chunk) takeUnsentCommit() (send func(attend bool)) {
 	send, c.unsent = c.unsent, nil
 	if send == nil {
 		return func(bool) {}
@@ -145,21 +145,21 @@ func (c *chunk) takeUnsent() (send func(attend bool)) {
 	return send
 }
 
-// committed handles the outcome of a commit. It leaves the work to the chunk's goroutine only if
-// the commit failed or turn is taken.
-func (c *chunk) committed(b batch, commit *meta.ChunkCommit, f *failure) {
+// handleCommitResult handles the outcome of a commit. It leaves the work to the chunk's goroutine
+// only if the commit failed or turn is taken.
+func (c *chunk) handleCommitResult(b batch, commit *meta.ChunkCommit, f *failure) {
 	if f == nil && c.turn.TryLock() {
-		c.finish(b, commit, nil)
-		c.leave()
+		c.finishCommit(b, commit, nil)
+		c.releaseTurn()
 		return
 	}
-	c.results <- func() *failure { return c.finish(b, commit, f) }
+	c.results <- func() *failure { return c.finishCommit(b, commit, f) }
 }
 
-// cuts returns one FileUpdate for each file, and a separate one for each job that appends or
+// fileUpdates returns one FileUpdate for each file, and a separate one for each job that appends or
 // reseals.
-func (b *batch) cuts(blockSize int) []FileUpdate {
-	cuts := make([]FileUpdate, 0, len(b.jobs))
+func (b *batch) fileUpdates(blockSize int) []FileUpdate {
+	updates := make([]FileUpdate, 0, len(b.jobs))
 	at := make(map[lcfs.Ino]int, len(b.jobs))
 	for _, j := range b.jobs {
 		if j.Stored != nil {
@@ -168,25 +168,26 @@ func (b *batch) cuts(blockSize int) []FileUpdate {
 		last := j.extents[len(j.extents)-1]
 		end := last.Off + int64(last.Len)
 		i, ok := at[j.Ino]
-		if !ok || j.Append || cuts[i].Append || j.Instead != nil || cuts[i].Instead != nil ||
-			j.Overtaken != nil || cuts[i].Overtaken != nil {
-			at[j.Ino] = len(cuts)
-			cuts = append(cuts, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
+		if !ok || j.Append || updates[i].Append || j.Instead != nil || updates[i].Instead != nil ||
+			j.Overtaken != nil || updates[i].Overtaken != nil {
+			at[j.Ino] = len(updates)
+			updates = append(updates, FileUpdate{Ino: j.Ino, Extents: j.extents, Size: end, Mtime: j.Mtime,
 				Session: j.session, Append: j.Append, Note: j.Note, Instead: j.Instead, Overtaken: j.Overtaken})
 			continue
 		}
-		cut := &cuts[i]
-		cut.Extents = append(cut.Extents, j.extents...)
-		cut.Size, cut.Mtime, cut.Session = max(cut.Size, end), max(cut.Mtime, j.Mtime), min(cut.Session, j.session)
+		update := &updates[i]
+		update.Extents = append(update.Extents, j.extents...)
+		update.Size, update.Mtime = max(update.Size, end), max(update.Mtime, j.Mtime)
+		update.Session = min(update.Session, j.session)
 	}
-	for i := range cuts {
-		cuts[i].Extents = joined(cuts[i].Extents, blockSize)
+	for i := range updates {
+		updates[i].Extents = sortAndJoin(updates[i].Extents, blockSize)
 	}
-	return cuts
+	return updates
 }
 
-// joined sorts extents and joins those that continue one another, in place.
-func joined(extents []meta.Extent, blockSize int) []meta.Extent {
+// sortAndJoin sorts extents and joins those that continue one another, in place.
+func sortAndJoin(extents []meta.Extent, blockSize int) []meta.Extent {
 	slices.SortFunc(extents, func(a, b meta.Extent) int { return cmp.Compare(a.Off, b.Off) })
 	out := extents[:1]
 	for _, e := range extents[1:] {
@@ -199,19 +200,20 @@ func joined(extents []meta.Extent, blockSize int) []meta.Extent {
 	return out
 }
 
-// finish applies the result of a commit. After a failure, it puts the jobs back into the batch.
-func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
+// finishCommit applies the result of a commit. After a failure, it puts the jobs back into the
+// batch.
+func (c *chunk) finishCommit(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	c.busy = false
 	if f != nil && commit.Redo != nil && lcfs.KindOf(f.err) == lcfs.Limit {
 		// the masters have no room for more redo
 		commit.RedoOff, commit.Redo = 0, nil
-		if f = c.send(); f == nil {
-			c.start(b, commit)
+		if f = c.sendSealed(); f == nil {
+			c.syncAndCommit(b, commit)
 			return nil
 		}
 	}
 	if f != nil {
-		if kind := lcfs.KindOf(f.err); f.stage == committing && !slices.Contains(elsewhere, kind) {
+		if kind := lcfs.KindOf(f.err); f.stage == committing && !slices.Contains(blamelessKinds, kind) {
 			for _, j := range b.jobs {
 				j.refused, j.alone = j.alone, true
 			}
@@ -224,7 +226,7 @@ func (c *chunk) finish(b batch, commit *meta.ChunkCommit, f *failure) *failure {
 	if c.synced != nil && c.synced.length <= c.syncedTo { // this commit reported a later sync
 		c.synced = nil
 	}
-	c.w.progress(c, len(b.jobs))
+	c.w.noteCommit(c, len(b.jobs))
 	for _, j := range b.jobs {
 		if j.Stored != nil {
 			*j.Stored = j.extents[0]
@@ -248,10 +250,10 @@ type failure struct {
 	err   error
 }
 
-// end closes the chunk. After a failure, it moves all uncommitted jobs to other chunks.
-func (c *chunk) end(f *failure) {
+// close closes the chunk. After a failure, it moves all uncommitted jobs to other chunks.
+func (c *chunk) close(f *failure) {
 	if f == nil {
-		f = c.send()
+		f = c.sendSealed()
 	}
 	if c.chain != nil {
 		c.chain.Close()
@@ -260,10 +262,10 @@ func (c *chunk) end(f *failure) {
 		if again := (<-c.results)(); f == nil {
 			f = again
 		}
-		c.takeUnsent()(false)
+		c.takeUnsentCommit()(false)
 	}
 	c.w.mu.Lock()
-	c.w.retire(c)
+	c.w.retireChunk(c)
 	jobs := make([]*Job, 0, c.jobs)
 	for _, p := range c.batch.jobs {
 		jobs = append(jobs, p.Job)
@@ -277,16 +279,16 @@ func (c *chunk) end(f *failure) {
 	if c.w.ctx.Err() == nil {
 		c.w.cfg.Log.Warn("chunk given up", "chunk", c.id, "jobs", len(jobs), "err", f.err)
 	}
-	suspects := c.w.suspect(c, f.err)
-	c.w.again(jobs, f)
+	suspects := c.w.noteFailure(c, f.err)
+	c.w.retryJobs(jobs, f)
 	c.closeAtMaster(suspects)
 }
 
-// elsewhere lists the kinds of refusal that do not blame the content of a commit.
-var elsewhere = []lcfs.Kind{lcfs.ChunkClosed, lcfs.NoSpace, lcfs.Unavailable, lcfs.Unknown}
+// blamelessKinds lists the kinds of refusal that do not blame the content of a commit.
+var blamelessKinds = []lcfs.Kind{lcfs.ChunkClosed, lcfs.NoSpace, lcfs.Unavailable, lcfs.Unknown}
 
-// again moves jobs to other chunks, and fails the jobs that cannot succeed.
-func (w *Writer) again(jobs []*Job, f *failure) {
+// retryJobs moves jobs to other chunks, and fails the jobs that cannot succeed.
+func (w *Writer) retryJobs(jobs []*Job, f *failure) {
 	var retry []*Job
 	now, kind := time.Now(), lcfs.KindOf(f.err)
 	w.mu.Lock()
@@ -321,12 +323,12 @@ func (w *Writer) again(jobs []*Job, f *failure) {
 		}
 	}
 	if len(retry) > 0 {
-		w.place(retry...)
+		w.assignJobs(retry...)
 	}
 }
 
-// serversOf returns the servers that an error blames.
-func serversOf(err error) (servers []lcfs.ServerID) {
+// blamedServers returns the servers that an error blames.
+func blamedServers(err error) (servers []lcfs.ServerID) {
 	for {
 		var e *lcfs.Error
 		if !errors.As(err, &e) {

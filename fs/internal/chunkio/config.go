@@ -41,7 +41,7 @@ type Committer interface {
 	// one session must not be committed in a later one, because another mount may have written
 	// since. Session must take no lock.
 	Session() uint64
-	// Commit applies the file updates (cuts) and chunk lengths, and waits until they are applied.
+	// Commit applies the file updates and chunk lengths, and waits until they are applied.
 	// It may use several commands: the first has the chunks, and no update is split. Commit itself
 	// resolves unknown outcomes. It skips updates of deleted inodes without an error. After an
 	// error, the Writer acts on the kind:
@@ -49,7 +49,7 @@ type Committer interface {
 	//   - Limit: the masters have no room for redo. The commit is repeated without redo.
 	//   - any other: no update took effect. Each update is retried alone, and a second failure is
 	//     reported to the program.
-	Commit(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit) error
+	Commit(ctx context.Context, updates []FileUpdate, chunks []meta.ChunkCommit) error
 }
 
 // Starter is a Committer that can commit without a waiting goroutine.
@@ -57,7 +57,8 @@ type Starter interface {
 	// Start prepares a commit, which leaves when the caller calls send. done is called once with
 	// the outcome, and must not block. attend says that the caller holds no lock and waits for the
 	// outcome next; send may then do the masters' work itself, and call done.
-	Start(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit, done func(error)) (send func(attend bool))
+	Start(ctx context.Context, updates []FileUpdate, chunks []meta.ChunkCommit,
+		done func(error)) (send func(attend bool))
 }
 
 // Master opens and closes chunks.

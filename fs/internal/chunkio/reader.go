@@ -44,11 +44,11 @@ type Blocks struct {
 // block size of B, the plaintext of block i is at buf[i*(B+lcfs.BlockOverhead)+8:]. The error kinds
 // are those of Servers.Read.
 func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []byte) error {
-	keys, id, err := r.keys(row, b.Epoch)
+	keys, id, err := r.chunkKey(row, b.Epoch)
 	if err != nil {
 		return err
 	}
-	open := func(p []byte) error { return r.open(keys, b, p) }
+	open := func(p []byte) error { return r.decryptBlocks(keys, b, p) }
 	err = r.cfg.Servers.Read(ctx, row, b.Off, buf, open)
 	kind := lcfs.KindOf(err)
 	if kind != lcfs.Unavailable && kind != lcfs.IO || ctx.Err() != nil || b.Off+uint32(len(buf)) <= row.Synced {
@@ -78,8 +78,8 @@ func (r *Reader) Read(ctx context.Context, row *wire.ChunkRow, b Blocks, buf []b
 // ReadNear is like Read, but succeeds only if the bytes are available at once. If it returns false,
 // Read may still succeed.
 func (r *Reader) ReadNear(row *wire.ChunkRow, b Blocks, buf []byte) bool {
-	keys, _, err := r.keys(row, b.Epoch)
-	return err == nil && r.cfg.Servers.ReadNear(row, b.Off, buf) && r.open(keys, b, buf) == nil
+	keys, _, err := r.chunkKey(row, b.Epoch)
+	return err == nil && r.cfg.Servers.ReadNear(row, b.Off, buf) && r.decryptBlocks(keys, b, buf) == nil
 }
 
 // ReadAround fills all with the chunk's ciphertext from off on, and opens the blocks b, which lie
@@ -87,26 +87,26 @@ func (r *Reader) ReadNear(row *wire.ChunkRow, b Blocks, buf []byte) bool {
 // are those of Servers.Read.
 func (r *Reader) ReadAround(ctx context.Context, row *wire.ChunkRow, off uint32, all []byte, b Blocks,
 	buf []byte) error {
-	keys, _, err := r.keys(row, b.Epoch)
+	keys, _, err := r.chunkKey(row, b.Epoch)
 	if err != nil {
 		return err
 	}
 	return r.cfg.Servers.Read(ctx, row, off, all, func(p []byte) error {
 		copy(buf, p[b.Off-off:])
-		return r.open(keys, b, buf)
+		return r.decryptBlocks(keys, b, buf)
 	})
 }
 
 // Open opens, in place, blocks from the ciphertext that ReadAround has fetched.
 func (r *Reader) Open(row *wire.ChunkRow, b Blocks, buf []byte) error {
-	keys, _, err := r.keys(row, b.Epoch)
+	keys, _, err := r.chunkKey(row, b.Epoch)
 	if err != nil {
 		return err
 	}
-	return r.open(keys, b, buf)
+	return r.decryptBlocks(keys, b, buf)
 }
 
-func (r *Reader) open(keys *seal.Chunk, b Blocks, p []byte) error {
+func (r *Reader) decryptBlocks(keys *seal.Chunk, b Blocks, p []byte) error {
 	off := b.Off
 	for left := b.Plain; left > 0; {
 		n := min(left, r.cfg.BlockSize)
@@ -119,10 +119,10 @@ func (r *Reader) open(keys *seal.Chunk, b Blocks, p []byte) error {
 	return nil
 }
 
-// keys returns the key that opens a chunk's blocks. The header names the key, but the masters send
-// the header, and could name an old key that a removed member still has. So if the extent names an
-// epoch, the header must agree.
-func (r *Reader) keys(row *wire.ChunkRow, epoch uint32) (*seal.Chunk, lcfs.ChunkID, error) {
+// chunkKey returns the key that opens a chunk's blocks. The header names the key, but the masters
+// send the header, and could name an old key that a removed member still has. So if the extent
+// names an epoch, the header must agree.
+func (r *Reader) chunkKey(row *wire.ChunkRow, epoch uint32) (*seal.Chunk, lcfs.ChunkID, error) {
 	id := lcfs.ChunkID(row.Id)
 	key := chunkKey{id, epoch}
 	r.mu.Lock()

@@ -108,7 +108,7 @@ func (w *Writer) Write(j *Job) {
 	for _, r := range j.Runs {
 		j.size += sealedSize(runLen(r), w.cfg.BlockSize)
 	}
-	w.place(j)
+	w.assignJobs(j)
 }
 
 func runLen(r Run) (n int64) {
@@ -122,26 +122,25 @@ func sealedSize(n int64, block int) int64 {
 	return n + (n+int64(block)-1)/int64(block)*lcfs.BlockOverhead
 }
 
-// place hands jobs to chunks.
-func (w *Writer) place(jobs ...*Job) {
+func (w *Writer) assignJobs(jobs ...*Job) {
 	w.mu.Lock()
 	closed := w.ctx.Err()
 	for _, j := range jobs {
 		if closed != nil {
 			break
 		}
-		c := w.pick(j)
+		c := w.pickChunk(j)
 		c.queue = append(c.queue, j)
 		c.room -= j.size
 		c.jobs++
 		c.hurry = c.hurry || !j.Later || j.again
 		if j.Attend && !j.again {
-			c.left = true
+			c.awaitsCaller = true
 		} else {
-			c.poke()
+			c.wakeUp()
 		}
-		if j.Own && c.room < lcfs.MaxChunkSize/2 && w.find(spare, j.Replicas) == nil {
-			w.open(spare, j.Replicas)
+		if j.Own && c.room < lcfs.MaxChunkSize/2 && w.findChunk(spare, j.Replicas) == nil {
+			w.startChunk(spare, j.Replicas)
 		}
 	}
 	w.mu.Unlock()
@@ -161,27 +160,27 @@ func (w *Writer) Attend() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for {
-		i := slices.IndexFunc(w.chunks, func(c *chunk) bool { return c.left })
+		i := slices.IndexFunc(w.chunks, func(c *chunk) bool { return c.awaitsCaller })
 		if i < 0 {
 			return
 		}
 		c := w.chunks[i]
-		c.left = false
+		c.awaitsCaller = false
 		w.mu.Unlock()
-		c.attend()
+		c.doQuickWork()
 		w.mu.Lock()
 	}
 }
 
-// pick finds the chunk for a job. The caller holds mu.
-func (w *Writer) pick(j *Job) *chunk {
+// pickChunk finds the chunk for a job. The caller holds mu.
+func (w *Writer) pickChunk(j *Job) *chunk {
 	var owner lcfs.Ino
 	if j.Own {
 		owner = j.Ino
 	} else if j.Instead != nil {
 		owner = compacted
 	}
-	if c := w.find(owner, j.Replicas); c != nil {
+	if c := w.findChunk(owner, j.Replicas); c != nil {
 		// A window of a large file begins a new chunk, so that it becomes a single extent.
 		at := j.Runs[0].Off
 		border := j.Own && at > 0 && at%lcfs.WindowSize == 0 && !j.Append && c.room < chunkRoom-(1<<20) &&
@@ -189,13 +188,13 @@ func (w *Writer) pick(j *Job) *chunk {
 		if c.room >= j.size && !border {
 			return c
 		}
-		w.retire(c)
+		w.retireChunk(c)
 	}
-	if c := w.left(j); c != nil && owner != compacted {
+	if c := w.roomiestChunkIfFull(j); c != nil && owner != compacted {
 		return c
 	}
 	if !j.Own {
-		return w.open(owner, j.Replicas)
+		return w.startChunk(owner, j.Replicas)
 	}
 	var other *chunk
 	for _, c := range slices.Clone(w.chunks) {
@@ -203,9 +202,9 @@ func (w *Writer) pick(j *Job) *chunk {
 		case c.owner == 0 || c.owner == compacted || c.replicas != j.Replicas:
 		case c.room < j.size:
 			if c.jobs == 0 {
-				w.retire(c)
+				w.retireChunk(c)
 			}
-		case c.owner == spare || c.jobs == 0 && (len(w.chunks) > maxOpen || time.Since(c.last) > adoptAfter):
+		case c.owner == spare || c.jobs == 0 && (len(w.chunks) > maxOpen || time.Since(c.lastCommit) > adoptAfter):
 			c.owner = owner
 			return c
 		case other == nil || c.room > other.room:
@@ -215,11 +214,11 @@ func (w *Writer) pick(j *Job) *chunk {
 	if other != nil && len(w.chunks) > maxOpen {
 		return other
 	}
-	return w.open(owner, j.Replicas)
+	return w.startChunk(owner, j.Replicas)
 }
 
-// find returns the chunk of an owner for a number of replicas, or nil. The caller holds mu.
-func (w *Writer) find(owner lcfs.Ino, replicas uint8) *chunk {
+// findChunk returns the chunk of an owner for a number of replicas, or nil. The caller holds mu.
+func (w *Writer) findChunk(owner lcfs.Ino, replicas uint8) *chunk {
 	for _, c := range w.chunks {
 		if c.owner == owner && c.replicas == replicas {
 			return c
@@ -228,18 +227,18 @@ func (w *Writer) find(owner lcfs.Ino, replicas uint8) *chunk {
 	return nil
 }
 
-// left returns the open chunk with the most room, regardless of its owner, if the cluster has no
-// room for a new chunk. The chunk has the job's number of replicas. left closes nearly full chunks,
-// because only closed chunks can be compacted. The caller holds mu.
-func (w *Writer) left(j *Job) (most *chunk) {
+// roomiestChunkIfFull returns the open chunk with the most room, regardless of its owner, if the
+// cluster has no room for a new chunk. The chunk has the job's number of replicas. The call also
+// closes nearly full chunks, because only closed chunks can be compacted. The caller holds mu.
+func (w *Writer) roomiestChunkIfFull(j *Job) (most *chunk) {
 	if w.full.IsZero() {
 		return nil
 	}
 	for _, c := range slices.Clone(w.chunks) {
 		switch {
-		case !c.there || c.compacts:
+		case !c.isOpen || c.compacts:
 		case c.room < chunkRoom/16 && c.jobs == 0:
-			w.retire(c)
+			w.retireChunk(c)
 		case c.replicas == j.Replicas && c.room >= j.size && (most == nil || c.room > most.room):
 			most = c
 		}
@@ -247,33 +246,33 @@ func (w *Writer) left(j *Job) (most *chunk) {
 	return most
 }
 
-// open starts a chunk. The caller holds mu.
-func (w *Writer) open(owner lcfs.Ino, replicas uint8) *chunk {
+// startChunk starts a chunk. The caller holds mu.
+func (w *Writer) startChunk(owner lcfs.Ino, replicas uint8) *chunk {
 	now := time.Now()
 	c := &chunk{w: w, owner: owner, compacts: owner == compacted, replicas: replicas, room: chunkRoom,
-		opened: now, last: now, wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
+		opened: now, lastCommit: now, wake: make(chan struct{}, 1), results: make(chan func() *failure, 2)}
 	w.chunks = append(w.chunks, c)
 	w.wg.Add(1)
 	go c.run()
 	return c
 }
 
-// retire takes a chunk out of use; it ends when its jobs are done. The caller holds mu.
-func (w *Writer) retire(c *chunk) {
+// retireChunk takes a chunk out of use; it ends when its jobs are done. The caller holds mu.
+func (w *Writer) retireChunk(c *chunk) {
 	if i := slices.Index(w.chunks, c); i >= 0 {
 		w.chunks = slices.Delete(w.chunks, i, i+1)
 	}
 	c.retired = true
-	c.poke()
+	c.wakeUp()
 }
 
 // RetireChunks sends later jobs to new chunks. Call it when the session has ended: the session's
 // chunks end with it, because the servers end their chains. These servers are healthy, so the
 // Writer does not avoid them.
 func (w *Writer) RetireChunks() {
-	w.each(func(c *chunk) {
-		c.past = true
-		w.retire(c)
+	w.forEachChunk(func(c *chunk) {
+		c.sessionEnded = true
+		w.retireChunk(c)
 	})
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -281,7 +280,7 @@ func (w *Writer) RetireChunks() {
 }
 
 // UseNewKey sends later jobs to new chunks, because a chunk keeps the key with which it was opened.
-func (w *Writer) UseNewKey() { w.each(w.retire) }
+func (w *Writer) UseNewKey() { w.forEachChunk(w.retireChunk) }
 
 // NoteDeletion tells the Writer that a file was deleted. If the cluster was full, it may soon have
 // room, so later jobs wait for room for the whole of Config.Full again.
@@ -295,49 +294,49 @@ func (w *Writer) NoteDeletion() {
 
 // CommitSoon commits all jobs written so far as soon as possible.
 func (w *Writer) CommitSoon() {
-	w.each(func(c *chunk) { c.hurry = true })
+	w.forEachChunk(func(c *chunk) { c.hurry = true })
 }
 
 // SyncRedo makes the replicas sync the bytes that the masters still hold as redo, and closes idle
 // or old chunks. Call it every second.
 func (w *Writer) SyncRedo() {
-	w.each(func(c *chunk) {
+	w.forEachChunk(func(c *chunk) {
 		c.syncRedo = true
-		if c.jobs == 0 && time.Since(c.last) > idleLife || time.Since(c.opened) > maxLife {
-			w.retire(c)
+		if c.jobs == 0 && time.Since(c.lastCommit) > idleLife || time.Since(c.opened) > maxLife {
+			w.retireChunk(c)
 		}
 	})
 }
 
-func (w *Writer) each(f func(*chunk)) {
+func (w *Writer) forEachChunk(f func(*chunk)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range slices.Clone(w.chunks) {
 		f(c)
-		c.poke()
+		c.wakeUp()
 	}
 }
 
-// progress is called after each commit.
-func (w *Writer) progress(c *chunk, jobs int) {
+// noteCommit is called after each commit.
+func (w *Writer) noteCommit(c *chunk, jobs int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failures, w.full = 0, time.Time{}
 	c.jobs -= jobs
-	c.last = time.Now()
+	c.lastCommit = time.Now()
 }
 
-// suspect records that c has failed with err, and returns the servers to blame. New chunks avoid
-// these servers. They avoid a full server, too, but it gets no blame: the leader would soon leave
-// it out like a broken one, and give the chunks too few replicas.
-func (w *Writer) suspect(c *chunk, err error) (servers []string) {
+// noteFailure records that c has failed with err, and returns the servers to blame. New chunks
+// avoid these servers. They avoid a full server, too, but it gets no blame: the leader would soon
+// leave it out like a broken one, and give the chunks too few replicas.
+func (w *Writer) noteFailure(c *chunk, err error) (servers []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.failures++
-	if c.past {
+	if c.sessionEnded {
 		return nil
 	}
-	for _, s := range serversOf(err) {
+	for _, s := range blamedServers(err) {
 		servers = append(servers, string(s))
 	}
 	for _, s := range servers {
@@ -349,9 +348,9 @@ func (w *Writer) suspect(c *chunk, err error) (servers []string) {
 	return servers
 }
 
-// avoided returns the servers that failed recently, and how long to wait before opening the next
-// chunk.
-func (w *Writer) avoided() (servers []string, wait time.Duration) {
+// avoidListAndBackoff returns the servers that failed recently, and how long to wait before opening
+// the next chunk.
+func (w *Writer) avoidListAndBackoff() (servers []string, wait time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for s, at := range w.avoid {

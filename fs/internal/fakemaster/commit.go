@@ -9,9 +9,9 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// apply applies a Commit: its chunks, without checking receipts, and all of its rows or none.
+// applyCommit applies a Commit: its chunks, without checking receipts, and all of its rows or none.
 // It leaves out the changes of freed inodes, and returns these inodes.
-func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) (freed []uint64, _ *meta.Refusal) {
+func (m *Master) applyCommit(conn *Conn, c *meta.Commit, held []uint64) (freed []uint64, _ *meta.Refusal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i := range c.Chunks {
@@ -37,11 +37,11 @@ func (m *Master) apply(conn *Conn, c *meta.Commit, held []uint64) (freed []uint6
 		m.changed[w.Ino] = append(m.changed[w.Ino], change{n.V, w.Index})
 	}
 	for _, ino := range held {
-		m.hold(conn, lcfs.Ino(ino))
+		m.holdInode(conn, lcfs.Ino(ino))
 	}
 	for _, n := range changes {
 		if n.Nlink == 0 && len(m.holders[n.Ino]) == 0 {
-			m.release(conn, n.Ino)
+			m.releaseInode(conn, n.Ino)
 		}
 	}
 	for _, ino := range out {
@@ -57,28 +57,28 @@ type volume struct {
 }
 
 // Get returns a row, or nil.
-func (v volume) Get(key []byte) []byte { return v.m.get(key) }
+func (v volume) Get(key []byte) []byte { return v.m.getRow(key) }
 
 // Put replaces a row.
 func (v volume) Put(key []byte, row interface{ Append(dst []byte) []byte }) {
-	v.m.put(key, row.Append(nil))
+	v.m.putRow(key, row.Append(nil))
 }
 
 // Delete removes a row.
-func (v volume) Delete(key []byte) { v.m.put(key, nil) }
+func (v volume) Delete(key []byte) { v.m.putRow(key, nil) }
 
 // Last returns the row with the largest key in [from, below), or nil. Both bounds belong to one
 // inode.
 func (v volume) Last(from, below []byte, _ bool) (key, row []byte) {
-	rows := v.m.container(from)
-	if at, _ := search(rows, below); at > 0 && bytes.Compare(rows[at-1].key, from) >= 0 {
+	rows := v.m.rowsOfInode(from)
+	if at, _ := searchRows(rows, below); at > 0 && bytes.Compare(rows[at-1].key, from) >= 0 {
 		return rows[at-1].key, rows[at-1].value
 	}
 	return nil, nil
 }
 
 // Empty reports whether an inode has no rows in a table.
-func (v volume) Empty(prefix []byte) bool { return len(v.m.container(prefix)) == 0 }
+func (v volume) Empty(prefix []byte) bool { return len(v.m.rowsOfInode(prefix)) == 0 }
 
 // MayCreate reports whether the mount was given the number of an inode.
 func (v volume) MayCreate(ino lcfs.Ino) bool {

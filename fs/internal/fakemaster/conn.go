@@ -52,12 +52,12 @@ func (m *Master) Connect(jitter bool) *Conn {
 		applied: map[uint64]bool{}}
 	c.stopped.Go(func() {
 		for k := range c.queue {
-			c.wait()
+			c.yieldRandomly()
 			if k.done == nil {
 				c.release(k.release)
 				continue
 			}
-			k.done(c.work(k.c, k.sid))
+			k.done(c.runCommand(k.c, k.sid))
 		}
 	})
 	return c
@@ -119,7 +119,7 @@ func (c *Conn) Renew() {
 	c.fence, c.sid, c.seq, c.trust = false, lcfs.NewSessionID(), 0, 0
 }
 
-func (c *Conn) wait() {
+func (c *Conn) yieldRandomly() {
 	if c.jitter {
 		for range rand.IntN(20) {
 			runtime.Gosched()
@@ -129,12 +129,12 @@ func (c *Conn) wait() {
 
 // Get reads rows of one moment.
 func (c *Conn) Get(_ context.Context, g *wire.Get) (*wire.Rows, error) {
-	c.wait()
-	rows := c.m.read(c, g)
+	c.yieldRandomly()
+	rows := c.m.answerGet(c, g)
 	if c.m.Answer != nil {
 		c.m.Answer(g, rows)
 	}
-	c.wait()
+	c.yieldRandomly()
 	return rows, nil
 }
 
@@ -180,7 +180,7 @@ func (c *Conn) Do(_ context.Context, k *wire.Command) (r *wire.Result, err error
 	return r, err
 }
 
-func (c *Conn) work(k *wire.Command, sid lcfs.SessionID) (*wire.Result, error) {
+func (c *Conn) runCommand(k *wire.Command, sid lcfs.SessionID) (*wire.Result, error) {
 	c.mu.Lock()
 	if hold := c.hold; hold != nil {
 		c.mu.Unlock()
@@ -225,7 +225,7 @@ func (c *Conn) commit(k *wire.Command) (*wire.Result, error) {
 		}
 	}
 	if refused == nil {
-		r.Freed, refused = c.m.apply(c, commit, k.Held)
+		r.Freed, refused = c.m.applyCommit(c, commit, k.Held)
 	}
 	if refused == nil {
 		return r, nil
@@ -235,7 +235,7 @@ func (c *Conn) commit(k *wire.Command) (*wire.Result, error) {
 		for i := range commit.Inodes {
 			g.Inodes = append(g.Inodes, uint64(commit.Inodes[i].Ino))
 		}
-		r.Rows = c.m.read(c, g)
+		r.Rows = c.m.answerGet(c, g)
 	}
 	return r, lcfs.Errorf("command", refused.Kind, "%s", refused.Text)
 }
@@ -259,7 +259,7 @@ func (c *Conn) release(inos []lcfs.Ino) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	for _, ino := range inos {
-		c.m.release(c, ino)
+		c.m.releaseInode(c, ino)
 	}
 }
 

@@ -50,33 +50,33 @@ func New() *Master {
 // containerSize is the length of the key prefix that all rows of an inode in one table share.
 var containerSize = len(meta.Inodes.Key(0))
 
-// container returns the rows of an inode in one table. key is the key of one of them, or their
+// rowsOfInode returns the rows of an inode in one table. key is the key of one of them, or their
 // prefix.
-func (m *Master) container(key []byte) []row { return m.rows[string(key[:containerSize])] }
+func (m *Master) rowsOfInode(key []byte) []row { return m.rows[string(key[:containerSize])] }
 
-// search returns where a key is in a container, or would be.
-func search(rows []row, key []byte) (at int, there bool) {
+// searchRows returns where a key is in a container, or would be.
+func searchRows(rows []row, key []byte) (at int, there bool) {
 	return slices.BinarySearchFunc(rows, key, func(r row, key []byte) int { return bytes.Compare(r.key, key) })
 }
 
-func (m *Master) get(key []byte) []byte {
-	rows := m.container(key)
-	if at, there := search(rows, key); there {
+func (m *Master) getRow(key []byte) []byte {
+	rows := m.rowsOfInode(key)
+	if at, there := searchRows(rows, key); there {
 		return rows[at].value
 	}
 	return nil
 }
 
-// put replaces a row; nil removes it.
-func (m *Master) put(key, value []byte) {
-	old := m.get(key)
-	m.undo = append(m.undo, func() { m.set(key, old) })
-	m.set(key, value)
+// putRow replaces a row; nil removes it.
+func (m *Master) putRow(key, value []byte) {
+	old := m.getRow(key)
+	m.undo = append(m.undo, func() { m.putRowWithoutUndo(key, old) })
+	m.putRowWithoutUndo(key, value)
 }
 
-func (m *Master) set(key, value []byte) {
-	rows := m.container(key)
-	switch at, there := search(rows, key); {
+func (m *Master) putRowWithoutUndo(key, value []byte) {
+	rows := m.rowsOfInode(key)
+	switch at, there := searchRows(rows, key); {
 	case there && value != nil:
 		rows[at].value = value
 	case there:
@@ -91,10 +91,10 @@ func (m *Master) set(key, value []byte) {
 	}
 }
 
-// sorted returns at most limit rows of an inode in one table, in key order, starting at from.
-func (m *Master) sorted(from []byte, limit int) (values [][]byte) {
-	rows := m.container(from)
-	at, _ := search(rows, from)
+// listRows returns at most limit rows of an inode in one table, in key order, starting at from.
+func (m *Master) listRows(from []byte, limit int) (values [][]byte) {
+	rows := m.rowsOfInode(from)
+	at, _ := searchRows(rows, from)
 	rows = rows[at:]
 	for _, r := range rows[:min(limit, len(rows))] {
 		values = append(values, r.value)
@@ -103,7 +103,7 @@ func (m *Master) sorted(from []byte, limit int) (values [][]byte) {
 }
 
 func (m *Master) inode(ino lcfs.Ino) (meta.Inode, bool) {
-	row := m.get(meta.Inodes.Key(ino))
+	row := m.getRow(meta.Inodes.Key(ino))
 	if row == nil {
 		return meta.Inode{}, false
 	}
@@ -134,19 +134,19 @@ func (m *Master) changedWindows(w *wire.WindowRef) (rows [][]byte) {
 	slices.Sort(list)
 	list = slices.Compact(list)
 	for _, i := range list[:min(len(list), lcfs.MaxCommandRows)] {
-		rows = append(rows, m.get(meta.WindowKey(lcfs.Ino(w.Ino), i)))
+		rows = append(rows, m.getRow(meta.WindowKey(lcfs.Ino(w.Ino), i)))
 	}
 	return rows
 }
 
-// read answers a Get as of this moment.
-func (m *Master) read(c *Conn, g *wire.Get) *wire.Rows {
+// answerGet answers a Get as of this moment.
+func (m *Master) answerGet(c *Conn, g *wire.Get) *wire.Rows {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r := &wire.Rows{}
 	came := map[lcfs.Ino]bool{}
 	add := func(ino lcfs.Ino) {
-		if row := m.get(meta.Inodes.Key(ino)); row != nil && !came[ino] {
+		if row := m.getRow(meta.Inodes.Key(ino)); row != nil && !came[ino] {
 			came[ino] = true
 			r.Inodes = append(r.Inodes, row)
 		}
@@ -154,40 +154,40 @@ func (m *Master) read(c *Conn, g *wire.Get) *wire.Rows {
 	for _, ino := range g.Inodes {
 		add(lcfs.Ino(ino))
 		if g.Open {
-			m.hold(c, lcfs.Ino(ino))
+			m.holdInode(c, lcfs.Ino(ino))
 		}
 	}
 	for _, n := range g.Names {
 		add(lcfs.Ino(n.Parent))
-		if row := m.get(meta.DentryKey(lcfs.Ino(n.Parent), n.Name)); row != nil {
+		if row := m.getRow(meta.DentryKey(lcfs.Ino(n.Parent), n.Name)); row != nil {
 			r.Dentries = append(r.Dentries, row)
-			add(dentry(row).Ino)
+			add(mustParseDentry(row).Ino)
 		}
 	}
 	if l := g.List; l != nil {
 		add(lcfs.Ino(l.Ino))
-		list := m.sorted(append(meta.DentryKey(lcfs.Ino(l.Ino), l.After), 0), int(l.Limit)+1)
+		list := m.listRows(append(meta.DentryKey(lcfs.Ino(l.Ino), l.After), 0), int(l.Limit)+1)
 		r.More = len(list) > int(l.Limit)
 		for _, row := range list[:min(len(list), int(l.Limit))] {
 			r.Dentries = append(r.Dentries, row)
 			if l.Inodes {
-				add(dentry(row).Ino)
+				add(mustParseDentry(row).Ino)
 			}
 		}
 	}
-	m.contents(g, r)
+	m.addFileRows(g, r)
 	return r
 }
 
-func (m *Master) contents(g *wire.Get, r *wire.Rows) {
+func (m *Master) addFileRows(g *wire.Get, r *wire.Rows) {
 	for _, w := range g.Windows {
 		ino, start := lcfs.Ino(w.Ino), int64(w.Index)*lcfs.WindowSize
-		if row := m.get(meta.WindowKey(ino, w.Index)); row != nil {
+		if row := m.getRow(meta.WindowKey(ino, w.Index)); row != nil {
 			r.Windows = append(r.Windows, row)
 		}
 		from := meta.ExtentKey{Ino: ino, Off: max(start, w.From)}.Key()
-		extents := m.container(from)
-		at, _ := search(extents, from)
+		extents := m.rowsOfInode(from)
+		at, _ := searchRows(extents, from)
 		for _, row := range extents[at:] {
 			if e, _ := meta.ParseExtent(row.value); e.Off >= start+lcfs.WindowSize {
 				break
@@ -203,10 +203,10 @@ func (m *Master) contents(g *wire.Get, r *wire.Rows) {
 			r.Windows = append(r.Windows, m.changedWindows(w)...)
 			continue
 		}
-		r.Windows = append(r.Windows, m.sorted(meta.WindowKey(lcfs.Ino(w.Ino), w.Index), lcfs.MaxCommandRows)...)
+		r.Windows = append(r.Windows, m.listRows(meta.WindowKey(lcfs.Ino(w.Ino), w.Index), lcfs.MaxCommandRows)...)
 	}
 	for _, ino := range g.Xattrs {
-		r.Xattrs = append(r.Xattrs, m.sorted(meta.Xattrs.Key(lcfs.Ino(ino)), math.MaxInt)...)
+		r.Xattrs = append(r.Xattrs, m.listRows(meta.Xattrs.Key(lcfs.Ino(ino)), math.MaxInt)...)
 	}
 	for _, id := range g.Chunks {
 		if b, ok := m.chunks[lcfs.ChunkID(id)]; ok {
@@ -215,7 +215,7 @@ func (m *Master) contents(g *wire.Get, r *wire.Rows) {
 	}
 }
 
-func dentry(row []byte) meta.Dentry {
+func mustParseDentry(row []byte) meta.Dentry {
 	d, err := meta.ParseDentry(row)
 	if err != nil {
 		panic(err)
@@ -223,16 +223,16 @@ func dentry(row []byte) meta.Dentry {
 	return d
 }
 
-// hold notes that a mount has an inode open.
-func (m *Master) hold(c *Conn, ino lcfs.Ino) {
+// holdInode notes that a mount has an inode open.
+func (m *Master) holdInode(c *Conn, ino lcfs.Ino) {
 	if m.holders[ino] == nil {
 		m.holders[ino] = map[*Conn]bool{}
 	}
 	m.holders[ino][c] = true
 }
 
-// release ends hold, and frees the inode if nothing needs it.
-func (m *Master) release(c *Conn, ino lcfs.Ino) {
+// releaseInode ends holdInode, and frees the inode if nothing needs it.
+func (m *Master) releaseInode(c *Conn, ino lcfs.Ino) {
 	delete(m.holders[ino], c)
 	if n, ok := m.inode(ino); ok && n.Nlink == 0 && len(m.holders[ino]) == 0 {
 		delete(m.holders, ino)
@@ -242,8 +242,9 @@ func (m *Master) release(c *Conn, ino lcfs.Ino) {
 	}
 }
 
-// inodes returns the numbers of all inodes larger than after, with or without a name, in order.
-func (m *Master) inodes(after lcfs.Ino) (all []lcfs.Ino) {
+// inodesAfter returns the numbers of all inodes larger than after, with or without a name, in
+// order.
+func (m *Master) inodesAfter(after lcfs.Ino) (all []lcfs.Ino) {
 	for c := range m.rows {
 		ino := lcfs.Ino(binary.BigEndian.Uint64([]byte(c[containerSize-8:])))
 		if meta.Table(c[0]) == meta.Inodes && ino > after {
@@ -258,7 +259,7 @@ func (m *Master) inodes(after lcfs.Ino) (all []lcfs.Ino) {
 func (m *Master) Count() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return len(m.inodes(0))
+	return len(m.inodesAfter(0))
 }
 
 // InodesBeforeEpoch answers as the masters do, but examines only a few records in one call.
@@ -266,7 +267,7 @@ func (c *Conn) InodesBeforeEpoch(_ context.Context, epoch uint32, after lcfs.Ino
 	m, r := c.m, &wire.OlderReply{}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, ino := range m.inodes(after) {
+	for _, ino := range m.inodesAfter(after) {
 		if r.Looked == 50 || len(r.Inodes) == limit {
 			r.Next = uint64(after)
 			return r, nil

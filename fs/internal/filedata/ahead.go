@@ -35,16 +35,16 @@ type reader struct {
 	used  uint64
 }
 
-// next records a read and returns the ranges to prefetch, usually none. limit bounds the prefetch
-// distance of all readers together.
-func (a *readAhead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
+// noteRead records a read and returns the ranges to prefetch, usually none. limit bounds the
+// prefetch distance of all readers together.
+func (a *readAhead) noteRead(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.Range {
 	if r.Off == 0 && r.Len == size {
 		return nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.clock++
-	s, known := a.reader(ino, r)
+	s, known := a.findOrAddReader(ino, r)
 	s.used = a.clock
 	if !known && r.Off > 0 {
 		return nil
@@ -57,18 +57,18 @@ func (a *readAhead) next(ino lcfs.Ino, r lcfs.Range, size, limit int64) []lcfs.R
 	}
 	limit = min(limit/active, maxLook)
 	if skipped := r.Off - s.last.End(); s.steps > 0 && (skipped < 0 || skipped > gap) {
-		return s.stride(r, size, limit)
+		return s.noteStridedRead(r, size, limit)
 	}
-	return s.goOn(r, size, limit)
+	return s.noteSequentialRead(r, size, limit)
 }
 
-// reader returns the reader that r continues. If there is none, a new reader replaces the least
-// recently used one.
-func (a *readAhead) reader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
+// findOrAddReader returns the reader that r continues. If there is none, a new reader replaces the
+// least recently used one.
+func (a *readAhead) findOrAddReader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
 	oldest, before := &a.readers[0], &reader{last: r}
 	for i := range a.readers {
 		s := &a.readers[i]
-		if s.ino == ino && s.awaits(r) {
+		if s.ino == ino && s.mayReadNext(r) {
 			return s, true
 		}
 		if s.ino == ino && s.used > before.used {
@@ -86,27 +86,27 @@ func (a *readAhead) reader(ino lcfs.Ino, r lcfs.Range) (s *reader, known bool) {
 	return oldest, false
 }
 
-// awaits reports whether r may be the next read of s.
-func (s *reader) awaits(r lcfs.Range) bool {
+// mayReadNext reports whether r may be the next read of s.
+func (s *reader) mayReadNext(r lcfs.Range) bool {
 	early := r.Off - s.last.End()
 	if early == 0 {
 		return true
 	}
 	if s.steps > 0 {
-		off := r.Off - s.after(1)
+		off := r.Off - s.offsetAfter(1)
 		return -page <= off && off <= page
 	}
 	// during a sequential read, the kernel's requests may arrive out of order
 	return s.look > 0 && -2*unit <= early && early <= max(2*r.Len, gap)
 }
 
-// after returns the offset that s will read a number of steps after its last read.
-func (s *reader) after(steps int64) int64 {
+// offsetAfter returns the offset that s will read a number of steps after its last read.
+func (s *reader) offsetAfter(steps int64) int64 {
 	return s.last.Off + steps*(s.last.Off-s.first)/s.steps
 }
 
-// goOn records the sequential read r and returns the range to prefetch.
-func (s *reader) goOn(r lcfs.Range, size, limit int64) []lcfs.Range {
+// noteSequentialRead records the sequential read r and returns the range to prefetch.
+func (s *reader) noteSequentialRead(r lcfs.Range, size, limit int64) []lcfs.Range {
 	if s.steps > 0 {
 		s.steps, s.look, s.asked = 0, 0, 0
 	}
@@ -123,15 +123,15 @@ func (s *reader) goOn(r lcfs.Range, size, limit int64) []lcfs.Range {
 	return []lcfs.Range{{Off: from, Len: end + s.asked - from}}
 }
 
-// stride records the strided read r and returns the ranges to prefetch.
-func (s *reader) stride(r lcfs.Range, size, limit int64) (out []lcfs.Range) {
+// noteStridedRead records the strided read r and returns the ranges to prefetch.
+func (s *reader) noteStridedRead(r lcfs.Range, size, limit int64) (out []lcfs.Range) {
 	s.last, s.steps, s.asked = r, s.steps+1, max(s.asked-1, 0)
 	if s.asked > s.look/2 {
 		return nil
 	}
 	s.look = min(max(2*s.look, 2), maxSteps)
 	for ; s.asked < s.look; s.asked++ {
-		at := s.after(s.asked + 1)
+		at := s.offsetAfter(s.asked + 1)
 		if at < 0 || at >= size || max(at-r.Off, r.Off-at) > limit {
 			break
 		}

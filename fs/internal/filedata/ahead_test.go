@@ -47,7 +47,7 @@ func TestAhead(t *testing.T) {
 							asked[at] = true
 						}
 					}
-					for _, l := range a.next(1, r, size, 16*mib) {
+					for _, l := range a.noteRead(1, r, size, 16*mib) {
 						for at := l.Off / page * page; at < l.End(); at += page {
 							asked[at] = true
 						}
@@ -77,7 +77,7 @@ func TestNotAhead(t *testing.T) {
 		var a readAhead
 		var sum int64
 		for range count {
-			for _, l := range a.next(1, lcfs.Range{Off: page * rnd.Int64N(size/page), Len: page}, size, 16<<20) {
+			for _, l := range a.noteRead(1, lcfs.Range{Off: page * rnd.Int64N(size/page), Len: page}, size, 16<<20) {
 				sum += l.Len
 			}
 		}

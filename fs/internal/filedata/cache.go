@@ -17,7 +17,7 @@ const segmentBlocks = 32
 // cache holds opened blocks. A chunk's content never changes, so a block is never stale.
 type cache struct {
 	pool  *buf.Pool
-	limit int64 // bytes; exceeded only by segments in use; see overfull
+	limit int64 // bytes; exceeded only by segments in use; see isOverfull
 	block int   // plaintext in a full block
 
 	mu      sync.Mutex
@@ -62,22 +62,23 @@ func (c *cache) size() int64 {
 	return c.used
 }
 
-// overfull reports whether the segments in use exceed the limit by half. The caller holds mu.
-func (c *cache) overfull() bool { return c.used > c.limit+c.limit/2 }
+// isOverfull reports whether the segments in use exceed the limit by half. The caller holds mu.
+func (c *cache) isOverfull() bool { return c.used > c.limit+c.limit/2 }
 
-// crowded returns nil if new segments may be fetched, and otherwise a channel to wait for.
-func (c *cache) crowded() <-chan struct{} {
+// waitChanIfOverfull returns nil if new segments may be fetched, and otherwise a channel to wait
+// for.
+func (c *cache) waitChanIfOverfull() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.room == nil && c.overfull() {
+	if c.room == nil && c.isOverfull() {
 		c.room = make(chan struct{})
 	}
 	return c.room
 }
 
-// await waits until new segments may be fetched. The caller must hold no segment.
-func (c *cache) await(ctx context.Context) error {
-	for room := c.crowded(); room != nil; room = c.crowded() {
+// awaitRoom waits until new segments may be fetched. The caller must hold no segment.
+func (c *cache) awaitRoom(ctx context.Context) error {
+	for room := c.waitChanIfOverfull(); room != nil; room = c.waitChanIfOverfull() {
 		select {
 		case <-room:
 		case <-ctx.Done():
@@ -87,10 +88,10 @@ func (c *cache) await(ctx context.Context) error {
 	return nil
 }
 
-// get returns the segment with block i of an extent's run. If there is none, get creates a segment
-// from block i to block last at most, and sets load. The caller must then fill the segment, call
-// loaded, and release one extra reference.
-func (c *cache) get(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load bool) {
+// getOrAdd returns the segment with block i of an extent's run. If there is none, it creates a
+// segment from block i to block last at most, and sets load. The caller must then fill the segment,
+// call finishLoad, and release one extra reference.
+func (c *cache) getOrAdd(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	step := uint32(c.block + lcfs.BlockOverhead)
@@ -115,32 +116,32 @@ func (c *cache) get(e *meta.Extent, fid lcfs.FID, i, last int) (s *segment, load
 	for k := range n {
 		c.blocks[blockKey{e.Chunk, key.off + uint32(k)*step, e.Epoch}] = s
 	}
-	c.shrink()
+	c.evictToLimit()
 	return s, true
 }
 
-// shrink evicts the least recently used segments until the cache is within its limit. The caller
-// holds mu.
-func (c *cache) shrink() {
+// evictToLimit evicts the least recently used segments until the cache is within its limit. The
+// caller holds mu.
+func (c *cache) evictToLimit() {
 	for e := c.lru.Back(); e != nil && c.used > c.limit; {
 		s := e.Value.(*segment)
 		e = e.Prev()
 		if s.refs == 0 {
-			c.drop(s)
+			c.evict(s)
 		}
 	}
 }
 
-// drop evicts a segment. Its memory is freed with the last reference. The caller holds mu.
-func (c *cache) drop(s *segment) {
-	c.remove(s)
+// evict evicts a segment. Its memory is freed with the last reference. The caller holds mu.
+func (c *cache) evict(s *segment) {
+	c.removeFromIndex(s)
 	if s.refs == 0 {
 		c.free(s)
 	}
 }
 
-// remove takes a segment out of the maps. The caller holds mu.
-func (c *cache) remove(s *segment) {
+// removeFromIndex takes a segment out of the maps. The caller holds mu.
+func (c *cache) removeFromIndex(s *segment) {
 	if s.elem == nil {
 		return
 	}
@@ -160,17 +161,17 @@ func (c *cache) free(s *segment) {
 	c.used -= int64(cap(s.buf))
 	c.pool.Put(s.buf)
 	s.buf = nil
-	if c.room != nil && !c.overfull() {
+	if c.room != nil && !c.isOverfull() {
 		close(c.room)
 		c.room = nil
 	}
 }
 
-// loaded publishes a segment's content, or the error of its fetch.
-func (c *cache) loaded(s *segment, err error) {
+// finishLoad publishes a segment's content, or the error of its fetch.
+func (c *cache) finishLoad(s *segment, err error) {
 	c.mu.Lock()
 	if s.err = err; err != nil {
-		c.remove(s)
+		c.removeFromIndex(s)
 	}
 	c.mu.Unlock()
 	close(s.ready)
@@ -184,24 +185,24 @@ func (c *cache) release(s *segment) {
 	if s.refs == 0 && s.elem == nil {
 		c.free(s)
 	} else if c.used > c.limit {
-		c.shrink()
+		c.evictToLimit()
 	}
 }
 
-// given records that n bytes of a segment were delivered to a program. Once all bytes are
-// delivered, the kernel caches them, so given evicts the segment. Its buffer is still in the
+// noteDelivered records that n bytes of a segment were delivered to a program. Once all bytes are
+// delivered, the kernel caches them, so the segment is evicted. Its buffer is still in the
 // processor's cache, and is the next to be reused.
-func (c *cache) given(s *segment, n int) {
+func (c *cache) noteDelivered(s *segment, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.gave += n; s.gave >= s.Plain {
-		c.remove(s)
+		c.removeFromIndex(s)
 	}
 }
 
-// plain returns the plaintext of the block at offset off of the chunk, which must have
+// plaintextAt returns the plaintext of the block at offset off of the chunk, which must have
 // length n and be sealed for fid.
-func (s *segment) plain(off uint32, n int, fid lcfs.FID, block int) ([]byte, bool) {
+func (s *segment) plaintextAt(off uint32, n int, fid lcfs.FID, block int) ([]byte, bool) {
 	at := int(off - s.Off)
 	i := at / (block + lcfs.BlockOverhead)
 	if fid != s.FID || n != min(block, s.Plain-i*block) {
@@ -210,7 +211,7 @@ func (s *segment) plain(off uint32, n int, fid lcfs.FID, block int) ([]byte, boo
 	return s.buf[at+8 : at+8+n], true
 }
 
-// behind returns the number, in e's run, of the first block behind the segment.
-func (s *segment) behind(e *meta.Extent, block int) int {
+// endBlock returns the number, in e's run, of the first block behind the segment.
+func (s *segment) endBlock(e *meta.Extent, block int) int {
 	return (int(s.Off)-int(e.Block))/(block+lcfs.BlockOverhead) + (s.Plain+block-1)/block
 }

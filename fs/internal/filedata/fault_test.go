@@ -189,13 +189,13 @@ func TestBothFsyncsHear(t *testing.T) {
 // refusing refuses commits that name inode 3.
 type refusing struct{ *chunktest.Cluster }
 
-func (r refusing) Commit(ctx context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
-	for _, c := range cuts {
+func (r refusing) Commit(ctx context.Context, updates []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
+	for _, c := range updates {
 		if c.Ino == 3 {
 			return lcfs.E("commit", lcfs.Corrupt, nil)
 		}
 	}
-	return r.Cluster.Commit(ctx, cuts, chunks)
+	return r.Cluster.Commit(ctx, updates, chunks)
 }
 
 // TestRefused has one file whose commits are refused among others: the others do not suffer.
@@ -327,18 +327,18 @@ func TestKeepOnce(t *testing.T) {
 		}
 	}
 	write(0, "old")
-	f := d.get(2, false)
-	defer d.put(f)
+	f := d.pinFile(2, false)
+	defer d.unpin(f)
 	do := func(what func()) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		what()
 	}
-	do(func() { f.take(everything, chunkio.Job{}) })
+	do(func() { f.startJobs(everything, chunkio.Job{}) })
 	write(1, "new")
 	lose := func() {
-		f.keep(nil)
-		f.drop(everything)
+		f.salvageUncommitted(nil)
+		f.dropDirty(everything)
 	}
 	do(lose)
 	write(10, "other")

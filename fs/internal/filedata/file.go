@@ -72,8 +72,8 @@ func bytesOf(it ranges.Item[piece]) []byte {
 	return it.Value.buf.b[it.Value.off : it.Value.off+int(it.Len)]
 }
 
-// clean reports whether f can be forgotten. The caller holds the last pin, or mu.
-func (f *file) clean() bool {
+// isClean reports whether f can be forgotten. The caller holds the last pin, or mu.
+func (f *file) isClean() bool {
 	return f.dirty.Len() == 0 && len(f.jobs) == 0
 }
 
@@ -88,21 +88,21 @@ func (f *file) write(off int64, p []byte) (took int64) {
 		copy(bytesOf(it)[c.Off-it.Off:], p[c.Off-off:c.End()-off])
 	}
 	for _, g := range f.dirty.Gaps(r) {
-		took += f.add(g.Off, p[g.Off-off:g.End()-off])
+		took += f.addDirty(g.Off, p[g.Off-off:g.End()-off])
 	}
 	_ = f.d.cfg.Fault.At("filedata.copied")
 	return took
 }
 
-// add stores p in a range that has no dirty bytes yet.
-func (f *file) add(off int64, p []byte) (took int64) {
+// addDirty stores p in a range that has no dirty bytes yet.
+func (f *file) addDirty(off int64, p []byte) (took int64) {
 	f.d.dirty.Add(int64(len(p)))
 	for len(p) > 0 {
 		want := min(len(p), maxBuffer)
 		if before := f.dirty.Before(off); before != nil {
 			b := before.Value.buf
 			if n := min(b.size-len(b.b), len(p)); n > 0 && before.Value.off+int(before.Len) == len(b.b) &&
-				f.isLatest(b, lcfs.Range{Off: off, Len: int64(n)}) {
+				f.isLatestBuffer(b, lcfs.Range{Off: off, Len: int64(n)}) {
 				b.append(p[:n])
 				before.Len += int64(n)
 				off, p = off+int64(n), p[n:]
@@ -121,36 +121,36 @@ func (f *file) add(off int64, p []byte) (took int64) {
 	return took
 }
 
-// release frees the buffers that only the removed pieces still used. The caller holds mu.
-func (f *file) release(gone []ranges.Item[piece]) {
+// releaseBuffers frees the buffers that only the removed pieces still used. The caller holds mu.
+func (f *file) releaseBuffers(gone []ranges.Item[piece]) {
 	for _, it := range gone {
 		b := it.Value.buf
 		b.live -= it.Len
 		if b.live == 0 {
 			f.d.mem.add(b.party, -int64(cap(b.b)))
-			f.d.free(b)
+			f.d.freeBuffer(b)
 		} else {
-			b.cut(f.d.cfg.Shared, it.Range)
+			b.recordDroppedRange(f.d.cfg.Shared, it.Range)
 		}
 	}
 }
 
-// drop forgets dirty bytes. The caller holds mu.
-func (f *file) drop(r lcfs.Range) {
+// dropDirty forgets dirty bytes. The caller holds mu.
+func (f *file) dropDirty(r lcfs.Range) {
 	gone := f.dirty.Cut(r)
 	for _, it := range gone {
 		f.d.dirty.Add(-it.Len)
 	}
-	f.release(gone)
-	f.lowerWaiting()
+	f.releaseBuffers(gone)
+	f.lowerWaitingBytes()
 	if f.dirty.Len() == 0 {
 		f.run, f.waitsSince = lcfs.Range{}, 0
 	}
 }
 
-// overlay copies the uncommitted bytes into dst, which begins at file offset off. It returns the
-// ranges that it did not fill, and the end of the file's last uncommitted byte.
-func (f *file) overlay(off int64, dst []byte) (rest []lcfs.Range, end int64) {
+// copyUncommitted copies the uncommitted bytes into dst, which begins at file offset off. It
+// returns the ranges that it did not fill, and the end of the file's last uncommitted byte.
+func (f *file) copyUncommitted(off int64, dst []byte) (rest []lcfs.Range, end int64) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	fill := func(m *ranges.Map[piece], r lcfs.Range) []lcfs.Range {

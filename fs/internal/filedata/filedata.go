@@ -128,8 +128,8 @@ func (d *Data) Close() {
 	d.wg.Wait()
 }
 
-// pressure makes Run flush everything.
-func (d *Data) pressure() {
+// requestFlushAll makes Run flush everything.
+func (d *Data) requestFlushAll() {
 	select {
 	case d.kick <- struct{}{}:
 	default:
@@ -142,9 +142,9 @@ func (d *Data) Memory() (writes, cache, unused int64) {
 	return d.mem.Used(), d.cache.size(), d.pool.Held()
 }
 
-// get pins and returns a file's state, or returns nil if there is none and create is not set. The
-// caller must call put.
-func (d *Data) get(ino lcfs.Ino, create bool) *file {
+// pinFile pins and returns a file's state, or returns nil if there is none and create is not set.
+// The caller must call unpin.
+func (d *Data) pinFile(ino lcfs.Ino, create bool) *file {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f := d.files[ino]
@@ -159,20 +159,20 @@ func (d *Data) get(ino lcfs.Ino, create bool) *file {
 	return f
 }
 
-// pin adds a pin to a file that the caller has already pinned.
-func (d *Data) pin(f *file) {
+// addPin adds a pin to a file that the caller has already pinned.
+func (d *Data) addPin(f *file) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f.pins++
 }
 
-func (d *Data) put(f *file) {
+func (d *Data) unpin(f *file) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f.pins--
-	if f.pins == 0 && f.clean() { // without pins, no goroutine can change f
+	if f.pins == 0 && f.isClean() { // without pins, no goroutine can change f
 		delete(d.files, f.ino)
 		f.record.Drop()
-		f.setWaiting(0)
+		f.setWaitingBytes(0)
 	}
 }

@@ -117,7 +117,7 @@ func (m *model) step(size int) {
 	case k < 98:
 		m.truncate(min(len(m.content), off))
 	default:
-		m.d.pressure()
+		m.d.requestFlushAll()
 	}
 }
 
@@ -284,11 +284,11 @@ func TestSmallWritesJoin(t *testing.T) {
 	for i := range writes {
 		m.write(4*i, 4)
 	}
-	f := d.get(1, false)
+	f := d.pinFile(1, false)
 	f.mu.Lock()
 	pieces := f.dirty.Len() + f.flushing.Len()
 	f.mu.Unlock()
-	d.put(f)
+	d.unpin(f)
 	if pieces > 20 {
 		t.Errorf("%d writes lie in %d pieces", writes, pieces)
 	}
@@ -376,9 +376,9 @@ func TestBlocksByKey(t *testing.T) {
 	c := newCache(buf.New(1<<20), 1<<20, lcfs.BlockSize)
 	load := func(epoch uint32) bool {
 		e := &meta.Extent{Len: 10, Chunk: 1, Block: lcfs.ChunkHeaderSize, Sealed: 10, Epoch: epoch}
-		s, load := c.get(e, lcfs.FID{1}, 0, 0)
+		s, load := c.getOrAdd(e, lcfs.FID{1}, 0, 0)
 		if load {
-			c.loaded(s, nil)
+			c.finishLoad(s, nil)
 			c.release(s)
 		}
 		c.release(s)

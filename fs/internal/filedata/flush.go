@@ -19,7 +19,7 @@ var everything = lcfs.Range{Len: lcfs.MaxFileSize}
 func (d *Data) Flush(ctx context.Context, inos ...lcfs.Ino) error {
 	if len(inos) == 0 {
 		files := d.pinAll()
-		defer putAll(files)
+		defer unpinAll(files)
 		for _, f := range files {
 			inos = append(inos, f.ino)
 		}
@@ -45,25 +45,25 @@ func (d *Data) WriteOut(ctx context.Context, inos ...lcfs.Ino) error {
 	}
 	var files []*file
 	for _, ino := range inos {
-		if f := d.get(ino, false); f != nil {
+		if f := d.pinFile(ino, false); f != nil {
 			files = append(files, f)
 		}
 	}
-	defer putAll(files)
-	return d.flush(ctx, files)
+	defer unpinAll(files)
+	return d.flushFiles(ctx, files)
 }
 
 // WriteOutIf is like WriteOut, for the files for which the function which returns true.
 func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error {
 	all := d.pinAll()
-	defer putAll(all)
+	defer unpinAll(all)
 	files := make([]*file, 0, len(all))
 	for _, f := range all {
 		if which(f.ino) {
 			files = append(files, f)
 		}
 	}
-	return d.flush(ctx, files)
+	return d.flushFiles(ctx, files)
 }
 
 // LoseDirty drops all dirty data that is not in flight. Call it when the session has ended; err
@@ -71,11 +71,11 @@ func (d *Data) WriteOutIf(ctx context.Context, which func(lcfs.Ino) bool) error 
 func (d *Data) LoseDirty(err error) {
 	d.writer.RetireChunks()
 	files := d.pinAll()
-	defer putAll(files)
+	defer unpinAll(files)
 	for _, f := range files {
 		f.mu.Lock()
 		if f.dirty.Len() > 0 || f.flushing.Len() > 0 {
-			f.lose(err)
+			f.dropAsLost(err)
 		}
 		for _, it := range f.flushing.All() { // the next process must not commit them in a later session
 			it.Value.buf.record.Hide()
@@ -87,15 +87,15 @@ func (d *Data) LoseDirty(err error) {
 // UseNewKey makes the writer seal all later jobs with the newest key.
 func (d *Data) UseNewKey() { d.writer.UseNewKey() }
 
-func putAll(files []*file) {
+func unpinAll(files []*file) {
 	for _, f := range files {
-		f.d.put(f)
+		f.d.unpin(f)
 	}
 }
 
-// flush waits until the bytes that are dirty in these files now are committed, are lost, or wait
-// for room.
-func (d *Data) flush(ctx context.Context, files []*file) (waiting error) {
+// flushFiles waits until the bytes that are dirty in these files now are committed, are lost, or
+// wait for room.
+func (d *Data) flushFiles(ctx context.Context, files []*file) (waiting error) {
 	// The first round skips bytes whose older version is still in flight. The second round takes
 	// them.
 	for left, round := true, 0; left && round < 2; round++ {
@@ -103,26 +103,26 @@ func (d *Data) flush(ctx context.Context, files []*file) (waiting error) {
 		var wait []*job
 		for _, f := range files {
 			f.mu.Lock()
-			if f.rests() {
-				waiting = errWaiting(f.ino)
+			if f.isBackingOff() {
+				waiting = noRoomError(f.ino)
 			} else {
-				left = f.take(everything, chunkio.Job{Wait: true, Attend: true}) || left
+				left = f.startJobs(everything, chunkio.Job{Wait: true, Attend: true}) || left
 			}
-			wait = f.under(wait, 0)
+			wait = f.appendJobsInFlight(wait, 0)
 			f.mu.Unlock()
 		}
-		if err := d.await(ctx, wait); err != nil {
+		if err := d.awaitJobs(ctx, wait); err != nil {
 			return err
 		}
-		if i := slices.IndexFunc(wait, (*job).isWaiting); i >= 0 {
-			waiting = errWaiting(wait[i].Ino)
+		if i := slices.IndexFunc(wait, (*job).isWaitingForRoom); i >= 0 {
+			waiting = noRoomError(wait[i].Ino)
 		}
 	}
 	return waiting
 }
 
-// under appends the jobs in flight that reach beyond offset from. The caller holds mu.
-func (f *file) under(jobs []*job, from int64) []*job {
+// appendJobsInFlight appends the jobs in flight that reach beyond offset from. The caller holds mu.
+func (f *file) appendJobsInFlight(jobs []*job, from int64) []*job {
 	for j := range f.jobs {
 		if rangeOf(&j.Runs[len(j.Runs)-1]).End() > from {
 			jobs = append(jobs, j)
@@ -131,8 +131,7 @@ func (f *file) under(jobs []*job, from int64) []*job {
 	return jobs
 }
 
-// await waits for the outcome of jobs.
-func (d *Data) await(ctx context.Context, jobs []*job) error {
+func (d *Data) awaitJobs(ctx context.Context, jobs []*job) error {
 	if len(jobs) > 0 {
 		ctx.Done() // tells package fusefs that this request blocks, as Attend may
 		d.writer.Attend()
@@ -158,11 +157,11 @@ func (d *Data) await(ctx context.Context, jobs []*job) error {
 // such data. Call Pending before reading the committed record, because a commit may happen in
 // between.
 func (d *Data) PendingAttrs(ino lcfs.Ino) (size, mtime int64, dirty bool) {
-	f := d.get(ino, false)
+	f := d.pinFile(ino, false)
 	if f == nil {
 		return 0, 0, false
 	}
-	defer d.put(f)
+	defer d.unpin(f)
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	if f.dirty.Len() == 0 && f.flushing.Len() == 0 {
@@ -172,25 +171,27 @@ func (d *Data) PendingAttrs(ino lcfs.Ino) (size, mtime int64, dirty bool) {
 }
 
 // MarkMtimeSeen records that a program has seen the time of the file's last write.
-func (d *Data) MarkMtimeSeen(ino lcfs.Ino) { change(d, ino, func(f *file) { f.told = f.mtime }) }
+func (d *Data) MarkMtimeSeen(ino lcfs.Ino) {
+	withLockedFile(d, ino, func(f *file) { f.told = f.mtime })
+}
 
 // WasMtimeSeen reports whether a program has seen the time of the file's last write.
 func (d *Data) WasMtimeSeen(ino lcfs.Ino) (told bool) {
-	change(d, ino, func(f *file) { told = f.told == f.mtime })
+	withLockedFile(d, ino, func(f *file) { told = f.told == f.mtime })
 	return told
 }
 
 // NoteNewerMtime records that the file's inode record has a newer modification time than all writes
 // so far.
-func (d *Data) NoteNewerMtime(ino lcfs.Ino) { change(d, ino, func(f *file) { f.setMtime(0) }) }
+func (d *Data) NoteNewerMtime(ino lcfs.Ino) { withLockedFile(d, ino, func(f *file) { f.setMtime(0) }) }
 
-// change calls do with the file locked, if d has any state for the file.
-func change(d *Data, ino lcfs.Ino, do func(f *file)) {
-	f := d.get(ino, false)
+// withLockedFile calls do with the file locked, if d has any state for the file.
+func withLockedFile(d *Data, ino lcfs.Ino, do func(f *file)) {
+	f := d.pinFile(ino, false)
 	if f == nil {
 		return
 	}
-	defer d.put(f)
+	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	do(f)
@@ -198,11 +199,11 @@ func change(d *Data, ino lcfs.Ino, do func(f *file)) {
 
 // PendingBytes returns how many bytes of a file are dirty or in flight.
 func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
-	f := d.get(ino, false)
+	f := d.pinFile(ino, false)
 	if f == nil {
 		return 0
 	}
-	defer d.put(f)
+	defer d.unpin(f)
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	for _, m := range [...]*ranges.Map[piece]{&f.dirty, &f.flushing} {
@@ -217,18 +218,18 @@ func (d *Data) PendingBytes(ino lcfs.Ino) (sum int64) {
 // beyond size. The caller truncates the committed extents, and blocks writes meanwhile. Kind
 // Interrupted: ctx ended first.
 func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
-	f := d.get(ino, false)
+	f := d.pinFile(ino, false)
 	if f == nil {
 		return nil
 	}
-	defer d.put(f)
+	defer d.unpin(f)
 	for {
 		f.mu.Lock()
-		f.drop(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
+		f.dropDirty(lcfs.Range{Off: size, Len: lcfs.MaxFileSize - size})
 		f.run = lcfs.Range{}
-		wait := f.under(nil, size)
+		wait := f.appendJobsInFlight(nil, size)
 		f.mu.Unlock()
-		if err := d.await(ctx, wait); err != nil || !slices.ContainsFunc(wait, (*job).isWaiting) {
+		if err := d.awaitJobs(ctx, wait); err != nil || !slices.ContainsFunc(wait, (*job).isWaitingForRoom) {
 			return err
 		}
 	}
@@ -236,10 +237,10 @@ func (d *Data) Truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 
 // Forget drops the dirty data and the recorded losses of a deleted inode.
 func (d *Data) Forget(ino lcfs.Ino) {
-	change(d, ino, func(f *file) {
+	withLockedFile(d, ino, func(f *file) {
 		f.mapped = false
-		f.setWaiting(0) // jobs in flight will not come back
-		f.drop(everything)
+		f.setWaitingBytes(0) // jobs in flight will not come back
+		f.dropDirty(everything)
 	})
 	d.cfg.Losses.Forget(ino)
 	d.writer.NoteDeletion()
@@ -266,7 +267,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 		return err
 	}
 	who := shares.PartyOf(ctx)
-	counted, err := d.mem.wait(ctx, who, len(p), d.pressure)
+	counted, err := d.mem.awaitRoom(ctx, who, len(p), d.requestFlushAll)
 	if err != nil {
 		return err
 	}
@@ -285,7 +286,7 @@ func (d *Data) Append(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, p []byte,
 			done <- err
 		},
 	})
-	ctx.Done() // as in await
+	ctx.Done() // as in awaitJobs
 	d.writer.Attend()
 	select {
 	case err := <-done:

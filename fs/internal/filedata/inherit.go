@@ -11,7 +11,7 @@ import (
 
 // With Config.Shared, each buffer is the body of a record, so the next process finds the
 // uncommitted bytes where Write has put them. A buffer holds one range of its file. Where buffers
-// overlap, the later record has the newer bytes (isLatest).
+// overlap, the later record has the newer bytes (isLatestBuffer).
 
 // The words of a handover.File. Its body is the FID.
 const (
@@ -50,22 +50,23 @@ func (b *buffer) append(p []byte) {
 	b.record.Set(partLen, uint64(len(b.b)))
 }
 
-// isLatest reports whether no buffer in flight is later than b and has bytes of r.
-func (f *file) isLatest(b *buffer, r lcfs.Range) bool {
+// isLatestBuffer reports whether no buffer in flight is later than b and has bytes of r.
+func (f *file) isLatestBuffer(b *buffer, r lcfs.Range) bool {
 	return !slices.ContainsFunc(f.flushing.Touching(r), func(it ranges.Item[piece]) bool {
 		return it.Value.buf.record.Order() > b.record.Order()
 	})
 }
 
-// cut records that a range of a buffer no longer counts, while other ranges still do.
-func (b *buffer) cut(shared *handover.Memory, r lcfs.Range) {
+// recordDroppedRange records that a range of a buffer no longer counts, while other ranges still
+// do.
+func (b *buffer) recordDroppedRange(shared *handover.Memory, r lcfs.Range) {
 	if order := b.record.Order(); order != 0 {
 		b.cuts = append(b.cuts, shared.Put(handover.Cut, nil, order, uint64(r.Off), uint64(r.Len)))
 	}
 }
 
-// free gives the memory of a buffer back.
-func (d *Data) free(b *buffer) {
+// freeBuffer gives the memory of a buffer back.
+func (d *Data) freeBuffer(b *buffer) {
 	if !b.record.Exists() {
 		d.pool.Put(b.b)
 	}
@@ -76,9 +77,9 @@ func (d *Data) free(b *buffer) {
 	b.b, b.cuts = nil, nil
 }
 
-// wrote records the time of a write and its number of replicas before its bytes. The caller holds
-// mu.
-func (f *file) wrote(fid lcfs.FID, mtime int64, replicas uint8) {
+// recordWrite records the time of a write and its number of replicas before its bytes. The caller
+// holds mu.
+func (f *file) recordWrite(fid lcfs.FID, mtime int64, replicas uint8) {
 	if f.fid = fid; !f.record.Exists() {
 		f.record = f.d.cfg.Shared.Put(handover.File, fid[:], uint64(f.ino))
 	}
@@ -113,8 +114,8 @@ func (d *Data) Inherit() error {
 	shared := d.cfg.Shared
 	files := map[uint64]*file{}
 	for _, r := range shared.Inherited(handover.File) {
-		f := d.get(lcfs.Ino(r.Word(fileIno)), true)
-		defer d.put(f)
+		f := d.pinFile(lcfs.Ino(r.Word(fileIno)), true)
+		defer d.unpin(f)
 		f.record, f.mtime = r, int64(r.Word(fileMtime)) // since stays zero, so Run flushes soon
 		f.mapped, f.replicas = r.Word(fileMapped) != 0, uint8(r.Word(fileReplicas))
 		copy(f.fid[:], r.Body())
@@ -131,7 +132,7 @@ func (d *Data) Inherit() error {
 		}
 		b := &buffer{b: r.Body()[:n:min(cap(r.Body()), maxBuffer)], size: int(n), record: r, cuts: cuts[r.Order()]}
 		delete(cuts, r.Order())
-		f.inherit(b)
+		f.inheritBuffer(b)
 	}
 	for _, list := range cuts { // of buffers that were being freed
 		for _, r := range list {
@@ -142,7 +143,7 @@ func (d *Data) Inherit() error {
 		if request := f.record.Word(fileRequest); request != 0 {
 			if _, made := shared.Note(request).Change(); !made {
 				end := int64(f.record.Word(fileEnd))
-				f.drop(lcfs.Range{Off: end, Len: lcfs.MaxFileSize - end})
+				f.dropDirty(lcfs.Range{Off: end, Len: lcfs.MaxFileSize - end})
 			}
 			f.record.Set(fileRequest, 0)
 		}
@@ -158,20 +159,20 @@ func partRange(r handover.Record) lcfs.Range {
 	return lcfs.Range{Off: int64(r.Word(partOff)), Len: int64(r.Word(partLen))}
 }
 
-// inherit makes the bytes of a buffer dirty, in place of those of earlier buffers.
-func (f *file) inherit(b *buffer) {
+// inheritBuffer makes the bytes of a buffer dirty, in place of those of earlier buffers.
+func (f *file) inheritBuffer(b *buffer) {
 	var left ranges.Map[piece]
 	left.Put(partRange(b.record), piece{buf: b})
 	for _, c := range b.cuts {
 		left.Cut(partRange(c))
 	}
 	for _, it := range left.All() {
-		f.drop(it.Range)
+		f.dropDirty(it.Range)
 		f.dirty.Put(it.Range, it.Value)
 		b.live += it.Len
 	}
 	if b.live == 0 {
-		f.d.free(b)
+		f.d.freeBuffer(b)
 		return
 	}
 	f.d.dirty.Add(b.live)
@@ -188,9 +189,9 @@ const (
 	lostOver
 )
 
-// remember records l until Data.DropLost. If the process ends before all parts have their records,
-// the next one still finds these bytes in their buffers.
-func (l *Lost) remember(shared *handover.Memory) {
+// recordForHandover records l until Data.DropLost. If the process ends before all parts have their
+// records, the next one still finds these bytes in their buffers.
+func (l *Lost) recordForHandover(shared *handover.Memory) {
 	if shared == nil {
 		return
 	}

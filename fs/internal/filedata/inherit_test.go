@@ -38,12 +38,12 @@ func live(t *testing.T, c *chunktest.Cluster, memory handovertest.Memory) *morta
 	return p
 }
 
-func (p *mortal) Commit(ctx context.Context, cuts []FileUpdate, chunks []meta.ChunkCommit) error {
+func (p *mortal) Commit(ctx context.Context, updates []FileUpdate, chunks []meta.ChunkCommit) error {
 	p.gate.RLock()
 	dead := p.dead
 	if !dead {
 		defer p.gate.RUnlock()
-		return p.Cluster.Commit(ctx, cuts, chunks)
+		return p.Cluster.Commit(ctx, updates, chunks)
 	}
 	p.gate.RUnlock()
 	<-ctx.Done()
@@ -53,7 +53,7 @@ func (p *mortal) Commit(ctx context.Context, cuts []FileUpdate, chunks []meta.Ch
 // die ends the process, whose gate is locked, and returns the next one.
 func (p *mortal) die(t *testing.T, ino lcfs.Ino) *mortal {
 	var memory handovertest.Memory
-	f := p.d.get(ino, true)
+	f := p.d.pinFile(ino, true)
 	f.mu.Lock()
 	memory, p.dead = p.memory.Heir(t), true
 	f.mu.Unlock()
@@ -85,12 +85,12 @@ func TestInherit(t *testing.T) {
 				continue
 			}
 			var jobs []*job
-			change(p.d, ino, func(f *file) {
-				f.take(lcfs.Range{Off: int64(off), Len: int64(n)}, chunkio.Job{Wait: true})
-				jobs = f.under(nil, 0)
+			withLockedFile(p.d, ino, func(f *file) {
+				f.startJobs(lcfs.Range{Off: int64(off), Len: int64(n)}, chunkio.Job{Wait: true})
+				jobs = f.appendJobsInFlight(nil, 0)
 			})
 			if wait {
-				_ = p.d.await(t.Context(), jobs)
+				_ = p.d.awaitJobs(t.Context(), jobs)
 			}
 		}
 	}
@@ -121,7 +121,7 @@ func TestInheritOlderBuffer(t *testing.T) {
 	m.write(0, 100)
 	m.write(100, 10) // this buffer has room
 	m.write(120, 10)
-	change(p.d, 2, func(f *file) { f.take(lcfs.Range{Off: 120, Len: 10}, chunkio.Job{}) })
+	withLockedFile(p.d, 2, func(f *file) { f.startJobs(lcfs.Range{Off: 120, Len: 10}, chunkio.Job{}) })
 	m.write(110, 20)
 	m.d = p.die(t, 2).d
 	m.check()
@@ -140,7 +140,7 @@ func TestInheritAppend(t *testing.T) {
 		if err := p.d.WriteAtEnd(ctx, 2, fid, 100, make([]byte, 50), 5); err != nil {
 			t.Fatal(err)
 		}
-		change(p.d, 2, func(f *file) { f.record.Set(fileRequest, 4) })
+		withLockedFile(p.d, 2, func(f *file) { f.record.Set(fileRequest, 4) })
 		want := int64(150)
 		if !noted {
 			note.End()

@@ -40,20 +40,21 @@ func (p *Part) Range() lcfs.Range { return lcfs.Range{Off: p.Off, Len: int64(len
 // Bytes written to these files later are not salvaged.
 func (d *Data) SalvageUnmade(inos []lcfs.Ino) {
 	for _, ino := range inos {
-		if f := d.get(ino, false); f != nil {
+		if f := d.pinFile(ino, false); f != nil {
 			f.mu.Lock()
-			f.keep(nil)
+			f.salvageUncommitted(nil)
 			f.unmade = true
 			f.mu.Unlock()
-			d.put(f)
+			d.unpin(f)
 		}
 	}
 }
 
-// keep passes a copy of the file's uncommitted bytes to Config.Keep. It skips jobs that it has
-// passed before, because their bytes may be older than the dirty bytes passed with them. Call keep
-// before dropping bytes that cannot be committed; why is the reason. The caller holds mu.
-func (f *file) keep(why error) {
+// salvageUncommitted passes a copy of the file's uncommitted bytes to Config.Keep. It skips jobs
+// that it has passed before, because their bytes may be older than the dirty bytes passed with
+// them. Call it before dropping bytes that cannot be committed; why is the reason. The caller holds
+// mu.
+func (f *file) salvageUncommitted(why error) {
 	if f.d.cfg.Keep == nil || f.unmade {
 		return
 	}
@@ -85,7 +86,7 @@ func (f *file) keep(why error) {
 		l.Parts[i].Bytes = slices.Clone(p.Bytes)
 	}
 	slices.SortFunc(l.Parts, func(a, b Part) int { return cmp.Compare(a.Off, b.Off) })
-	l.remember(f.d.cfg.Shared)
+	l.recordForHandover(f.d.cfg.Shared)
 	f.d.cfg.Keep(l)
 }
 
@@ -113,7 +114,7 @@ func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost,
 	for _, p := range l.Parts {
 		for off, b := p.Off, p.Bytes; len(b) > 0; {
 			n := min(int64(len(b)), d.piece-off%d.piece)
-			jobs = f.part(jobs, off, b[:n:n])
+			jobs = f.addToJobs(jobs, off, b[:n:n])
 			off, b = off+n, b[n:]
 		}
 	}
@@ -139,5 +140,5 @@ func (d *Data) Restore(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, l *Lost,
 // identifies the file that has, or had, the extent.
 func (d *Data) ReadOldExtent(ctx context.Context, fid lcfs.FID, e meta.Extent) ([]byte, error) {
 	b := make([]byte, e.Len)
-	return b, d.gather(ctx, 0, fid, []meta.Extent{e}, []lcfs.Range{e.Range()}, nil, e.Off, b)
+	return b, d.readExtents(ctx, 0, fid, []meta.Extent{e}, []lcfs.Range{e.Range()}, nil, e.Off, b)
 }

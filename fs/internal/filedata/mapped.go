@@ -25,10 +25,10 @@ const restAfter = time.Second
 // WriteMapped is like Write, for pages that a program has changed through a mapping. Until the file
 // is clean again, its bytes wait in memory if the cluster is full.
 func (d *Data) WriteMapped(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, p []byte, mtime int64) error {
-	f := d.get(ino, true)
-	defer d.put(f)
+	f := d.pinFile(ino, true)
+	defer d.unpin(f)
 	f.mu.Lock()
-	f.wrote(fid, 0, replicasOf(ctx))
+	f.recordWrite(fid, 0, replicasOf(ctx))
 	f.mapped = true
 	f.recordWaiting()
 	f.mu.Unlock()
@@ -42,36 +42,36 @@ func (d *Data) RefuseMapped(ino lcfs.Ino, why error) {
 	d.cfg.LostPages()
 }
 
-// mayWait reports whether the bytes of a failed job may wait. If so, the file's memory counts as
-// waiting. A quarter of the budget never waits, so that other writes find memory. The caller holds
-// mu.
-func (f *file) mayWait(j *job, why error) bool {
+// mayWaitForRoom reports whether the bytes of a failed job may wait. If so, the file's memory
+// counts as waiting. A quarter of the budget never waits, so that other writes find memory. The
+// caller holds mu.
+func (f *file) mayWaitForRoom(j *job, why error) bool {
 	if !f.mapped || j.reported || lcfs.KindOf(why) != lcfs.NoSpace {
 		return false
 	}
-	if f.setWaiting(f.memory()) > f.d.mem.Limit()/4*3 {
-		f.setWaiting(0)
+	if f.setWaitingBytes(f.bufferBytes()) > f.d.mem.Limit()/4*3 {
+		f.setWaitingBytes(0)
 		return false
 	}
 	return true
 }
 
-// setWaiting sets file.waiting, and returns the sum for all files. The caller holds mu, or the last
-// pin.
-func (f *file) setWaiting(n int64) (sum int64) {
+// setWaitingBytes sets file.waiting, and returns the sum for all files. The caller holds mu, or the
+// last pin.
+func (f *file) setWaitingBytes(n int64) (sum int64) {
 	n, f.waiting = n-f.waiting, n
 	return f.d.waiting.Add(n)
 }
 
-// lowerWaiting is called after the file has freed buffers. The caller holds mu.
-func (f *file) lowerWaiting() {
+// lowerWaitingBytes is called after the file has freed buffers. The caller holds mu.
+func (f *file) lowerWaitingBytes() {
 	if f.waiting > 0 {
-		f.setWaiting(min(f.waiting, f.memory()))
+		f.setWaitingBytes(min(f.waiting, f.bufferBytes()))
 	}
 }
 
-// memory returns the size of the file's buffers. The caller holds mu.
-func (f *file) memory() (sum int64) {
+// bufferBytes returns the size of the file's buffers. The caller holds mu.
+func (f *file) bufferBytes() (sum int64) {
 	seen := map[*buffer]bool{}
 	for _, m := range [...]*ranges.Map[piece]{&f.dirty, &f.flushing} {
 		for _, it := range m.All() {
@@ -88,16 +88,17 @@ func (f *file) memory() (sum int64) {
 func (f *file) recordWaiting() {
 	since := f.waitsSince
 	for j := range f.jobs {
-		since = earlier(since, j.waitsSince)
+		since = earlierTime(since, j.waitsSince)
 	}
 	f.record.Set(fileMapped, uint64(max(1, since)))
 }
 
-// earlier returns the earlier of two times; 0 stands for none.
-func earlier(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+// earlierTime returns the earlier of two times; 0 stands for none.
+func earlierTime(a, b int64) int64 { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
-// guard makes the commit of a job depend on no other mount having changed the file after since.
-func (j *job) guard(since int64) {
+// requireUnchangedSince makes the commit of a job depend on no other mount having changed the file
+// after since.
+func (j *job) requireUnchangedSince(since int64) {
 	j.waitsSince = since
 	j.Overtaken = func(changed int64) bool {
 		if changed > since {
@@ -107,11 +108,11 @@ func (j *job) guard(since int64) {
 	}
 }
 
-// putBack makes the pieces of the failed job j dirty again. It returns the parts that programs have
-// overwritten meanwhile. The caller holds mu.
-func (f *file) putBack(j *job, failed []ranges.Item[piece]) (outdated []ranges.Item[piece]) {
+// makeDirtyAgain makes the pieces of the failed job j dirty again. It returns the parts that
+// programs have overwritten meanwhile. The caller holds mu.
+func (f *file) makeDirtyAgain(j *job, failed []ranges.Item[piece]) (outdated []ranges.Item[piece]) {
 	f.failed = f.d.cfg.Now()
-	f.waitsSince = earlier(f.waitsSince, cmp.Or(j.waitsSince, f.failed.UnixNano()))
+	f.waitsSince = earlierTime(f.waitsSince, cmp.Or(j.waitsSince, f.failed.UnixNano()))
 	if f.dirty.Len() == 0 {
 		f.since = f.failed
 	}
@@ -129,15 +130,16 @@ func (f *file) putBack(j *job, failed []ranges.Item[piece]) (outdated []ranges.I
 	return outdated
 }
 
-// isWaiting reports whether the bytes of a job that is done are dirty again.
-func (j *job) isWaiting() bool { return j.waits }
+// isWaitingForRoom reports whether the bytes of a job that is done are dirty again.
+func (j *job) isWaitingForRoom() bool { return j.waits }
 
-// rests reports whether the file has bytes that have just found no room. The caller holds mu.
-func (f *file) rests() bool {
+// isBackingOff reports whether the file has bytes that have just found no room. The caller holds
+// mu.
+func (f *file) isBackingOff() bool {
 	return f.waiting > 0 && f.dirty.Len() > 0 && f.d.cfg.Now().Sub(f.failed) < restAfter
 }
 
-// errWaiting is the error of a flush that leaves bytes waiting.
-func errWaiting(ino lcfs.Ino) error {
+// noRoomError is the error of a flush that leaves bytes waiting.
+func noRoomError(ino lcfs.Ino) error {
 	return lcfs.Errorf("flush", lcfs.NoSpace, "stores through a mapping of inode %d wait in memory for room", ino)
 }

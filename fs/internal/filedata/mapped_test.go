@@ -133,17 +133,17 @@ func TestInheritWaiting(t *testing.T) {
 	m.wantWaiting()
 	m.store(3500, 1000)
 	var before, after int64
-	change(m.d, m.ino, func(f *file) { before = f.waitsSince })
+	withLockedFile(m.d, m.ino, func(f *file) { before = f.waitsSince })
 	p.gate.Lock()
 	m.d = p.die(t, m.ino).d
 	m.wantWaiting()
-	if change(m.d, m.ino, func(f *file) { after = f.waitsSince }); before == 0 || after != before {
+	if withLockedFile(m.d, m.ino, func(f *file) { after = f.waitsSince }); before == 0 || after != before {
 		t.Errorf("the bytes waited since %d, and after the takeover since %d", before, after)
 	}
 	if m.d.IsBusy() {
 		t.Error("bytes that wait for room count as being on their way")
 	}
 	full.Store(false)
-	change(m.d, m.ino, func(f *file) { f.failed = time.Time{} })
+	withLockedFile(m.d, m.ino, func(f *file) { f.failed = time.Time{} })
 	m.check()
 }

@@ -29,7 +29,7 @@ func (d *Data) Read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 		return 0, nil
 	}
 	for end := off + int64(len(dst)); ; {
-		n, now, err := d.read(ctx, ino, fid, off, dst, size)
+		n, now, err := d.readOnce(ctx, ino, fid, off, dst, size)
 		if err != nil || min(now, end) == min(size, end) {
 			return n, err
 		}
@@ -39,8 +39,8 @@ func (d *Data) Read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 	}
 }
 
-// read makes one attempt of Read. now is the file's size when its extents were looked up.
-func (d *Data) read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, dst []byte, size int64) (n int,
+// readOnce makes one attempt of Read. now is the file's size when its extents were looked up.
+func (d *Data) readOnce(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, dst []byte, size int64) (n int,
 	now int64, err error) {
 	if off >= size || len(dst) == 0 {
 		return 0, size, nil
@@ -49,16 +49,16 @@ func (d *Data) read(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64, 
 	r := lcfs.Range{Off: off, Len: int64(len(dst))}
 	rest := []lcfs.Range{r}
 	var dirty int64
-	if f := d.get(ino, false); f != nil {
+	if f := d.pinFile(ino, false); f != nil {
 		// before the extents, so that bytes committed meanwhile are found in one of the two
-		rest, dirty = f.overlay(off, dst)
-		d.put(f)
+		rest, dirty = f.copyUncommitted(off, dst)
+		d.unpin(f)
 	}
-	look := d.ahead.next(ino, r, size, d.cache.limit/4)
+	look := d.ahead.noteRead(ino, r, size, d.cache.limit/4)
 	if len(rest) == 0 {
 		return len(dst), size, nil
 	}
-	now, err = d.committed(ctx, ino, fid, rest, look, off, dst)
+	now, err = d.readCommitted(ctx, ino, fid, rest, look, off, dst)
 	return len(dst), max(now, dirty), err
 }
 
@@ -72,9 +72,9 @@ type part struct {
 	fid  lcfs.FID
 }
 
-// committed reads the ranges in rest from extents into dst, which begins at file offset off. It
+// readCommitted reads the ranges in rest from extents into dst, which begins at file offset off. It
 // starts to prefetch the ranges in look, and returns the file's committed size.
-func (d *Data) committed(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, look []lcfs.Range, off int64,
+func (d *Data) readCommitted(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, look []lcfs.Range, off int64,
 	dst []byte) (size int64, err error) {
 	from, end := rest[0].Off, rest[len(rest)-1].End()
 	for _, r := range look {
@@ -84,13 +84,13 @@ func (d *Data) committed(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, rest, 
 	if err != nil {
 		return 0, err
 	}
-	return size, d.gather(ctx, ino, fid, extents, rest, look, off, dst)
+	return size, d.readExtents(ctx, ino, fid, extents, rest, look, off, dst)
 }
 
-// gather is like committed, but the caller supplies the extents.
-func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent, rest, look []lcfs.Range,
-	off int64, dst []byte) (err error) {
-	if err := d.cache.await(ctx); err != nil {
+// readExtents is like readCommitted, but the caller supplies the extents.
+func (d *Data) readExtents(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents []meta.Extent,
+	rest, look []lcfs.Range, off int64, dst []byte) (err error) {
+	if err := d.cache.awaitRoom(ctx); err != nil {
 		return err
 	}
 	parts := make([]part, 0, len(dst)/int(d.block)+2)
@@ -110,7 +110,7 @@ func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 				clear(dst[hole-off : c.Off-off])
 			}
 			hole = c.End()
-			if parts, err = d.plan(ctx, parts, &extents[i], fid, c, dst[c.Off-off:c.End()-off]); err != nil {
+			if parts, err = d.planParts(ctx, parts, &extents[i], fid, c, dst[c.Off-off:c.End()-off]); err != nil {
 				return err
 			}
 		}
@@ -120,25 +120,25 @@ func (d *Data) gather(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, extents [
 		d.prefetch(extents, fid, r)
 	}
 	for _, p := range parts {
-		if err := p.s.wait(ctx); err != nil {
+		if err := p.s.awaitLoad(ctx); err != nil {
 			return err
 		}
 		if p.s.err != nil {
 			return &lcfs.Error{Op: "read", Kind: lcfs.KindOf(p.s.err), Ino: ino, Err: p.s.err}
 		}
-		plain, ok := p.s.plain(p.src, p.n, p.fid, int(d.block))
+		plain, ok := p.s.plaintextAt(p.src, p.n, p.fid, int(d.block))
 		if !ok {
 			return &lcfs.Error{Op: "read", Kind: lcfs.Corrupt, Ino: ino, Chunk: p.s.chunk}
 		}
 		copy(p.dst, plain[p.skip:])
-		d.cache.given(p.s, len(p.dst))
+		d.cache.noteDelivered(p.s, len(p.dst))
 	}
 	return nil
 }
 
-// wait blocks until the segment is loaded. It calls ctx.Done only if it has to block, because
+// awaitLoad blocks until the segment is loaded. It calls ctx.Done only if it has to block, because
 // package fusefs takes that call as the sign of a blocking request.
-func (s *segment) wait(ctx context.Context) error {
+func (s *segment) awaitLoad(ctx context.Context) error {
 	select {
 	case <-s.ready:
 		return nil
@@ -152,9 +152,9 @@ func (s *segment) wait(ctx context.Context) error {
 	}
 }
 
-// plan appends the parts that fill dst with range r of extent e, and starts to fetch the blocks
-// that are not cached.
-func (d *Data) plan(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.FID, r lcfs.Range,
+// planParts appends the parts that fill dst with range r of extent e, and starts to fetch the
+// blocks that are not cached.
+func (d *Data) planParts(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.FID, r lcfs.Range,
 	dst []byte) ([]part, error) {
 	if e.Codec != 0 {
 		return parts, lcfs.Errorf("read", lcfs.Unsupported, "an extent with codec %d", e.Codec)
@@ -167,9 +167,9 @@ func (d *Data) plan(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.
 	last := (from + len(dst) - 1) / block
 	for len(dst) > 0 {
 		i, skip := from/block, from%block
-		s, load := d.cache.get(e, fid, i, last)
-		if load && !d.near(ctx, s) {
-			d.fetch(s)
+		s, load := d.cache.getOrAdd(e, fid, i, last)
+		if load && !d.tryLoadInline(ctx, s) {
+			d.startLoad(s)
 		}
 		n := min(block, int(e.Sealed)-i*block)
 		k := min(n-skip, len(dst))
@@ -179,40 +179,40 @@ func (d *Data) plan(ctx context.Context, parts []part, e *meta.Extent, fid lcfs.
 	return parts, nil
 }
 
-// near fills a segment in the caller's goroutine if the bytes are available at once. Waking another
-// goroutine may take longer than the read.
-func (d *Data) near(ctx context.Context, s *segment) bool {
+// tryLoadInline fills a segment in the caller's goroutine if the bytes are available at once.
+// Waking another goroutine may take longer than the read.
+func (d *Data) tryLoadInline(ctx context.Context, s *segment) bool {
 	row, err := d.cfg.Meta.Chunk(ctx, s.chunk, false)
 	if err != nil || !d.reader.ReadNear(row, s.Blocks, s.buf) {
 		return false
 	}
-	d.cache.loaded(s, nil)
+	d.cache.finishLoad(s, nil)
 	d.cache.release(s)
 	return true
 }
 
-// fetch loads a segment in a new goroutine. If d is closed, the load fails at once.
-func (d *Data) fetch(s *segment) {
+// startLoad loads a segment in a new goroutine. If d is closed, the load fails at once.
+func (d *Data) startLoad(s *segment) {
 	d.ending.RLock()
 	open := d.ctx.Err() == nil
 	if open {
-		d.wg.Go(func() { d.load(s) })
+		d.wg.Go(func() { d.loadSegment(s) })
 	}
 	d.ending.RUnlock()
 	if !open {
-		d.load(s)
+		d.loadSegment(s)
 	}
 }
 
-// load fills a segment. It continues after the first reader has given up, because other readers may
-// wait for the segment.
-func (d *Data) load(s *segment) {
+// loadSegment fills a segment. It continues after the first reader has given up, because other
+// readers may wait for the segment.
+func (d *Data) loadSegment(s *segment) {
 	defer d.cache.release(s)
 	var err error
 	start := time.Now()
 	for try := 0; ; try++ {
 		row, rowErr := d.cfg.Meta.Chunk(d.ctx, s.chunk, try > 0)
-		if err = rowErr; err == nil && (try > 0 || !d.nearby(row, s)) {
+		if err = rowErr; err == nil && (try > 0 || !d.loadFromRegion(row, s)) {
 			d.loads <- struct{}{}
 			err = d.reader.Read(d.ctx, row, s.Blocks, s.buf)
 			<-d.loads
@@ -236,7 +236,7 @@ func (d *Data) load(s *segment) {
 			}
 		}
 	}
-	d.cache.loaded(s, err)
+	d.cache.finishLoad(s, err)
 }
 
 // IsBusy reports whether data is on its way to or from the servers. On a full cluster, written
@@ -260,14 +260,14 @@ func (d *Data) prefetch(extents []meta.Extent, fid lcfs.FID, look lcfs.Range) {
 		last := int((from + c.Len - 1) / d.block)
 		for b := int(from / d.block); b <= last; {
 			// with many small extents or slow servers, reads have priority over the prefetch
-			if len(d.loads) == maxLoads || d.cache.crowded() != nil {
+			if len(d.loads) == maxLoads || d.cache.waitChanIfOverfull() != nil {
 				return
 			}
-			s, load := d.cache.get(e, origin, b, last)
+			s, load := d.cache.getOrAdd(e, origin, b, last)
 			if load {
-				d.fetch(s)
+				d.startLoad(s)
 			}
-			b = s.behind(e, int(d.block))
+			b = s.endBlock(e, int(d.block))
 			d.cache.release(s)
 		}
 	}

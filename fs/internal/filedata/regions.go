@@ -28,8 +28,9 @@ type regionCounts struct {
 	clock uint64 // guarded by mu
 }
 
-// often counts a request for a region and reports whether the region is worth fetching whole.
-func (a *regionCounts) often(k blockKey) bool {
+// countAndCheckHot counts a request for a region and reports whether the region is worth fetching
+// whole.
+func (a *regionCounts) countAndCheckHot(k blockKey) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.clock++
@@ -48,10 +49,10 @@ func (a *regionCounts) often(k blockKey) bool {
 	return false
 }
 
-// nearby fills a segment from the ciphertext of its region, if the region is cached or worth
-// fetching. Otherwise, or if the blocks do not open, it returns false, and the caller reads the
-// segment from the replicas.
-func (d *Data) nearby(row *wire.ChunkRow, s *segment) bool {
+// loadFromRegion fills a segment from the ciphertext of its region, if the region is cached or
+// worth fetching. Otherwise, or if the blocks do not open, it returns false, and the caller reads
+// the segment from the replicas.
+func (d *Data) loadFromRegion(row *wire.ChunkRow, s *segment) bool {
 	start := s.Off / regionSize * regionSize
 	end := min(start+regionSize, row.Synced)
 	if len(s.buf) > smallRun || s.Off+uint32(len(s.buf)) > end {
@@ -59,28 +60,28 @@ func (d *Data) nearby(row *wire.ChunkRow, s *segment) bool {
 	}
 	k := blockKey{s.chunk, start, 0}
 	from := int(s.Off - start)
-	r, load := d.cache.region(k, from+len(s.buf), int(end-start), d.regions.often(k))
+	r, load := d.cache.getOrAddRegion(k, from+len(s.buf), int(end-start), d.regions.countAndCheckHot(k))
 	if r == nil {
 		return false
 	}
 	defer d.cache.release(r)
 	if load {
 		err := d.reader.ReadAround(d.ctx, row, start, r.buf, s.Blocks, s.buf)
-		d.cache.loaded(r, err)
+		d.cache.finishLoad(r, err)
 		return err == nil
 	}
-	if r.wait(d.ctx) != nil || r.err != nil {
+	if r.awaitLoad(d.ctx) != nil || r.err != nil {
 		return false
 	}
 	copy(s.buf, r.buf[from:])
 	return d.reader.Open(row, s.Blocks, s.buf) == nil
 }
 
-// region returns the segment with at least the first need bytes of a region's ciphertext. A segment
-// cached before the chunk grew may be too short. If no segment fits, region returns nil, unless
+// getOrAddRegion returns the segment with at least the first need bytes of a region's ciphertext. A
+// segment cached before the chunk grew may be too short. If no segment fits, it returns nil, unless
 // fetch is set. With fetch, it creates a segment of the given size and sets load: the caller must
-// fill the segment and call loaded. The caller must release every segment that it gets.
-func (c *cache) region(k blockKey, need, size int, fetch bool) (s *segment, load bool) {
+// fill the segment and call finishLoad. The caller must release every segment that it gets.
+func (c *cache) getOrAddRegion(k blockKey, need, size int, fetch bool) (s *segment, load bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s = c.regions[k]; s != nil && need <= len(s.buf) {
@@ -92,13 +93,13 @@ func (c *cache) region(k blockKey, need, size int, fetch bool) (s *segment, load
 		return nil, false
 	}
 	if s != nil {
-		c.drop(s)
+		c.evict(s)
 	}
 	s = &segment{Blocks: chunkio.Blocks{Off: k.off}, chunk: k.chunk, sealed: true, buf: c.pool.Get(size),
 		ready: make(chan struct{}), refs: 1}
 	s.elem = c.lru.PushFront(s)
 	c.used += int64(cap(s.buf))
 	c.regions[k] = s
-	c.shrink()
+	c.evictToLimit()
 	return s, true
 }

@@ -54,34 +54,34 @@ func (d *Data) write(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, off int64,
 		return &lcfs.Error{Op: "write", Kind: lcfs.TooLarge, Ino: ino}
 	}
 	who := shares.PartyOf(ctx)
-	counted, err := d.mem.wait(ctx, who, len(p), d.pressure)
+	counted, err := d.mem.awaitRoom(ctx, who, len(p), d.requestFlushAll)
 	if err != nil {
 		return err
 	}
-	f := d.get(ino, true)
-	defer d.put(f)
+	f := d.pinFile(ino, true)
+	defer d.unpin(f)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.wrote(fid, mtime, replicasOf(ctx))
+	f.recordWrite(fid, mtime, replicasOf(ctx))
 	f.party = who
 	waiting := d.mem.add(who, f.writeOnce(note, off, p)-counted)
-	f.stream(off, int64(len(p)))
+	f.flushIfSequential(off, int64(len(p)))
 	if waiting || d.dirty.Load() > d.mem.Limit()/2 {
-		d.pressure()
+		d.requestFlushAll()
 	}
 	return nil
 }
 
-// stream records a write, and starts to flush sequential writes piece by piece. The caller holds
-// mu.
-func (f *file) stream(off, n int64) {
+// flushIfSequential records a write, and starts to flush sequential writes piece by piece. The
+// caller holds mu.
+func (f *file) flushIfSequential(off, n int64) {
 	if off != f.run.End() {
 		f.run = lcfs.Range{Off: off}
 	}
 	f.run.Len += n
 	if end := f.run.End() / f.d.piece * f.d.piece; end-f.run.Off >= f.d.piece/2 {
 		f.large = true
-		f.take(lcfs.Range{Off: f.run.Off, Len: end - f.run.Off}, chunkio.Job{Later: true})
+		f.startJobs(lcfs.Range{Off: f.run.Off, Len: end - f.run.Off}, chunkio.Job{Later: true})
 		f.run = lcfs.Range{Off: end, Len: f.run.End() - end}
 	}
 }
@@ -91,19 +91,19 @@ type job struct {
 	chunkio.Job
 	size     int64
 	end      int64         // of the last run
-	kept     bool          // file.keep has passed a copy to Config.Keep
-	reported bool          // file.lose has reported the job as lost
+	kept     bool          // file.salvageUncommitted has passed a copy to Config.Keep
+	reported bool          // file.dropAsLost has reported the job as lost
 	waits    bool          // the bytes have found no room, and are dirty again; set before done is closed
 	done     chan struct{} // closed when the file knows the outcome
 
 	waitsSince int64       // as in file
-	overtaken  atomic.Bool // the commit has skipped the job; see guard
+	overtaken  atomic.Bool // the commit has skipped the job; see requireUnchangedSince
 }
 
-// take hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes whose
-// older version is in flight, because commits may come in any order and so must not overlap. It
-// reports whether it skipped any. The caller holds mu.
-func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
+// startJobs hands the dirty bytes of r to the writer, in jobs modelled on proto. It skips bytes
+// whose older version is in flight, because commits may come in any order and so must not overlap.
+// It reports whether it skipped any. The caller holds mu.
+func (f *file) startJobs(r lcfs.Range, proto chunkio.Job) (left bool) {
 	free := []lcfs.Range{r}
 	if len(f.flushing.Touching(r)) > 0 {
 		free = f.flushing.Gaps(r)
@@ -119,7 +119,7 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 		total += it.Len
 		for off, p := it.Off, bytesOf(it); len(p) > 0; {
 			n := min(int64(len(p)), f.d.piece-off%f.d.piece)
-			jobs = f.part(jobs, off, p[:n:n])
+			jobs = f.addToJobs(jobs, off, p[:n:n])
 			off, p = off+n, p[n:]
 		}
 	}
@@ -134,9 +134,9 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 		proto.Runs = j.Runs
 		j.Job = proto
 		if f.waitsSince != 0 {
-			j.guard(f.waitsSince)
+			j.requireUnchangedSince(f.waitsSince)
 		}
-		f.send(j)
+		f.submitJob(j)
 	}
 	if f.dirty.Len() == 0 {
 		f.waitsSince = 0
@@ -144,9 +144,9 @@ func (f *file) take(r lcfs.Range, proto chunkio.Job) (left bool) {
 	return left
 }
 
-// part adds p to the last job, or to a new one. Runs end at multiples of d.piece, so that the next
-// run begins with a full block and their extents can be joined.
-func (f *file) part(jobs []*job, off int64, p []byte) []*job {
+// addToJobs adds p to the last job, or to a new one. Runs end at multiples of d.piece, so that the
+// next run begins with a full block and their extents can be joined.
+func (f *file) addToJobs(jobs []*job, off int64, p []byte) []*job {
 	if len(jobs) > 0 {
 		j := jobs[len(jobs)-1]
 		last := &j.Runs[len(j.Runs)-1]
@@ -174,21 +174,21 @@ func rangeOf(r *chunkio.Run) lcfs.Range {
 	return out
 }
 
-// send gives a job to the writer. The caller holds mu.
-func (f *file) send(j *job) {
+// submitJob gives a job to the writer. The caller holds mu.
+func (f *file) submitJob(j *job) {
 	f.jobs[j] = struct{}{}
-	f.d.pin(f)
-	j.Done = func(err error) { f.done(j, err) }
+	f.d.addPin(f)
+	j.Done = func(err error) { f.finishJob(j, err) }
 	f.d.writer.Write(&j.Job)
 }
 
-// lose drops the file's dirty data after other data of the file was lost or cannot be written. It
-// records the loss before it calls Config.Keep, which looks up in Config.Losses whether the loss
-// was reported. The caller holds mu.
-func (f *file) lose(why error) {
+// dropAsLost drops the file's dirty data after other data of the file was lost or cannot be
+// written. It records the loss before it calls Config.Keep, which looks up in Config.Losses whether
+// the loss was reported. The caller holds mu.
+func (f *file) dropAsLost(why error) {
 	f.d.cfg.Losses.Add(f.ino, &lcfs.Error{Op: "write back", Kind: lcfs.KindOf(why), Ino: f.ino, Err: why})
-	f.keep(why)
-	f.drop(everything)
+	f.salvageUncommitted(why)
+	f.dropDirty(everything)
 	for j := range f.jobs {
 		j.reported = true
 	}
@@ -197,14 +197,13 @@ func (f *file) lose(why error) {
 	}
 }
 
-// done handles the outcome of a job.
-func (f *file) done(j *job, err error) {
+func (f *file) finishJob(j *job, err error) {
 	if j.overtaken.Load() {
 		err = errOvertaken
 	}
 	f.mu.Lock()
-	if j.waits = f.mayWait(j, err); err != nil && !j.waits {
-		f.lose(err)
+	if j.waits = f.mayWaitForRoom(j, err); err != nil && !j.waits {
+		f.dropAsLost(err)
 		f.d.cfg.Log.Error("data lost", "ino", f.ino, "err", err)
 	}
 	runs := make([]lcfs.Range, len(j.Runs))
@@ -213,17 +212,17 @@ func (f *file) done(j *job, err error) {
 	}
 	over := f.flushing.CutAll(runs)
 	if j.waits {
-		over = f.putBack(j, over)
+		over = f.makeDirtyAgain(j, over)
 	}
-	f.release(over)
-	f.lowerWaiting()
+	f.releaseBuffers(over)
+	f.lowerWaitingBytes()
 	delete(f.jobs, j)
 	if f.mapped {
 		f.recordWaiting()
 	}
 	f.mu.Unlock()
 	close(j.done)
-	f.d.put(f)
+	f.d.unpin(f)
 }
 
 // flushOld begins to flush the files with dirty data older than age.
@@ -232,10 +231,10 @@ func (d *Data) flushOld(age time.Duration) {
 	for _, f := range d.pinAll() {
 		f.mu.Lock()
 		if f.dirty.Len() > 0 && !f.since.After(limit) {
-			f.take(lcfs.Range{Len: lcfs.MaxFileSize}, chunkio.Job{})
+			f.startJobs(lcfs.Range{Len: lcfs.MaxFileSize}, chunkio.Job{})
 		}
 		f.mu.Unlock()
-		d.put(f)
+		d.unpin(f)
 	}
 }
 

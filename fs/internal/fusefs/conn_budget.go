@@ -29,7 +29,7 @@ type waitBudget struct {
 	stuck int       // the seconds that count towards stuckAfter; guarded by mu
 }
 
-func newBudget(limit int64) *waitBudget {
+func newWaitBudget(limit int64) *waitBudget {
 	b := &waitBudget{}
 	b.room.L = &b.mu
 	b.limit.Store(limit)

@@ -11,7 +11,7 @@ import (
 // while if the waiting requests may depend on an unread one.
 func TestSpentBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBudget(100)
+		b := newWaitBudget(100)
 		last := &call{cost: 1}
 		b.charge(&call{cost: 99})
 		b.charge(last)

@@ -70,8 +70,8 @@ func (b *inBuffer) free() {
 	b.record.Drop()
 }
 
-// newShort returns a small record for requests.
-func (p *inBuffers) newShort() handover.Record {
+// newShortRecord returns a small record for requests.
+func (p *inBuffers) newShortRecord() handover.Record {
 	r := p.shared.Alloc(shortRequest)
 	clear(r.Body())
 	r.Show(handover.Request)

@@ -40,13 +40,13 @@ func (c *conn) answerInit(others bool) error {
 	if !c.readRequest(r) {
 		return errors.New("the kernel ended the connection at once")
 	}
-	in := args[fuse.InitIn](r)
+	in := argsOf[fuse.InitIn](r)
 	if in.Major != 7 || in.Minor < 31 {
 		r.answer(fuse.Status(unix.EPROTO))
 		return fmt.Errorf("this kernel's FUSE protocol is %d.%d; 7.31 (Linux 5.4) or newer is needed", in.Major,
 			in.Minor)
 	}
-	out := result[fuse.InitOut](r)
+	out := resultOf[fuse.InitOut](r)
 	*out = fuse.InitOut{Major: 7, Minor: min(in.Minor, 36), Flags: in.Flags & wantedCaps,
 		MaxReadAhead: min(in.MaxReadAhead, maxWrite),
 		MaxWrite:     maxWrite, MaxPages: maxWrite / page, MaxBackground: maxBackground, CongestionThreshold: 48,

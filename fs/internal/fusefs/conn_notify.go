@@ -82,8 +82,8 @@ func (c *conn) pruneNames(ino lcfs.Ino) bool {
 	return err != unix.EINVAL
 }
 
-// isRecentKernel reports whether the kernel is Linux 6.18 or later. No inode has the number 0.
-func (c *conn) isRecentKernel() bool { return c.pruneNames(0) }
+// isLinux618OrLater reports whether the kernel is Linux 6.18 or later. No inode has the number 0.
+func (c *conn) isLinux618OrLater() bool { return c.pruneNames(0) }
 
 func bytesOf[T any](message *T) []byte {
 	return unsafe.Slice((*byte)(unsafe.Pointer(message)), unsafe.Sizeof(*message))

@@ -57,7 +57,7 @@ func (c *conn) getRequest() *request {
 	if err != nil {
 		panic("fusefs: no memory for a request: " + err.Error())
 	}
-	return &request{out: out[outStart:], call: &call{}, short: c.buffers.newShort()}
+	return &request{out: out[outStart:], call: &call{}, short: c.buffers.newShortRecord()}
 }
 
 // putRequest takes the buffers of a reader back.
@@ -78,11 +78,11 @@ func (r *request) free() {
 	r.short.Drop()
 }
 
-// args reads a request as one of go-fuse's structures, which all begin with the header.
-func args[T any](r *request) *T { return (*T)(unsafe.Pointer(&r.in[0])) }
+// argsOf reads a request as one of go-fuse's structures, which all begin with the header.
+func argsOf[T any](r *request) *T { return (*T)(unsafe.Pointer(&r.in[0])) }
 
-// result returns the room for an answer, cleared.
-func result[T any](r *request) *T {
+// resultOf returns the room for an answer, cleared.
+func resultOf[T any](r *request) *T {
 	p := (*T)(unsafe.Pointer(&r.out[unsafe.Sizeof(fuse.OutHeader{})]))
 	*p = *new(T)
 	r.n = int(unsafe.Sizeof(*p))
@@ -110,7 +110,7 @@ func nameAfter[T any](r *request) string {
 	return s
 }
 
-func (r *request) length() uint32 { return min(args[fuse.InHeader](r).Length, uint32(len(r.in))) }
+func (r *request) length() uint32 { return min(argsOf[fuse.InHeader](r).Length, uint32(len(r.in))) }
 
 // call is the context of a request. It costs nothing until an operation calls Done, which means
 // that the request is going to wait. From then on other goroutines read the next requests, and an

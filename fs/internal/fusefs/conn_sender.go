@@ -22,7 +22,7 @@ func (r *request) senderUID() (uid uint32, ok bool) {
 	case opRelease, opReleaseDir, opForget, opBatchForget, opInterrupt, opNotifyReply:
 		return noID, false
 	case opWrite:
-		if args[fuse.WriteIn](r).WriteFlags&fuse.WRITE_CACHE != 0 {
+		if argsOf[fuse.WriteIn](r).WriteFlags&fuse.WRITE_CACHE != 0 {
 			return noID, false
 		}
 	}
@@ -41,11 +41,11 @@ func (r *request) uidInHeader() uint32 {
 	if r.conn.idmapped {
 		return noID
 	}
-	return args[fuse.InHeader](r).Uid
+	return argsOf[fuse.InHeader](r).Uid
 }
 
-// workingNode returns the working directory of a request's thread, or 0 if that is not known to lie
-// in this mount.
-func (fs *filesystem) workingNode(r *request) lcfs.Ino {
+// workingDirOf returns the working directory of a request's thread, or 0 if that is not known to
+// lie in this mount.
+func (fs *filesystem) workingDirOf(r *request) lcfs.Ino {
 	return caller.WorkingNode(r.thread, fs.files.handles.dev)
 }

@@ -47,7 +47,7 @@ func TestHiddenNames(t *testing.T) {
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
 	}
-	s := newSyncer("", newHandles("", nil))
+	s := newMappingSyncer("", newHandles("", nil))
 	s.handles.maps[7] = 1
 	for thread, want := range map[int]bool{child.Process.Pid: true, os.Getppid(): false, 0: false} {
 		in := fuse.InHeader{NodeId: uint64(lcfs.RootIno)}

@@ -73,7 +73,7 @@ func newConn(fd int, cfg Config) (*conn, error) {
 	}
 	limit := cmp.Or(cfg.MemoryLimit, defaultBudget)
 	return &conn{fd: fd, log: cfg.Log, tally: cfg.Tally, holder: cfg.Holder, standby: standby, owners: cfg.Owners,
-		budget: newBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
+		budget: newWaitBudget(limit), waitsForServers: cfg.WaitsForServers, mostReaders: int(limit / maxWrite / 2),
 		buffers: inBuffers{cfg.Shared, make(chan *inBuffer, spares)}, ended: make(chan struct{}),
 		spare: make(chan *request, spares), waiting: map[uint64]*call{}, lost: make(chan struct{})}, nil
 }
@@ -247,7 +247,7 @@ func (c *conn) readRequest(r *request) bool {
 
 // beginCall begins the call of the request in r.in.
 func (c *conn) beginCall(r *request) {
-	h := args[fuse.InHeader](r)
+	h := argsOf[fuse.InHeader](r)
 	r.conn, r.unique, r.opcode, r.node, r.thread = c, h.Unique, h.Opcode, h.NodeId, h.Pid
 	r.readAt, r.kind, r.brief = time.Now(), tally.None, false
 	r.cost, r.oldPages = int64(waitCost+cap(r.in)+r.written), r.payload(maxWrite)[page:max(page, r.written)]
@@ -276,7 +276,7 @@ func (r *request) answer(status fuse.Status) {
 		r.n = 0
 	}
 	size := int(unsafe.Sizeof(*h)) + r.n
-	*h = fuse.OutHeader{Length: uint32(size), Status: -int32(status), Unique: args[fuse.InHeader](r).Unique}
+	*h = fuse.OutHeader{Length: uint32(size), Status: -int32(status), Unique: argsOf[fuse.InHeader](r).Unique}
 	if size <= 16*page { // never blocks, so the scheduler need not know
 		unix.RawSyscall(unix.SYS_WRITE, uintptr(r.conn.fd), uintptr(unsafe.Pointer(h)), uintptr(size))
 		return
@@ -318,7 +318,7 @@ func (c *conn) endWait(w *call) {
 func (c *conn) interrupt(r *request) fuse.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	w := c.waiting[args[fuse.InterruptIn](r).Unique]
+	w := c.waiting[argsOf[fuse.InterruptIn](r).Unique]
 	if w == nil {
 		return fuse.EAGAIN // the kernel asks again, unless the request is answered before
 	}

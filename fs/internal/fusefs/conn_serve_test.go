@@ -50,7 +50,7 @@ func newKernel(t *testing.T) *kernel {
 		end: make(chan struct{}), wait: make(chan struct{}, 100)}
 	k.conn.run(func(r *request) fuse.Status {
 		r.n = 0
-		switch args[fuse.InHeader](r).Opcode {
+		switch argsOf[fuse.InHeader](r).Opcode {
 		case opInterrupt:
 			return k.conn.interrupt(r)
 		case opEager:

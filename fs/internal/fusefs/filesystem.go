@@ -36,8 +36,8 @@ func newFilesystem(t trees, dir, dev string, cfg Config) *filesystem {
 	l := newFileLocks(t.live, h)
 	return &filesystem{vol: t.live, trees: t, log: cfg.Log, debug: cfg.Debug, fault: cfg.Fault,
 		latest: latestPins{shared: cfg.Shared}, dirSync: hasDirSync(cfg.Options),
-		files: files{vol: t.live, handles: h, locks: l, syncer: newSyncer(dir, h)},
-		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newPlaces()}, fileLocks: l}
+		files: files{vol: t.live, handles: h, locks: l, syncer: newMappingSyncer(dir, h)},
+		dirs:  dirs{vol: t.live, trees: t, handles: h, places: newDirPlaces()}, fileLocks: l}
 }
 
 // noReply is the status of requests that the kernel does not wait for.
@@ -121,7 +121,7 @@ func isOperation(opcode uint32) bool {
 // handle runs a request and returns its status.
 func (fs *filesystem) handle(r *request) fuse.Status {
 	r.n, r.party = 0, shares.Party{}
-	h := args[fuse.InHeader](r)
+	h := argsOf[fuse.InHeader](r)
 	switch h.Opcode {
 	case opForget, opBatchForget:
 		fs.forget(r)
@@ -134,7 +134,7 @@ func (fs *filesystem) handle(r *request) fuse.Status {
 	if !isOperation(h.Opcode) {
 		return fuse.ENOSYS
 	}
-	fs.awaitMove(r)
+	fs.awaitMovedEntry(r)
 	r.noteChangeCounts()
 	op := operations[h.Opcode].name
 	r.kind = operations[h.Opcode].kind
@@ -167,6 +167,6 @@ func (r *request) addToTally(opcode uint32, status fuse.Status) {
 	case opcode == opRead:
 		r.conn.tally.Read(r.n)
 	case opcode == opWrite:
-		r.conn.tally.Wrote(int(args[fuse.WriteIn](r).Size))
+		r.conn.tally.Wrote(int(argsOf[fuse.WriteIn](r).Size))
 	}
 }

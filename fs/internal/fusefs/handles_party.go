@@ -53,5 +53,5 @@ func (h *handles) kernelHoldContext(r *request) context.Context {
 	return ops.ForKernel(r.call)
 }
 
-// isScarce reports whether admitOpen may refuse any party.
-func (h *handles) isScarce() bool { return h.pool.Used() >= maxHandles/2 }
+// areHandlesScarce reports whether admitOpen may refuse any party.
+func (h *handles) areHandlesScarce() bool { return h.pool.Used() >= maxHandles/2 }

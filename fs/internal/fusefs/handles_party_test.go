@@ -18,7 +18,7 @@ import (
 func TestSharesOfHandles(t *testing.T) {
 	h := newHandles("", nil)
 	h.pool = shares.NewPool(8)
-	table := newOwners(h, func(context.Context, lcfs.Ino, uint64) error { return nil })
+	table := newLockOwners(h, func(context.Context, lcfs.Ino, uint64) error { return nil })
 	admit := func(uid uint32, want error) *call {
 		t.Helper()
 		in := fuse.InHeader{Caller: fuse.Caller{Owner: fuse.Owner{Uid: uid}}}
@@ -58,7 +58,7 @@ func TestSharesOfListings(t *testing.T) {
 		fh, _ := d.handles.addDir(&call{party: shares.Party{Project: c.project}}, ops.File{Ino: 8}, cachedListing{})
 		h := d.handles.dir(fh)
 		h.read.Page = make([]metadata.Entry, 100)
-		if d.keepPage(h); len(h.read.Page) != c.kept {
+		if d.chargePage(h); len(h.read.Page) != c.kept {
 			t.Errorf("handle %d keeps %d names, want %d", i, len(h.read.Page), c.kept)
 		}
 	}

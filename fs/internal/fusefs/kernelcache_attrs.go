@@ -32,7 +32,7 @@ type attrReceivers struct {
 // several stands for more than one thread, or an unknown one.
 const several = 1 << 32
 
-func changeIndex(dir bool) int {
+func changeCounterIndex(dir bool) int {
 	if dir {
 		return 1
 	}
@@ -72,8 +72,8 @@ func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 	if a.Trust == 0 || snapshotfs.IsNode(a.Ino) { // snapshots never change
 		return a.Trust
 	}
-	t, i := &r.conn.receivers, changeIndex(a.IsDir())
-	t.noteReceiver(a.Ino, args[fuse.InHeader](r).Pid)
+	t, i := &r.conn.receivers, changeCounterIndex(a.IsDir())
+	t.noteReceiver(a.Ino, argsOf[fuse.InHeader](r).Pid)
 	if t.changes[i].Load() != r.changes[i] {
 		return 0
 	}
@@ -83,9 +83,9 @@ func (r *request) attrTimeout(a *ops.Attr) time.Duration {
 // noteChange is called between a change and its answer, with the inodes whose attributes the kernel
 // only marks as expired.
 func (r *request) noteChange(dir bool, inos ...lcfs.Ino) {
-	r.conn.receivers.changes[changeIndex(dir)].Add(1)
+	r.conn.receivers.changes[changeCounterIndex(dir)].Add(1)
 	for _, ino := range inos {
-		if ino != 0 && r.conn.receivers.takeOtherReceivers(ino, args[fuse.InHeader](r).Pid) {
+		if ino != 0 && r.conn.receivers.takeOtherReceivers(ino, argsOf[fuse.InHeader](r).Pid) {
 			r.conn.invalidate(ino, -1)
 		}
 	}

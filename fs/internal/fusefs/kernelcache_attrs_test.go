@@ -26,7 +26,7 @@ func playKernel(t *testing.T) (begin func(thread uint32) *request, notified func
 		r := c.getRequest()
 		t.Cleanup(r.free)
 		r.conn, r.in = c, r.short.Body()
-		args[fuse.InHeader](r).Pid = thread
+		argsOf[fuse.InHeader](r).Pid = thread
 		r.noteChangeCounts()
 		return r
 	}

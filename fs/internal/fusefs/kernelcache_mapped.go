@@ -33,7 +33,7 @@ type mappingSyncer struct {
 	synced map[uint32][]lcfs.Ino
 }
 
-func newSyncer(dir string, h *handles) *mappingSyncer {
+func newMappingSyncer(dir string, h *handles) *mappingSyncer {
 	return &mappingSyncer{handles: h, dir: dir, prefix: ".lcfs-" + rand.Text() + "-", synced: map[uint32][]lcfs.Ino{}}
 }
 
@@ -164,7 +164,7 @@ func (f *files) seek(r *request, fh uint64, off int64, hole bool) (int64, error)
 	if !f.handles.isMappable(r.ino()) {
 		return f.vol.Seek(r.call, r.ino(), off, hole)
 	}
-	if !f.handles.get(fh).maps && r.conn.isRecentKernel() {
+	if !f.handles.get(fh).maps && r.conn.isLinux618OrLater() {
 		return f.seekMapped(r, off, hole)
 	}
 	a, err := f.vol.GetAttr(r.call, r.ino())

@@ -34,13 +34,13 @@ type dirMove struct {
 	from  place // zero if unknown
 	to    place
 	start sync.Once
-	done  chan struct{} // closed when clearMove has ended
+	done  chan struct{} // closed when dropMovedEntry has ended
 }
 
-// awaitMove runs before each request. If an earlier lookup of the thread has met a move, and this
-// request may begin the second try, awaitMove waits for clearMove. The wait has a limit, because
-// the thread may hold a lock after all.
-func (fs *filesystem) awaitMove(r *request) {
+// awaitMovedEntry runs before each request. If an earlier lookup of the thread has met a move, and
+// this request may begin the second try, awaitMovedEntry waits for dropMovedEntry. The wait has a
+// limit, because the thread may hold a lock after all.
+func (fs *filesystem) awaitMovedEntry(r *request) {
 	m := fs.places.moveOf(r.thread)
 	switch {
 	case m == nil:
@@ -50,20 +50,20 @@ func (fs *filesystem) awaitMove(r *request) {
 			return
 		}
 		fs.places.endMove(m) // the call has got past its lookups
-	case r.ino() == m.ino && fs.workingNode(r) != m.ino:
+	case r.ino() == m.ino && fs.workingDirOf(r) != m.ino:
 		fs.places.endMove(m) // the thread has reached the directory by its new name
 	case r.ino() == m.from.dir && r.opcode == opLookup:
 		return // the thread may hold the old parent's lock
 	case r.opcode == opLookup && m.to == place{r.ino(), nameAfter[fuse.InHeader](r)} && caller.MayBeRenaming(r.thread):
 		// the kernel had another object under the name, and asks again; only in a rename does the
-		// thread hold the locks for which clearMove waits
+		// thread hold the locks for which dropMovedEntry waits
 		return
-	case m.from.dir == 0 && !fs.places.takeGuess(time.Now()):
+	case m.from.dir == 0 && !fs.places.mayGuessMove(time.Now()):
 		fs.places.endMove(m)
 	default:
 		m.start.Do(func() {
 			c := r.conn
-			c.running.Go(func() { fs.clearMove(c, m) })
+			c.running.Go(func() { fs.dropMovedEntry(c, m) })
 		})
 		select {
 		case <-m.done:
@@ -71,13 +71,13 @@ func (fs *filesystem) awaitMove(r *request) {
 		case <-time.After(patience):
 		}
 	}
-	fs.places.releaseThread(r.thread)
+	fs.places.forgetMoveOf(r.thread)
 }
 
-// clearMove makes the kernel drop a directory's old entry, if it is still there. The kernel then
-// forgets the directory, unless a program uses it. In that case only a lookup that holds no lock
-// can move the entry. Another process makes that lookup, for the reason that syncFiles gives.
-func (fs *filesystem) clearMove(c *conn, m *dirMove) {
+// dropMovedEntry makes the kernel drop a directory's old entry, if it is still there. The kernel
+// then forgets the directory, unless a program uses it. In that case only a lookup that holds no
+// lock can move the entry. Another process makes that lookup, for the reason that syncFiles gives.
+func (fs *filesystem) dropMovedEntry(c *conn, m *dirMove) {
 	defer close(m.done)
 	if m.from.dir != 0 && !fs.places.isTaken(m.from) {
 		c.dropEntry(m.from.dir, m.from.name)
@@ -99,7 +99,7 @@ func (fs *filesystem) clearMove(c *conn, m *dirMove) {
 // standard input.
 const lookUpName = "lcfs-look-up"
 
-// init does the work of the process that clearMove starts. It tries until it is killed.
+// init does the work of the process that dropMovedEntry starts. It tries until it is killed.
 func init() {
 	if len(os.Args) != 1 || os.Args[0] != lookUpName {
 		return

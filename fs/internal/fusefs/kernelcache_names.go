@@ -10,7 +10,7 @@ func (s *Server) NoteNewName(dir lcfs.Ino, name string) {
 		return
 	}
 	defer s.conn.usable.RUnlock()
-	s.conn.receivers.changes[changeIndex(true)].Add(1)
+	s.conn.receivers.changes[changeCounterIndex(true)].Add(1)
 	s.conn.dropEntry(dir, name)
 	s.conn.invalidateNames(dir)
 }

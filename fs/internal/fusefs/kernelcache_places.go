@@ -34,10 +34,10 @@ type dirPlaces struct {
 	moves   map[lcfs.Ino]*dirMove // the directories that the kernel may still have in an old place
 	threads map[uint32]*dirMove   // the threads whose lookups have found such a directory
 	met     atomic.Bool           // false if threads is empty; every request reads it, without mu
-	guessed time.Time             // the guesses up to this time are taken; see takeGuess
+	guessed time.Time             // the guesses up to this time are taken; see mayGuessMove
 }
 
-func newPlaces() *dirPlaces {
+func newDirPlaces() *dirPlaces {
 	return &dirPlaces{of: map[lcfs.Ino]place{}, at: map[place]lcfs.Ino{}, moves: map[lcfs.Ino]*dirMove{},
 		unused: map[lcfs.Ino]bool{}, threads: map[uint32]*dirMove{}}
 }
@@ -46,7 +46,7 @@ func newPlaces() *dirPlaces {
 // directory. Directories in snapshots never move.
 func (p *dirPlaces) noteAnswer(r *request) {
 	out := (*fuse.EntryOut)(unsafe.Pointer(&r.payload(page)[0]))
-	switch in := args[fuse.RenameIn](r); r.opcode {
+	switch in := argsOf[fuse.RenameIn](r); r.opcode {
 	case opLookup:
 		if ino := lcfs.Ino(out.NodeId); out.IsDir() && !snapshotfs.IsNode(ino) {
 			if name := nameAfter[fuse.InHeader](r); name != "." && name != ".." {
@@ -93,7 +93,7 @@ func (p *dirPlaces) noteEntry(at place, ino lcfs.Ino) {
 
 // noteRename records a rename by a program of this mount. The request has its names at that offset.
 func (p *dirPlaces) noteRename(r *request, names uintptr, exchange bool) {
-	from, to := place{dir: r.ino()}, place{dir: lcfs.Ino(args[fuse.RenameIn](r).Newdir)}
+	from, to := place{dir: r.ino()}, place{dir: lcfs.Ino(argsOf[fuse.RenameIn](r).Newdir)}
 	from.name, names = r.stringAt(names)
 	to.name, _ = r.stringAt(names)
 	p.mu.Lock()
@@ -181,10 +181,10 @@ func (p *dirPlaces) moveOf(thread uint32) *dirMove {
 	return p.threads[thread]
 }
 
-// takeGuess reports whether the mount may treat a directory without a known place as moved. Such a
-// directory has seldom moved, and each guess starts a process. So there is one guess for each
+// mayGuessMove reports whether the mount may treat a directory without a known place as moved. Such
+// a directory has seldom moved, and each guess starts a process. So there is one guess for each
 // second, and the mount saves those of a minute.
-func (p *dirPlaces) takeGuess(now time.Time) bool {
+func (p *dirPlaces) mayGuessMove(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if oldest := now.Add(-time.Minute); p.guessed.Before(oldest) {
@@ -206,8 +206,8 @@ func (p *dirPlaces) endMove(m *dirMove) {
 	}
 }
 
-// releaseThread undoes the record that a thread has met a move.
-func (p *dirPlaces) releaseThread(thread uint32) {
+// forgetMoveOf undoes the record that a thread has met a move.
+func (p *dirPlaces) forgetMoveOf(thread uint32) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.threads, thread)

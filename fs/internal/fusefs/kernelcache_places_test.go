@@ -10,9 +10,9 @@ import (
 
 // TestFewGuesses walks a large tree in ten seconds, with no place known.
 func TestFewGuesses(t *testing.T) {
-	p, began, guesses := newPlaces(), time.Now(), 0
+	p, began, guesses := newDirPlaces(), time.Now(), 0
 	for i := range 100_001 {
-		if p.takeGuess(began.Add(time.Duration(i) * 100 * time.Microsecond)) {
+		if p.mayGuessMove(began.Add(time.Duration(i) * 100 * time.Microsecond)) {
 			guesses++
 		}
 	}
@@ -24,7 +24,7 @@ func TestFewGuesses(t *testing.T) {
 // TestPlaceInUseStays lets many temporary directories come and go beside one that is in use.
 func TestPlaceInUseStays(t *testing.T) {
 	const used = lcfs.RootIno + 1
-	p := newPlaces()
+	p := newDirPlaces()
 	p.noteEntry(place{lcfs.RootIno, "queue"}, used)
 	for i := range 20 * maxPlaces {
 		ino := used + 1 + lcfs.Ino(i)

@@ -14,16 +14,16 @@ import (
 //
 // So the mount asks the kernel about each inode that stays for more than a second.
 
-// reviewRemoved releases the removed inodes that no program uses.
-func (s *Server) reviewRemoved() {
+// releaseUnusedInodes releases the removed inodes that no program uses.
+func (s *Server) releaseUnusedInodes() {
 	if s.serving.TryRLock() {
 		defer s.serving.RUnlock()
 		ops.ReviewKernelHolds(s.fs.vol, s.conn.isInUse)
 	}
 }
 
-// releaseRemoved waits for the end of the mount, at which the kernel sends no FORGET.
-func (s *Server) releaseRemoved() {
+// releaseInodesAtEnd waits for the end of the mount, at which the kernel sends no FORGET.
+func (s *Server) releaseInodesAtEnd() {
 	<-s.conn.lost
 	ops.EndKernelHolds(s.fs.vol)
 }

@@ -18,11 +18,11 @@ type fileLocks struct {
 }
 
 func newFileLocks(vol *ops.Volume, h *handles) *fileLocks {
-	return &fileLocks{vol: vol, handles: h, owners: newOwners(h, vol.DropLocks)}
+	return &fileLocks{vol: vol, handles: h, owners: newLockOwners(h, vol.DropLocks)}
 }
 
 func (r *request) requestedLock() locks.Lock {
-	in := args[fuse.LkIn](r)
+	in := argsOf[fuse.LkIn](r)
 	start, end := min(in.Lk.Start, locks.End-1), min(in.Lk.End, locks.End-1)
 	return locks.Lock{Ino: r.ino(), Flock: in.LkFlags&fuse.LK_FLOCK != 0, Owner: locks.Owner{ID: in.Owner},
 		PID:   in.Lk.Pid,
@@ -34,7 +34,7 @@ func (r *request) requestedLock() locks.Lock {
 func (f *fileLocks) testLock(r *request) (*locks.Lock, error) {
 	l := r.requestedLock()
 	conflict := f.prepareRequest(r, l)
-	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
+	if argsOf[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK {
 		return f.vol.FindLock(l), nil
 	}
 	if conflict {
@@ -48,7 +48,7 @@ func (f *fileLocks) getlk(r *request) error {
 	if err != nil {
 		return err
 	}
-	out := result[fuse.LkOut](r)
+	out := resultOf[fuse.LkOut](r)
 	out.Lk.Typ = unix.F_UNLCK
 	if other != nil {
 		out.Lk = fuse.FileLock{Start: uint64(other.Off), End: uint64(other.End() - 1), Typ: unix.F_RDLCK,
@@ -64,7 +64,7 @@ func (f *fileLocks) getlk(r *request) error {
 }
 
 func (f *fileLocks) setlk(r *request) error {
-	in, l := args[fuse.LkIn](r), r.requestedLock()
+	in, l := argsOf[fuse.LkIn](r), r.requestedLock()
 	if in.Lk.Typ == unix.F_UNLCK {
 		r.party = f.handles.get(in.Fh).party
 		return f.vol.Unlock(r.call, l)
@@ -73,7 +73,7 @@ func (f *fileLocks) setlk(r *request) error {
 }
 
 func (f *fileLocks) setlkw(r *request) error {
-	if args[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) sends its unlock as a blocking request, too
+	if argsOf[fuse.LkIn](r).Lk.Typ == unix.F_UNLCK { // flock(2) sends its unlock as a blocking request, too
 		return f.setlk(r)
 	}
 	r.eager = true
@@ -86,7 +86,7 @@ func (f *fileLocks) setlkw(r *request) error {
 }
 
 func (f *fileLocks) takeLock(r *request, l locks.Lock, wait bool) error {
-	fh, conflict := args[fuse.LkIn](r).Fh, f.prepareRequest(r, l)
+	fh, conflict := argsOf[fuse.LkIn](r).Fh, f.prepareRequest(r, l)
 	if r.Err() != nil {
 		return unix.EINTR // a release may still be under way, and would take the new lock with it
 	}
@@ -109,11 +109,11 @@ func (f *fileLocks) takeLock(r *request, l locks.Lock, wait bool) error {
 // for l: those of its owner, and those in its way. It reports whether a lock of this mount is in
 // the way.
 func (f *fileLocks) prepareRequest(r *request, l locks.Lock) (conflict bool) {
-	r.party = f.handles.get(args[fuse.LkIn](r).Fh).party
-	f.owners.checkOwner(r.call, l.Ino, l.ID)
+	r.party = f.handles.get(argsOf[fuse.LkIn](r).Fh).party
+	f.owners.releaseIfOwnerClosed(r.call, l.Ino, l.ID)
 	for {
 		other, found := f.vol.OwnLock(l)
-		if !found || !f.owners.checkOwner(r.call, l.Ino, other.ID) {
+		if !found || !f.owners.releaseIfOwnerClosed(r.call, l.Ino, other.ID) {
 			return found
 		}
 	}

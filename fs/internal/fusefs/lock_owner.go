@@ -61,7 +61,7 @@ type lockOwners struct {
 	watched map[lcfs.Ino]map[uint64]watchedOwner // by file and id; guarded by mu
 }
 
-func newOwners(h *handles, dropLocks func(context.Context, lcfs.Ino, uint64) error) *lockOwners {
+func newLockOwners(h *handles, dropLocks func(context.Context, lcfs.Ino, uint64) error) *lockOwners {
 	return &lockOwners{dropLocks: dropLocks, handles: h, descriptors: shares.NewPool(locks.MaxHeld),
 		of: map[uint64]map[uint64]*lockOwner{}, watched: map[lcfs.Ino]map[uint64]watchedOwner{}}
 }
@@ -213,9 +213,9 @@ func (t *lockOwners) noteFlush(ctx context.Context, fh, id uint64) {
 	}
 }
 
-// checkProgram releases the locks of a thread's program on a file, if it has closed the file
-// without a FLUSH.
-func (t *lockOwners) checkProgram(ctx context.Context, ino lcfs.Ino, thread uint32) {
+// releaseIfProgramClosed releases the locks of a thread's program on a file, if it has closed the
+// file without a FLUSH.
+func (t *lockOwners) releaseIfProgramClosed(ctx context.Context, ino lcfs.Ino, thread uint32) {
 	t.mu.Lock()
 	watched := maps.Clone(t.watched[ino])
 	t.mu.Unlock()
@@ -229,9 +229,9 @@ func (t *lockOwners) checkProgram(ctx context.Context, ino lcfs.Ino, thread uint
 	}
 }
 
-// checkOwner is like checkProgram, for the program that a lock's owner stands for. It reports
-// whether the locks are gone.
-func (t *lockOwners) checkOwner(ctx context.Context, ino lcfs.Ino, id uint64) (released bool) {
+// releaseIfOwnerClosed is like releaseIfProgramClosed, for the program that a lock's owner stands
+// for. It reports whether the locks are gone.
+func (t *lockOwners) releaseIfOwnerClosed(ctx context.Context, ino lcfs.Ino, id uint64) (released bool) {
 	t.mu.Lock()
 	o := t.watched[ino][id].lockOwner
 	t.mu.Unlock()

@@ -34,7 +34,7 @@ func openTwice(t *testing.T, drop func(context.Context, lcfs.Ino, uint64) error)
 		t.Fatal(err)
 	}
 	files.PID, files.File, files.Dev = uint32(os.Getpid()), lcfs.Ino(st.Ino), deviceAt(name)
-	table := newOwners(newHandles(files.Dev, nil), drop)
+	table := newLockOwners(newHandles(files.Dev, nil), drop)
 	o, _ := table.findOrAdd(1, &openFile{File: ops.File{Ino: files.File}}, 1, false)
 	table.setDescriptors(o, files)
 	o.releaseTurn()
@@ -58,9 +58,9 @@ func TestDropInterrupted(t *testing.T) {
 	<-dropping
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	table.checkOwner(ctx, ino, 1)
-	table.checkOwner(t.Context(), ino+1, 1)
-	table.checkProgram(t.Context(), ino, uint32(os.Getppid())) // another program opens the file
+	table.releaseIfOwnerClosed(ctx, ino, 1)
+	table.releaseIfOwnerClosed(t.Context(), ino+1, 1)
+	table.releaseIfProgramClosed(t.Context(), ino, uint32(os.Getppid())) // another program opens the file
 	table.handles.addFile(new(call), ops.File{Ino: ino}, unix.O_WRONLY, false, new(fuse.OpenOut))
 	table.handles.removeFile(1)
 	table.checkAll(t.Context())

@@ -33,10 +33,10 @@ var labels = []string{"context=", "fscontext=", "defcontext=", "rootcontext="}
 // KernelOption reports whether the kernel itself implements an option of mount(8).
 func KernelOption(option string) bool {
 	_, ok := flags[option]
-	return ok || isLabel(option)
+	return ok || isSELinuxLabel(option)
 }
 
-func isLabel(option string) bool {
+func isSELinuxLabel(option string) bool {
 	for _, l := range labels {
 		if strings.HasPrefix(option, l) {
 			return true
@@ -49,7 +49,7 @@ func isLabel(option string) bool {
 func toMountArgs(options []string) (bits uintptr, data string) {
 	bits = unix.MS_NOSUID | unix.MS_NODEV
 	for _, o := range options {
-		if isLabel(o) {
+		if isSELinuxLabel(o) {
 			data += "," + o
 		}
 		f := flags[o]

@@ -14,7 +14,7 @@ import (
 )
 
 func (fs *filesystem) getattr(r *request) error {
-	forRead := args[fuse.GetAttrIn](r).Flags()&fuse.FUSE_GETATTR_FH != 0
+	forRead := argsOf[fuse.GetAttrIn](r).Flags()&fuse.FUSE_GETATTR_FH != 0
 	if forRead {
 		defer fs.files.handles.noteGetattr(r.ino(), r.thread)()
 	}
@@ -41,7 +41,7 @@ func (fs *filesystem) stat(r *request, shown bool) (ops.Attr, error) {
 }
 
 func (r *request) answerAttr(a *ops.Attr) {
-	out := result[fuse.AttrOut](r)
+	out := resultOf[fuse.AttrOut](r)
 	out.SetTimeout(r.attrTimeout(a))
 	r.fillAttr(a, &out.Attr)
 }
@@ -54,7 +54,7 @@ func (fs *filesystem) statx(r *request) error {
 	}
 	var basic fuse.Attr
 	r.fillAttr(&a, &basic)
-	out := result[fuse.StatxOut](r)
+	out := resultOf[fuse.StatxOut](r)
 	out.SetTimeout(r.attrTimeout(&a))
 	out.Mask = unix.STATX_BASIC_STATS | unix.STATX_BTIME
 	out.Ino, out.Mode, out.Nlink, out.Uid, out.Gid = basic.Ino, uint16(basic.Mode), basic.Nlink, basic.Uid, basic.Gid
@@ -69,7 +69,7 @@ func (fs *filesystem) statx(r *request) error {
 }
 
 func (fs *filesystem) setattr(r *request) error {
-	in := args[fuse.SetAttrIn](r)
+	in := argsOf[fuse.SetAttrIn](r)
 	var c ops.Change
 	if mode, ok := in.GetMode(); ok {
 		c.Mode = &mode
@@ -129,12 +129,12 @@ func (fs *filesystem) getxattr(r *request) error {
 
 // answerXattr answers with a value, or only with its length if the request's size is 0.
 func (r *request) answerXattr(value []byte, err error) error {
-	size := args[fuse.GetXAttrIn](r).Size
+	size := argsOf[fuse.GetXAttrIn](r).Size
 	switch {
 	case err != nil:
 		return err
 	case size == 0:
-		result[fuse.GetXAttrOut](r).Size = uint32(len(value))
+		resultOf[fuse.GetXAttrOut](r).Size = uint32(len(value))
 	case int(size) < len(value):
 		return unix.ERANGE
 	default:
@@ -154,7 +154,7 @@ func (fs *filesystem) listxattr(r *request) error {
 }
 
 func (fs *filesystem) setxattr(r *request) error {
-	in := args[fuse.SetXAttrIn](r)
+	in := argsOf[fuse.SetXAttrIn](r)
 	behind := unsafe.Offsetof(in.SetXAttrFlags) // an old kernel does not send the rest
 	if r.conn.longSetxattr {
 		behind = unsafe.Sizeof(*in)
@@ -196,7 +196,7 @@ func (fs *filesystem) statfs(r *request) error {
 		return fs.cutOff.adjustError(err)
 	}
 	const unit = 4096
-	out := result[fuse.StatfsOut](r)
+	out := resultOf[fuse.StatfsOut](r)
 	out.Bsize, out.Frsize, out.NameLen = unit, unit, lcfs.MaxName
 	out.Blocks, out.Bfree, out.Bavail = f.Capacity/unit, f.Free/unit, f.Available/unit
 	if out.Ffree = 1 << 40; f.FreeInodes != nil {

@@ -11,7 +11,7 @@ import (
 // blocks other writes, and drops its pages of the target afterwards. If the answer is EOPNOTSUPP,
 // the kernel reads and writes the bytes itself.
 func (f *files) copyRange(r *request) error {
-	in := args[fuse.CopyFileRangeIn](r)
+	in := argsOf[fuse.CopyFileRangeIn](r)
 	return f.copyFrom(r, ops.Source{Ino: r.ino(), FID: f.handles.file(in.FhIn).FID})
 }
 
@@ -25,7 +25,7 @@ func (fs *filesystem) copyFromSnapshot(r *request) error {
 }
 
 func (f *files) copyFrom(r *request, from ops.Source) error {
-	in := args[fuse.CopyFileRangeIn](r)
+	in := argsOf[fuse.CopyFileRangeIn](r)
 	to := f.handles.get(in.FhOut)
 	r.party = to.party
 	if err := f.dropPrivileges(r, to.Ino, !f.keepsSetID(r, to.Ino), true); err != nil {
@@ -44,6 +44,6 @@ func (f *files) copyFrom(r *request, from ops.Source) error {
 	if err == nil && n > 0 {
 		f.handles.noteGrowth(to.Ino, in.OffOut+uint64(n))
 	}
-	result[fuse.WriteOut](r).Size = uint32(n)
+	resultOf[fuse.WriteOut](r).Size = uint32(n)
 	return err
 }

@@ -46,7 +46,7 @@ func (d *dirs) opendir(r *request) error {
 	if err := d.handles.admitOpen(r, ops.FindProject(r.call, d.vol, r.ino())); err != nil {
 		return err
 	}
-	out := result[fuse.OpenOut](r)
+	out := resultOf[fuse.OpenOut](r)
 	dir, now := d.vol.OpenDir(r.ino()), cachedListing{content: d.vol.Listing(r.ino())}
 	if now.content != 0 { // a lease covers the directory, and the kernel has just checked its rights
 		if a, err := d.vol.GetAttr(r.call, r.ino()); err == nil {
@@ -75,14 +75,14 @@ func (d *dirs) dropStaleCache(r *request, a *ops.Attr) {
 }
 
 func (d *dirs) releasedir(r *request) error {
-	if d.handles.removeDir(args[fuse.ReleaseIn](r).Fh) {
+	if d.handles.removeDir(argsOf[fuse.ReleaseIn](r).Fh) {
 		d.vol.CloseDir(r.ino())
 	}
 	return nil
 }
 
 func (d *dirs) fsyncdir(r *request) error {
-	return d.vol.FsyncDir(r.call, d.handles.dir(args[fuse.FsyncIn](r).Fh).File)
+	return d.vol.FsyncDir(r.call, d.handles.dir(argsOf[fuse.FsyncIn](r).Fh).File)
 }
 
 // lastDot is the last of the fixed cookies and offsets: 0 is the beginning, 1 follows ".", and 2
@@ -124,7 +124,7 @@ func (d *dirs) nextEntries(ctx context.Context, in *fuse.ReadIn) (list []metadat
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	defer func() {
-		if !d.keepPage(h) {
+		if !d.chargePage(h) {
 			list, err = nil, unix.ENOMEM
 		}
 	}()
@@ -152,10 +152,10 @@ func (d *dirs) nextEntries(ctx context.Context, in *fuse.ReadIn) (list []metadat
 	}
 }
 
-// keepPage counts the page of a handle against its party's share. If the page does not fit, the
-// handle's next request must read it again. keepPage then returns false if the rest of the listing
-// could not be verified. The caller holds h.mu.
-func (d *dirs) keepPage(h *dirHandle) (ok bool) {
+// chargePage counts the page of a handle against its party's share. If the page does not fit, the
+// handle's next request must read it again. chargePage then returns false if the rest of the
+// listing could not be verified. The caller holds h.mu.
+func (d *dirs) chargePage(h *dirHandle) (ok bool) {
 	n, ok := int64(len(h.read.Page)), true
 	if more := n - h.kept.Load(); more > 0 && !d.handles.names.Fits(h.party, more) {
 		h.read, n, ok = metadata.DirCursor{}, 0, !h.read.Verifies()
@@ -165,7 +165,7 @@ func (d *dirs) keepPage(h *dirHandle) (ok bool) {
 }
 
 func (d *dirs) readdir(r *request) error {
-	in := args[fuse.ReadIn](r)
+	in := argsOf[fuse.ReadIn](r)
 	list, err := d.nextEntries(r.call, in)
 	out := fuse.NewDirEntryList(r.payload(in.Size), in.Offset)
 	for _, e := range list {
@@ -198,7 +198,7 @@ func (d *dirs) readdirplus(r *request) (err error) {
 // tryReaddirplus makes one attempt to answer readdirplus. If may is set, it can return again
 // instead of an answer.
 func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
-	in := args[fuse.ReadIn](r)
+	in := argsOf[fuse.ReadIn](r)
 	list, err := d.nextEntries(r.call, in)
 	if err != nil {
 		return false, err
@@ -212,7 +212,7 @@ func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
 			}
 			list = list[1:]
 		}
-		part := list[:countFitting(list, int(min(in.Size, maxWrite))-len(out.Bytes()))]
+		part := list[:countFittingEntries(list, int(min(in.Size, maxWrite))-len(out.Bytes()))]
 		if list = list[len(part):]; len(part) == 0 {
 			return false, nil
 		}
@@ -250,8 +250,9 @@ func (d *dirs) tryReaddirplus(r *request, may bool) (again bool, err error) {
 // the masters return at once.
 const maxPlusEntries = 1000
 
-// countFitting counts how many of the first entries fit, with their attributes, into room bytes.
-func countFitting(list []metadata.Entry, room int) (n int) {
+// countFittingEntries counts how many of the first entries fit, with their attributes, into room
+// bytes.
+func countFittingEntries(list []metadata.Entry, room int) (n int) {
 	// struct fuse_direntplus, without the name
 	const fixed = int(unsafe.Sizeof(fuse.EntryOut{})) + 24
 	for _, e := range list {

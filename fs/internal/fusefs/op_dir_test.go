@@ -9,7 +9,7 @@ import (
 
 // TestFitting has a program ask for as many names as it can at once: masters tell of 4,096.
 func TestFitting(t *testing.T) {
-	if n := countFitting(make([]metadata.Entry, 10_000), maxWrite); n > 4096 || n == 0 {
+	if n := countFittingEntries(make([]metadata.Entry, 10_000), maxWrite); n > 4096 || n == 0 {
 		t.Errorf("an answer has %d names", n)
 	}
 }

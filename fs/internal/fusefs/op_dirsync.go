@@ -27,7 +27,7 @@ func (fs *filesystem) runDurably(r *request, op string, do func(*filesystem, *re
 		entry = (*fuse.EntryOut)(answer)
 	case "unlink", "rmdir", "rename":
 	case "open":
-		if args[fuse.OpenIn](r).Flags&unix.O_TRUNC == 0 {
+		if argsOf[fuse.OpenIn](r).Flags&unix.O_TRUNC == 0 {
 			return do(fs, r)
 		}
 	case "setattr", "fallocate", "setxattr", "removexattr":

@@ -12,10 +12,10 @@ import (
 	"lcfs/pkg/meta"
 )
 
-func (r *request) ino() lcfs.Ino { return lcfs.Ino(args[fuse.InHeader](r).NodeId) }
+func (r *request) ino() lcfs.Ino { return lcfs.Ino(argsOf[fuse.InHeader](r).NodeId) }
 
 func (r *request) creator(umask uint32) ops.Caller {
-	h := args[fuse.InHeader](r)
+	h := argsOf[fuse.InHeader](r)
 	return r.conn.owners.StoredCaller(ops.Caller{UID: h.Uid, GID: h.Gid, Umask: umask & 0o777})
 }
 
@@ -57,7 +57,7 @@ func (fs *filesystem) lookupByNumber(r *request, above bool) error {
 func (fs *filesystem) answerLookup(r *request, a *ops.Attr, err error) error {
 	if lcfs.KindOf(err) == lcfs.NotFound && a.Trust > 0 {
 		// node 0: the name does not exist, and the kernel may cache that
-		result[fuse.EntryOut](r).SetEntryTimeout(a.Trust)
+		resultOf[fuse.EntryOut](r).SetEntryTimeout(a.Trust)
 		return nil
 	}
 	return fs.answerEntry(r, a, err)
@@ -66,7 +66,7 @@ func (fs *filesystem) answerLookup(r *request, a *ops.Attr, err error) error {
 func (fs *filesystem) answerEntry(r *request, a *ops.Attr, err error) error {
 	if err == nil {
 		fs.dropStaleCache(r, a)
-		r.fillEntry(a, result[fuse.EntryOut](r))
+		r.fillEntry(a, resultOf[fuse.EntryOut](r))
 	}
 	return err
 }
@@ -85,7 +85,7 @@ func (r *request) noteNameChange(err error, dirs ...lcfs.Ino) error {
 }
 
 func (fs *filesystem) mknod(r *request) error {
-	in, name := args[fuse.MknodIn](r), nameAfter[fuse.MknodIn](r)
+	in, name := argsOf[fuse.MknodIn](r), nameAfter[fuse.MknodIn](r)
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
@@ -94,7 +94,7 @@ func (fs *filesystem) mknod(r *request) error {
 }
 
 func (fs *filesystem) mkdir(r *request) error {
-	in, name := args[fuse.MkdirIn](r), nameAfter[fuse.MkdirIn](r)
+	in, name := argsOf[fuse.MkdirIn](r), nameAfter[fuse.MkdirIn](r)
 	if err := fs.refuseReservedName(r, name); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (fs *filesystem) readlink(r *request) error {
 }
 
 func (fs *filesystem) link(r *request) error {
-	file, name := lcfs.Ino(args[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
+	file, name := lcfs.Ino(argsOf[fuse.LinkIn](r).Oldnodeid), nameAfter[fuse.LinkIn](r)
 	if snapshotfs.IsNode(file) {
 		return unix.EROFS
 	}
@@ -151,13 +151,13 @@ func (fs *filesystem) rename(r *request) error {
 }
 
 func (fs *filesystem) rename2(r *request) error {
-	return fs.renameWithFlags(r, unsafe.Sizeof(fuse.RenameIn{}), args[fuse.RenameIn](r).Flags)
+	return fs.renameWithFlags(r, unsafe.Sizeof(fuse.RenameIn{}), argsOf[fuse.RenameIn](r).Flags)
 }
 
 func (fs *filesystem) renameWithFlags(r *request, names uintptr, flags uint32) error {
 	from, end := r.stringAt(names)
 	to, _ := r.stringAt(end)
-	dir := lcfs.Ino(args[fuse.RenameIn](r).Newdir)
+	dir := lcfs.Ino(argsOf[fuse.RenameIn](r).Newdir)
 	if snapshotfs.IsNode(dir) {
 		return unix.EROFS
 	}

@@ -24,7 +24,7 @@ func (f *files) create(r *request) error {
 	if err := f.admitCreate(r); err != nil {
 		return err
 	}
-	in := args[fuse.CreateIn](r)
+	in := argsOf[fuse.CreateIn](r)
 	a, file, err := f.vol.CreateFile(r.call, r.ino(), nameAfter[fuse.CreateIn](r), meta.TypeFile|in.Mode&0o7777,
 		r.creator(in.Umask), in.Flags&unix.O_APPEND != 0)
 	if lcfs.KindOf(err) == lcfs.Exist && in.Flags&unix.O_EXCL == 0 {
@@ -35,7 +35,7 @@ func (f *files) create(r *request) error {
 
 // tmpfile is open(2) with O_TMPFILE.
 func (f *files) tmpfile(r *request) error {
-	in := args[fuse.CreateIn](r)
+	in := argsOf[fuse.CreateIn](r)
 	if in.Uid == noID || in.Gid == noID {
 		return unix.EOVERFLOW // the idmapping lacks the program's user, which older kernels overlook here
 	}
@@ -50,7 +50,7 @@ func (f *files) tmpfile(r *request) error {
 // admitCreate refuses a request to create and open a file, if its party has its share of the
 // handles. A request that the previous process may have carried out goes on.
 func (f *files) admitCreate(r *request) error {
-	if r.uninterruptible || !f.handles.isScarce() {
+	if r.uninterruptible || !f.handles.areHandlesScarce() {
 		return nil
 	}
 	return f.handles.admitOpen(r, ops.FindProject(r.call, f.vol, r.ino()))
@@ -59,9 +59,9 @@ func (f *files) admitCreate(r *request) error {
 // answerCreate answers with a new file that is open.
 func (f *files) answerCreate(r *request, a *ops.Attr, file ops.File, err error) error {
 	if err == nil {
-		out := result[fuse.CreateOut](r)
+		out := resultOf[fuse.CreateOut](r)
 		r.fillEntry(a, &out.EntryOut)
-		in := args[fuse.CreateIn](r)
+		in := argsOf[fuse.CreateIn](r)
 		_ = f.handles.admitOpen(r, file.Project()) // admitCreate has decided
 		f.handles.addFile(r.call, file, in.Flags, f.handles.sight.CanInspect(r.uidInHeader(), r.thread), &out.OpenOut)
 	}
@@ -69,7 +69,7 @@ func (f *files) answerCreate(r *request, a *ops.Attr, file ops.File, err error) 
 }
 
 func (f *files) open(r *request) error {
-	in := args[fuse.OpenIn](r)
+	in := argsOf[fuse.OpenIn](r)
 	file, err := f.vol.Open(r.call, r.ino(), in.Flags&unix.O_APPEND != 0)
 	if err != nil {
 		return err
@@ -89,11 +89,11 @@ func (f *files) open(r *request) error {
 		file.Size = 0
 		f.handles.noteTruncation(r, file.Ino, 0)
 	}
-	keep, out := f.mayKeepPages(r.call, r.ino()), result[fuse.OpenOut](r)
+	keep, out := f.mayKeepPages(r.call, r.ino()), resultOf[fuse.OpenOut](r)
 	locked := f.vol.Locked(r.ino()) // perhaps by this program
 	if locked {
 		// do it now, before the new descriptor takes the number of one that the program has closed
-		f.locks.owners.checkProgram(r.call, r.ino(), r.thread)
+		f.locks.owners.releaseIfProgramClosed(r.call, r.ino(), r.thread)
 	}
 	seen := in.Flags&unix.O_ACCMODE == unix.O_RDONLY && f.handles.sight.CanInspect(r.uidInHeader(), r.thread) && !locked
 	f.handles.addFile(r.call, file, in.Flags, seen, out)
@@ -105,7 +105,7 @@ func (f *files) open(r *request) error {
 }
 
 func (f *files) readFile(r *request) (err error) {
-	in := args[fuse.ReadIn](r)
+	in := argsOf[fuse.ReadIn](r)
 	f.handles.trackReader(r.ino(), r.thread)
 	f.handles.noteCachedEnd(r.ino(), in.Offset+uint64(in.Size))
 	r.n, err = f.vol.Read(r.call, f.handles.file(in.Fh), int64(in.Offset), r.payload(in.Size))
@@ -114,7 +114,7 @@ func (f *files) readFile(r *request) (err error) {
 
 // write answers a WRITE, and records its effect on the kernel's size and pages of the file.
 func (f *files) write(r *request) error {
-	in := args[fuse.WriteIn](r)
+	in := argsOf[fuse.WriteIn](r)
 	byCall := in.WriteFlags&fuse.WRITE_CACHE == 0
 	if byCall {
 		f.handles.resizes.begin(r, r.ino(), in.Fh)
@@ -128,7 +128,7 @@ func (f *files) write(r *request) error {
 			f.handles.dropRefusedPages(r.conn, r.ino())
 		}
 	}
-	result[fuse.WriteOut](r).Size = n
+	resultOf[fuse.WriteOut](r).Size = n
 	return err
 }
 
@@ -211,7 +211,7 @@ func (f *files) keepsSetID(r *request, ino lcfs.Ino) bool {
 
 // flush comes at each close of a descriptor, unless the handle has FOPEN_NOFLUSH.
 func (f *files) flush(r *request) error {
-	in := args[fuse.FlushIn](r)
+	in := argsOf[fuse.FlushIn](r)
 	var err error
 	h := f.handles.get(in.Fh)
 	if !h.reads { // a read-only handle has nothing to commit
@@ -227,7 +227,7 @@ func (f *files) flush(r *request) error {
 
 // release comes when the last descriptor of a handle is closed.
 func (f *files) release(r *request) error {
-	return f.closeHandle(r, args[fuse.ReleaseIn](r).Fh, r.ino())
+	return f.closeHandle(r, argsOf[fuse.ReleaseIn](r).Fh, r.ino())
 }
 
 func (f *files) closeHandle(r *request, fh uint64, ino lcfs.Ino) error {
@@ -247,7 +247,7 @@ func (f *files) fsync(r *request) error {
 	if f.syncer.noteSync(r) {
 		return nil // the kernel has already written back its dirty pages
 	}
-	h := f.handles.get(args[fuse.FsyncIn](r).Fh)
+	h := f.handles.get(argsOf[fuse.FsyncIn](r).Fh)
 	r.noteWriteBack(h)
 	return f.vol.FsyncFile(r.call, h.File)
 }
@@ -262,7 +262,7 @@ func (r *request) noteWriteBack(h openFile) {
 }
 
 func (f *files) fallocate(r *request) error {
-	in := args[fuse.FallocateIn](r)
+	in := argsOf[fuse.FallocateIn](r)
 	if err := f.dropPrivileges(r, r.ino(), !f.keepsSetID(r, r.ino()), true); err != nil {
 		return err
 	}
@@ -280,12 +280,12 @@ func (f *files) fallocate(r *request) error {
 
 // lseek finds data and holes.
 func (f *files) lseek(r *request) error {
-	in := args[fuse.LseekIn](r)
+	in := argsOf[fuse.LseekIn](r)
 	return r.answerSeek(func(off int64, hole bool) (int64, error) { return f.seek(r, in.Fh, off, hole) })
 }
 
 func (r *request) answerSeek(seek func(off int64, hole bool) (int64, error)) error {
-	in := args[fuse.LseekIn](r)
+	in := argsOf[fuse.LseekIn](r)
 	if in.Whence != unix.SEEK_DATA && in.Whence != unix.SEEK_HOLE {
 		return unix.ENOSYS
 	}
@@ -293,6 +293,6 @@ func (r *request) answerSeek(seek func(off int64, hole bool) (int64, error)) err
 	if lcfs.KindOf(err) == lcfs.RangeInvalid {
 		return unix.ENXIO
 	}
-	result[fuse.LseekOut](r).Offset = uint64(off)
+	resultOf[fuse.LseekOut](r).Offset = uint64(off)
 	return err
 }

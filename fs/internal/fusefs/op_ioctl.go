@@ -18,14 +18,14 @@ const syncAll = 'l'<<8 | 1
 // cannot reach its process otherwise. The answer reveals only whether something was lost. It does
 // not mark the loss as reported, so the affected programs still get their errors.
 func (fs *filesystem) ioctl(r *request) error {
-	if args[fuse.IoctlIn](r).Cmd != syncAll {
+	if argsOf[fuse.IoctlIn](r).Cmd != syncAll {
 		return unix.ENOSYS // the kernel turns this into the ENOTTY that programs expect
 	}
 	err := errors.Join(fs.syncer.writeBack(r.call, r.conn), fs.vol.Leave(r.call))
 	if err != nil {
 		return err
 	}
-	result[fuse.IoctlOut](r)
+	resultOf[fuse.IoctlOut](r)
 	return nil
 }
 

@@ -106,7 +106,7 @@ func (c *conn) inheritRequests() map[uint64]*inheritedRequest {
 		if len(in.in) >= shortRequest {
 			if h := in.header(); expectsAnswer(h.Opcode) && open[h.Unique] == nil {
 				c.order.all.Store(max(c.order.all.Load(), h.Unique+2))
-				if c.isOpen(h.Unique) {
+				if c.isUnanswered(h.Unique) {
 					open[h.Unique] = in
 					continue
 				}
@@ -123,10 +123,10 @@ func expectsAnswer(opcode uint32) bool {
 	return !slices.Contains([]uint32{0, opForget, opBatchForget, opInterrupt, opNotifyReply}, opcode)
 }
 
-// isOpen asks the kernel whether a request still waits for its answer. If the request was
+// isUnanswered asks the kernel whether a request still waits for its answer. If the request was
 // interrupted, the kernel sends the INTERRUPT again; the previous process may have read the first
 // one.
-func (c *conn) isOpen(unique uint64) bool {
+func (c *conn) isUnanswered(unique uint64) bool {
 	err := c.askForInterrupt(unique)
 	return err == nil || err == unix.EINVAL
 }

@@ -96,13 +96,13 @@ func (fs *filesystem) lookupInSnapshot(r *request) error {
 	if err != nil {
 		return fs.answerLookup(r, &a, err)
 	}
-	r.fillSnapshotEntry(&a, fs.snapshots.NoteLookup(r.ino(), &a), result[fuse.EntryOut](r))
+	r.fillSnapshotEntry(&a, fs.snapshots.NoteLookup(r.ino(), &a), resultOf[fuse.EntryOut](r))
 	return nil
 }
 
 // answerViewRoot answers a lookup with the node at which a view of package snapshotfs begins.
 func (r *request) answerViewRoot(a ops.Attr, node lcfs.Ino, err error) error {
-	r.fillSnapshotEntry(&a, node, result[fuse.EntryOut](r))
+	r.fillSnapshotEntry(&a, node, resultOf[fuse.EntryOut](r))
 	return err
 }
 
@@ -113,7 +113,7 @@ func (r *request) fillSnapshotEntry(a *ops.Attr, node lcfs.Ino, out *fuse.EntryO
 
 // forget passes on which nodes the kernel has forgotten.
 func (fs *filesystem) forget(r *request) {
-	in := args[fuse.ForgetIn](r)
+	in := argsOf[fuse.ForgetIn](r)
 	if in.Opcode == opForget {
 		fs.forgetNode(r.ino(), in.Nlookup)
 		return
@@ -171,19 +171,19 @@ func (fs *filesystem) adjustRemoveError(r *request, name string, err error) erro
 }
 
 func (fs *filesystem) openInSnapshot(r *request) error {
-	if in := args[fuse.OpenIn](r); in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
+	if in := argsOf[fuse.OpenIn](r); in.Flags&unix.O_ACCMODE != unix.O_RDONLY || in.Flags&unix.O_TRUNC != 0 {
 		return unix.EROFS
 	}
 	if _, err := fs.snapshots.GetAttr(r.call, r.ino()); err != nil {
 		return err
 	}
 	fs.pinAtOpen(r)
-	result[fuse.OpenOut](r).OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
+	resultOf[fuse.OpenOut](r).OpenFlags = fuse.FOPEN_KEEP_CACHE | fuse.FOPEN_NOFLUSH
 	return nil
 }
 
 func (fs *filesystem) readInSnapshot(r *request) (err error) {
-	in := args[fuse.ReadIn](r)
+	in := argsOf[fuse.ReadIn](r)
 	r.n, err = fs.snapshots.Read(r.call, r.ino(), int64(in.Offset), r.payload(in.Size))
 	return err
 }
@@ -208,18 +208,18 @@ func (fs *filesystem) opendirInSnapshot(r *request) error {
 	if err := fs.pinAtOpenDir(r); err != nil {
 		return err
 	}
-	out := result[fuse.OpenOut](r)
+	out := resultOf[fuse.OpenOut](r)
 	out.Fh, out.OpenFlags = fs.dirs.handles.addDir(r.call, ops.File{Ino: r.ino()}, cachedListing{})
 	return nil
 }
 
 func (fs *filesystem) releasedirInSnapshot(r *request) error {
-	fs.dirs.handles.removeDir(args[fuse.ReleaseIn](r).Fh)
+	fs.dirs.handles.removeDir(argsOf[fuse.ReleaseIn](r).Fh)
 	return nil
 }
 
 func (fs *filesystem) getlkInSnapshot(r *request) error {
-	result[fuse.LkOut](r).Lk.Typ = unix.F_UNLCK
+	resultOf[fuse.LkOut](r).Lk.Typ = unix.F_UNLCK
 	return nil
 }
 
@@ -228,7 +228,7 @@ func (fs *filesystem) create(r *request) error {
 	if err == nil {
 		return fs.files.create(r)
 	}
-	if err != unix.EEXIST || args[fuse.CreateIn](r).Flags&unix.O_EXCL != 0 {
+	if err != unix.EEXIST || argsOf[fuse.CreateIn](r).Flags&unix.O_EXCL != 0 {
 		return err
 	}
 	return unix.ESTALE // the kernel looks the name up again

@@ -104,7 +104,7 @@ func (fs *filesystem) lookupBackup(r *request) error {
 	was := fs.latest.pinsOf(p).backup
 	if shell {
 		was = fs.latest.pinsOf(p).shellPin(time.Now())
-	} else if number, list := fs.snapshots.BackupOf(fs.workingNode(r)); list == r.ino() {
+	} else if number, list := fs.snapshots.BackupOf(fs.workingDirOf(r)); list == r.ino() {
 		was = number
 	}
 	a, node, err := fs.snapshots.EnterBackup(r.call, r.ino(), was)
@@ -115,7 +115,7 @@ func (fs *filesystem) lookupBackup(r *request) error {
 		number, _ := fs.snapshots.BackupOf(node)
 		fs.latest.updatePins(p, func(p *pins) { p.backup = number })
 	}
-	r.fillSnapshotEntry(&a, node, result[fuse.EntryOut](r))
+	r.fillSnapshotEntry(&a, node, resultOf[fuse.EntryOut](r))
 	return nil
 }
 
@@ -153,7 +153,7 @@ func (fs *filesystem) pinAtOpen(r *request) {
 	}
 	if !caller.CommandOf(r.thread).IsShell() {
 		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.backup = number })
-	} else if inside, _ := fs.snapshots.BackupOf(fs.workingNode(r)); inside == 0 {
+	} else if inside, _ := fs.snapshots.BackupOf(fs.workingDirOf(r)); inside == 0 {
 		fs.latest.updatePins(caller.ProgramOf(r.thread), func(p *pins) { p.shell, p.shellAt = number, time.Now() })
 	}
 }

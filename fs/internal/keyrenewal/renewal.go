@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	beside   = 2   // goroutines: each spends much of its time waiting for the masters
-	together = 128 // inodes in one command: programs that use them wait for it
-	page     = 512 // inodes in one request to the masters
-	longest  = time.Second
+	maxWorkers       = 2   // goroutines: each spends much of its time waiting for the masters
+	inodesPerCommand = 128 // inodes in one command: programs that use them wait for it
+	inodesPerRequest = 512 // inodes in one request to the masters
+	longestRest      = time.Second
 	// pause before the next pass after a failure; it doubles each time
 	firstRest = 100 * time.Millisecond
 	lastRest  = time.Minute
@@ -67,12 +67,12 @@ func (w *Worker) Progress() Progress {
 func (w *Worker) Run(ctx context.Context) error {
 	for pause := firstRest; ; {
 		epoch := w.cfg.Epoch()
-		found, failed, err := w.pass(ctx, epoch)
+		found, failed, err := w.runPass(ctx, epoch)
 		switch {
 		case found == 0 && err == nil && w.cfg.Epoch() == epoch:
 			return nil
 		case ctx.Err() != nil:
-			return interrupted(ctx)
+			return interruptedError(ctx)
 		case lcfs.KindOf(err) == lcfs.Unsupported:
 			return err
 		case err == nil && failed == 0:
@@ -88,82 +88,82 @@ func (w *Worker) Run(ctx context.Context) error {
 	}
 }
 
-// pass scans all inodes once. It returns how many were old, and how many of these still are.
-func (w *Worker) pass(ctx context.Context, epoch uint32) (found, failed int, err error) {
-	w.note(func(p *Progress) { p.Epoch, p.Looked = epoch, 0 })
-	t := &turn{w: w, ctx: ctx, epoch: epoch, places: make(chan struct{}, beside)}
+// runPass scans all inodes once. It returns how many were old, and how many of these still are.
+func (w *Worker) runPass(ctx context.Context, epoch uint32) (found, failed int, err error) {
+	w.updateProgress(func(p *Progress) { p.Epoch, p.Looked = epoch, 0 })
+	t := &pass{w: w, ctx: ctx, epoch: epoch, slots: make(chan struct{}, maxWorkers)}
 	for after, more := lcfs.Ino(0), true; more && err == nil; more = after > 0 {
 		var r *wire.OlderReply
-		if r, err = w.cfg.Older(ctx, epoch, after, page); err != nil {
+		if r, err = w.cfg.Older(ctx, epoch, after, inodesPerRequest); err != nil {
 			break
 		}
-		w.note(func(p *Progress) { p.Looked += uint64(r.Looked) })
+		w.updateProgress(func(p *Progress) { p.Looked += uint64(r.Looked) })
 		found += len(r.Inodes)
 		after = lcfs.Ino(r.Next)
 		list := make([]lcfs.Ino, len(r.Inodes))
 		for i, ino := range r.Inodes {
 			list[i] = lcfs.Ino(ino)
 		}
-		for part := range slices.Chunk(list, together) {
+		for part := range slices.Chunk(list, inodesPerCommand) {
 			if ctx.Err() != nil {
-				err = interrupted(ctx)
+				err = interruptedError(ctx)
 				break
 			}
-			t.begin(func() { t.some(part) })
+			t.startInSlot(func() { t.resealInodes(part) })
 		}
 	}
 	t.working.Wait()
 	if err == nil && ctx.Err() == nil {
-		w.note(func(p *Progress) { p.Failed, p.Err = t.failed, t.why })
+		w.updateProgress(func(p *Progress) { p.Failed, p.Err = t.failed, t.why })
 	}
 	return found, t.failed, err
 }
 
-// turn is one pass.
-type turn struct {
+// pass is one scan of all inodes.
+type pass struct {
 	w       *Worker
 	ctx     context.Context
 	epoch   uint32
-	places  chan struct{}
+	slots   chan struct{}
 	working sync.WaitGroup
 	failed  int   // guarded by w.mu
 	why     error // guarded by w.mu
 }
 
-// begin runs f in a goroutine, as soon as one of the places is free.
-func (t *turn) begin(f func()) {
-	t.places <- struct{}{}
+// startInSlot runs f in a goroutine, as soon as one of the slots is free.
+func (t *pass) startInSlot(f func()) {
+	t.slots <- struct{}{}
 	t.working.Go(func() {
-		defer func() { <-t.places }()
+		defer func() { <-t.slots }()
 		f()
 	})
 }
 
-// work runs f, and then rests as long as that took.
-func (t *turn) work(f func() error) error {
+// runThenRest runs f, and then rests as long as that took.
+func (t *pass) runThenRest(f func() error) error {
 	began := time.Now()
 	err := f()
-	_ = rest(t.ctx, min(time.Since(began), longest)) // the callers check ctx
+	_ = rest(t.ctx, min(time.Since(began), longestRest)) // the callers check ctx
 	return err
 }
 
-// some reseals the small inodes of list together, and the other inodes one by one.
-func (t *turn) some(list []lcfs.Ino) {
+// resealInodes reseals the small inodes of list together, and the other inodes one by one.
+func (t *pass) resealInodes(list []lcfs.Ino) {
 	var left []lcfs.Ino
-	err := t.work(func() (err error) {
+	err := t.runThenRest(func() (err error) {
 		left, err = t.w.cfg.Small(t.ctx, list, t.epoch)
 		return err
 	})
 	if err != nil { // a single inode may be the cause
 		left = list
 	}
-	t.w.note(func(p *Progress) { p.Renewed += uint64(len(list) - len(left)) })
+	t.w.updateProgress(func(p *Progress) { p.Renewed += uint64(len(list) - len(left)) })
 	for _, ino := range left {
 		if t.ctx.Err() != nil {
 			return
 		}
-		err := t.work(func() error { return t.w.cfg.Renew(t.ctx, ino, t.epoch) })
-		t.w.note(func(p *Progress) {
+		err := t.runThenRest(func() error { return t.w.cfg.Renew(t.ctx, ino, t.epoch) })
+		t.w.updateProgress(func(p *Progress) {
 			if err == nil {
 				p.Renewed++
 				return
@@ -174,19 +174,21 @@ func (t *turn) some(list []lcfs.Ino) {
 	}
 }
 
-func (w *Worker) note(f func(*Progress)) {
+func (w *Worker) updateProgress(f func(*Progress)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f(&w.now)
 }
 
-func interrupted(ctx context.Context) error { return lcfs.E("seal again", lcfs.Interrupted, ctx.Err()) }
+func interruptedError(ctx context.Context) error {
+	return lcfs.E("seal again", lcfs.Interrupted, ctx.Err())
+}
 
 func rest(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
-		return interrupted(ctx)
+		return interruptedError(ctx)
 	}
 }

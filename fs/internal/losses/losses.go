@@ -48,8 +48,8 @@ const (
 	lossSynced
 )
 
-// unheard reports whether the inode has a loss that no call has reported.
-func (i *inode) unheard() bool { return i.number > 0 && !i.heard && !i.told && !i.writer }
+// hasUnreportedLoss reports whether the inode has a loss that no call has reported.
+func (i *inode) hasUnreportedLoss() bool { return i.number > 0 && !i.heard && !i.told && !i.writer }
 
 // sum counts the losses of one error kind.
 type sum struct {
@@ -121,12 +121,13 @@ func (l *Log) Forget(ino lcfs.Ino) {
 	if i := l.inodes[ino]; i != nil {
 		i.record.Drop()
 		*i = inode{opens: i.opens}
-		l.tidy(ino, i)
+		l.forgetIfUnused(ino, i)
 	}
 }
 
-// tidy forgets an inode that is not open and has no loss left to report. The caller holds mu.
-func (l *Log) tidy(ino lcfs.Ino, i *inode) {
+// forgetIfUnused forgets an inode that is not open and has no loss left to report. The caller holds
+// mu.
+func (l *Log) forgetIfUnused(ino lcfs.Ino, i *inode) {
 	if i.opens == 0 && (i.number == 0 || i.heard) {
 		i.record.Drop()
 		delete(l.inodes, ino)
@@ -151,7 +152,7 @@ func (l *Log) ReportState(ino lcfs.Ino) (heard, open bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	i := l.inodes[ino]
-	return i == nil || !i.unheard(), i != nil && i.opens > 0
+	return i == nil || !i.hasUnreportedLoss(), i != nil && i.opens > 0
 }
 
 // AnyUnreported returns an error if there are losses that no call has reported, not even Sync. The
@@ -161,7 +162,7 @@ func (l *Log) AnyUnreported() error {
 	defer l.mu.Unlock()
 	latest, count := &inode{}, 0
 	for _, i := range l.inodes {
-		if !i.unheard() || i.number <= l.synced {
+		if !i.hasUnreportedLoss() || i.number <= l.synced {
 			continue
 		}
 		count++
@@ -260,7 +261,7 @@ func (l *Log) Close(ino lcfs.Ino) {
 	i := l.inodes[ino]
 	if i.opens--; i.opens == 0 {
 		l.idle++
-		l.tidy(ino, i)
+		l.forgetIfUnused(ino, i)
 	}
 }
 

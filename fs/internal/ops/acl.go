@@ -70,7 +70,7 @@ func parseACL(b []byte) (a acl, err error) {
 	return a, nil
 }
 
-func (a acl) bytes() []byte {
+func (a acl) encode() []byte {
 	b := binary.LittleEndian.AppendUint32(make([]byte, 0, 4+8*len(a)), aclVersion)
 	for _, e := range a {
 		b = binary.LittleEndian.AppendUint16(b, e.tag)
@@ -80,11 +80,11 @@ func (a acl) bytes() []byte {
 	return b
 }
 
-// plain reports whether the mode alone can express the list.
-func (a acl) plain() bool { return len(a) == 3 }
+// fitsInMode reports whether the mode alone can express the list.
+func (a acl) fitsInMode() bool { return len(a) == 3 }
 
-// classes returns the entries that stand for a mode's three digits.
-func (a acl) classes() [3]*aclEntry {
+// modeEntries returns the entries that stand for a mode's three digits.
+func (a acl) modeEntries() [3]*aclEntry {
 	var c [3]*aclEntry
 	for i := range a {
 		switch e := &a[i]; e.tag {
@@ -103,34 +103,34 @@ func (a acl) classes() [3]*aclEntry {
 	return c
 }
 
-// mode returns mode with the permission bits of the list.
-func (a acl) mode(mode uint32) uint32 {
-	c := a.classes()
+// applyToMode returns mode with the permission bits of the list.
+func (a acl) applyToMode(mode uint32) uint32 {
+	c := a.modeEntries()
 	return mode&^0o777 | uint32(c[0].perm)<<6 | uint32(c[1].perm)<<3 | uint32(c[2].perm)
 }
 
-// follow returns the list as it is after a chmod to mode.
-func (a acl) follow(mode uint32) acl {
+// afterChmod returns the list as it is after a chmod to mode.
+func (a acl) afterChmod(mode uint32) acl {
 	a = slices.Clone(a)
-	for i, e := range a.classes() {
+	for i, e := range a.modeEntries() {
 		e.perm = uint16(mode >> (6 - 3*i) & 7)
 	}
 	return a
 }
 
-// inherit derives the list of a new inode from the directory's default list. The result grants
+// forNewInode derives the list of a new inode from the directory's default list. The result grants
 // nothing that mode does not.
-func (a acl) inherit(mode uint32) acl {
+func (a acl) forNewInode(mode uint32) acl {
 	a = slices.Clone(a)
-	for i, e := range a.classes() {
+	for i, e := range a.modeEntries() {
 		e.perm &= uint16(mode >> (6 - 3*i) & 7)
 	}
 	return a
 }
 
-// list reads one of an inode's lists, and returns nil if there is none. If the inode never had the
-// list, a check of its flags is enough.
-func list(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
+// readACL reads one of an inode's lists, and returns nil if there is none. If the inode never had
+// the list, a check of its flags is enough.
+func readACL(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
 	if n.Rec.Flags&aclFlag(name) == 0 {
 		return nil, nil
 	}
@@ -144,18 +144,18 @@ func list(tx *metadata.Tx, n *metadata.Node, name string) (acl, error) {
 	return parseACL(b)
 }
 
-// putList sets one of an inode's lists, or removes it if a is nil. An access list that the mode can
-// express is stored only in the mode. The Tx must have read the inode's extended attributes.
-func putList(tx *metadata.Tx, n *metadata.Node, name string, a acl) error {
+// writeACL sets one of an inode's lists, or removes it if a is nil. An access list that the mode
+// can express is stored only in the mode. The Tx must have read the inode's extended attributes.
+func writeACL(tx *metadata.Tx, n *metadata.Node, name string, a acl) error {
 	if name == aclAccess && a != nil {
 		rec := tx.Edit(n)
-		if rec.Mode = a.mode(rec.Mode); a.plain() {
+		if rec.Mode = a.applyToMode(rec.Mode); a.fitsInMode() {
 			a = nil
 		}
 	}
 	if a != nil {
 		tx.Edit(n).Flags |= aclFlag(name)
-		return tx.SetXattr(n, name, seal.ValueXattr, a.bytes())
+		return tx.SetXattr(n, name, seal.ValueXattr, a.encode())
 	}
 	if _, err := tx.Xattr(n, name); err != nil {
 		return nil // there is none

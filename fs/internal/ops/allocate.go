@@ -20,8 +20,8 @@ const (
 	fillRows = 250
 )
 
-// filling is a fallocate in a project.
-type filling struct {
+// allocation is a fallocate in a project.
+type allocation struct {
 	v       *Volume
 	ino     lcfs.Ino
 	grows   bool // the file grows to the end of the range
@@ -29,17 +29,17 @@ type filling struct {
 	zeros   meta.Extent
 }
 
-// fill does the work of Allocate for a file in a project. It reports false if it finds nothing to
-// fill. No extent lies behind the end of a file, so that part of r gets no room.
-func (v *Volume) fill(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) (filled bool, err error) {
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+// allocateZeros does the work of Allocate for a file in a project. It reports false if it finds
+// nothing to fill. No extent lies behind the end of a file, so that part of r gets no room.
+func (v *Volume) allocateZeros(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) (filled bool, err error) {
+	rec, err := ReadRecord(ctx, v.db.Peek, ino)
 	if err == nil && rec.Project() != 0 {
-		rec, err = ReadRecord(ctx, v.names.View, ino)
+		rec, err = ReadRecord(ctx, v.db.View, ino)
 	}
 	if err != nil || rec.Project() == 0 || !rec.IsFile() {
 		return false, err
 	}
-	f := &filling{v: v, ino: ino, grows: mode&AllocateKeepSize == 0, replace: mode&AllocateZeroRange != 0}
+	f := &allocation{v: v, ino: ino, grows: mode&AllocateKeepSize == 0, replace: mode&AllocateZeroRange != 0}
 	missing, err := f.countHoles(ctx, r)
 	if err != nil {
 		return false, err
@@ -60,11 +60,11 @@ func (v *Volume) fill(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Ran
 	}
 	ctx = v.quotas.withReplicas(ctx, rec.Project())
 	for tries := 1; ; tries++ {
-		if f.zeros, err = v.data.StoreZeros(ctx, ino, rec.FID, zerosFor(size)); err != nil {
+		if f.zeros, err = v.data.StoreZeros(ctx, ino, rec.FID, zeroRunLength(size)); err != nil {
 			return false, err
 		}
 		for err == nil && r.Len > 0 {
-			r, err = f.step(ctx, r)
+			r, err = f.fillNextPart(ctx, r)
 		}
 		if lcfs.KindOf(err) != lcfs.ChunkClosed || tries == copyTries { // otherwise the zeros are gone
 			return true, err
@@ -72,31 +72,31 @@ func (v *Volume) fill(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Ran
 	}
 }
 
-// zerosFor returns the length of the run that fills so many bytes. It is a power of two, so that a
-// window takes whole runs.
-func zerosFor(size int64) int {
+// zeroRunLength returns the length of the run that fills so many bytes. It is a power of two, so
+// that a window takes whole runs.
+func zeroRunLength(size int64) int {
 	return int(min(max(fewZeros, int64(1)<<bits.Len64(uint64((size-1)/zerosShare))), chunkio.MaxJob))
 }
 
 // countHoles returns how many bytes of r have no extent.
-func (f *filling) countHoles(ctx context.Context, r lcfs.Range) (sum int64, err error) {
+func (f *allocation) countHoles(ctx context.Context, r lcfs.Range) (sum int64, err error) {
 	for r.Len > 0 && err == nil {
 		var part lcfs.Range
 		var stored []meta.Extent
-		err = f.v.names.View(ctx, func(tx *metadata.Tx) error {
+		err = f.v.db.View(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(f.ino)
 			if err == nil {
-				part, stored, err = readFront(tx, n, r)
+				part, stored, err = readFrontExtents(tx, n, r)
 			}
 			return err
 		})
-		sum, r = sum+sizeOf(holesIn(part, stored)).Bytes, behind(r, part)
+		sum, r = sum+totalSize(holesIn(part, stored)).Bytes, rangeBehind(r, part)
 	}
 	return sum, err
 }
 
-// readFront returns a front part of r that has few windows with extents, and these extents.
-func readFront(tx *metadata.Tx, n *metadata.Node, r lcfs.Range) (lcfs.Range, []meta.Extent, error) {
+// readFrontExtents returns a front part of r that has few windows with extents, and these extents.
+func readFrontExtents(tx *metadata.Tx, n *metadata.Node, r lcfs.Range) (lcfs.Range, []meta.Extent, error) {
 	windows, err := tx.Windows(n, r)
 	if err != nil {
 		return r, nil, err
@@ -108,18 +108,18 @@ func readFront(tx *metadata.Tx, n *metadata.Node, r lcfs.Range) (lcfs.Range, []m
 	return r, stored, err
 }
 
-// behind returns the rest of r behind a front part.
-func behind(r, front lcfs.Range) lcfs.Range {
+// rangeBehind returns the rest of r behind a front part.
+func rangeBehind(r, front lcfs.Range) lcfs.Range {
 	return lcfs.Range{Off: front.End(), Len: r.Len - front.Len}
 }
 
 // checkRoom fails unless the cluster and the project have room for so many bytes, so that a call
 // that cannot succeed takes no room. Kinds NoSpace, Quota.
-func (f *filling) checkRoom(ctx context.Context, bytes int64) error {
+func (f *allocation) checkRoom(ctx context.Context, bytes int64) error {
 	if bytes > lcfs.MaxChunkSize && !f.v.hasSpace(ctx, bytes) {
 		return &lcfs.Error{Op: "allocate", Kind: lcfs.NoSpace, Ino: f.ino}
 	}
-	return f.v.names.Change(ctx, func(tx *metadata.Tx) error {
+	return f.v.db.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(f.ino)
 		if err != nil {
 			return err
@@ -128,10 +128,10 @@ func (f *filling) checkRoom(ctx context.Context, bytes int64) error {
 	})
 }
 
-// step fills as much of r as suits one change, and returns the rest. The change bypasses the
-// journal, because the masters refuse it if they have erased the zeros.
-func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err error) {
-	err = f.v.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+// fillNextPart fills as much of r as suits one change, and returns the rest. The change bypasses
+// the journal, because the masters refuse it if they have erased the zeros.
+func (f *allocation) fillNextPart(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err error) {
+	err = f.v.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(f.ino)
 		if err != nil {
 			return err
@@ -152,13 +152,13 @@ func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err 
 			part.Len = stored[fillRows].Off - part.Off
 		}
 		holes := holesIn(part, stored)
-		if err := tx.NeedRoom(n, sizeOf(holes)); err != nil {
+		if err := tx.NeedRoom(n, totalSize(holes)); err != nil {
 			return err
 		}
 		if f.replace {
 			holes = []lcfs.Range{part}
 		}
-		zeros := f.cover(holes)
+		zeros := f.zeroExtentsFor(holes)
 		if err := tx.SpendAllowance(n, int64(len(zeros))*extentCost); err != nil {
 			return err
 		}
@@ -170,7 +170,7 @@ func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err 
 			rec.Flags |= metadata.FlagHoles
 		}
 		rec.Size, rec.Mtime, rec.Ctime = max(rec.Size, part.End()), now, now
-		rest = behind(all, part)
+		rest = rangeBehind(all, part)
 		return nil
 	})
 	if err != nil {
@@ -179,14 +179,14 @@ func (f *filling) step(ctx context.Context, r lcfs.Range) (rest lcfs.Range, err 
 	return rest, nil
 }
 
-// cover returns extents of zeros for some ascending ranges.
-func (f *filling) cover(holes []lcfs.Range) (list []meta.Extent) {
+// zeroExtentsFor returns extents of zeros for some ascending ranges.
+func (f *allocation) zeroExtentsFor(holes []lcfs.Range) (list []meta.Extent) {
 	for _, h := range holes {
 		for h.Len > 0 {
 			e := f.zeros
 			n := min(h.Len, int64(e.Len), lcfs.WindowSize-h.Off%lcfs.WindowSize)
 			e.Off, e.Len = h.Off, uint32(n)
-			list, h = append(list, e), behind(h, e.Range())
+			list, h = append(list, e), rangeBehind(h, e.Range())
 		}
 	}
 	return list

@@ -52,14 +52,14 @@ func inodeCost(mode uint32, inherited acl) int64 {
 	case meta.TypeDir:
 		lists = 2
 	}
-	return allowance.Inode + lists*listCost(aclDefault, inherited)
+	return allowance.Inode + lists*aclCost(aclDefault, inherited)
 }
 
-func listCost(name string, a acl) int64 {
+func aclCost(name string, a acl) int64 {
 	if a == nil {
 		return 0
 	}
-	return xattrCost(name, a.bytes())
+	return xattrCost(name, a.encode())
 }
 
 // spendOnXattr spends what an attribute with this cost adds to the present one. The Tx must have
@@ -77,12 +77,12 @@ func (v *Volume) spendOnSize(ctx context.Context, ino lcfs.Ino, size int64) erro
 	if size == 0 {
 		return nil
 	}
-	return v.names.Peek(ctx, func(tx *metadata.Tx) error {
+	return v.db.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil || n.Rec.Project() == 0 {
 			return err
 		}
-		switch was, sparse := v.attr(tx, n).Size, n.Rec.Flags&metadata.FlagHoles != 0; {
+		switch was, sparse := v.attrOf(tx, n).Size, n.Rec.Flags&metadata.FlagHoles != 0; {
 		case size > was:
 			return tx.SpendAllowance(n, extentCost)
 		case size < was && size > lcfs.WindowSize && sparse:
@@ -112,8 +112,8 @@ func spendOnHole(tx *metadata.Tx, n *metadata.Node, mode uint32, r lcfs.Range) e
 	return tx.OverdrawAllowance(n, extentCost)
 }
 
-// spend spends the cost of a write to r in a project. Kind Quota.
-func (q quotas) spend(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Range) error {
+// spendOnWrite spends the cost of a write to r in a project. Kind Quota.
+func (q quotas) spendOnWrite(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Range) error {
 	cost := quota.Cost{Bytes: extentCost, Of: f.Ino}
 	if id == 0 || r.Len == 0 || q.rooms.TrySpend(id, cost) {
 		return nil
@@ -129,14 +129,14 @@ func (q quotas) spend(ctx context.Context, id lcfs.ProjectID, f File, r lcfs.Ran
 	if free, err := q.replacesPages(ctx, f, r); free || err != nil {
 		return err
 	}
-	return q.spendAfterJoining(ctx, id, cost, r.Off)
+	return q.defragmentAndSpend(ctx, id, cost, r.Off)
 }
 
-// spendAfterJoining defragments the window of a write that the allowance has no room for, and tries
-// again. In the background, that work may lag far behind a program's small writes.
-func (q quotas) spendAfterJoining(ctx context.Context, id lcfs.ProjectID, cost quota.Cost, off int64) error {
+// defragmentAndSpend defragments the window of a write that the allowance has no room for, and
+// tries again. In the background, that work may lag far behind a program's small writes.
+func (q quotas) defragmentAndSpend(ctx context.Context, id lcfs.ProjectID, cost quota.Cost, off int64) error {
 	for range joinTries {
-		found, err := q.defragmenter.joinNow(q.withReplicas(ctx, id), cost.Of, off)
+		found, err := q.defragmenter.joinWindowNow(q.withReplicas(ctx, id), cost.Of, off)
 		if lcfs.KindOf(err) == lcfs.Interrupted {
 			return err
 		}
@@ -157,7 +157,7 @@ func (q quotas) replacesPages(ctx context.Context, f File, r lcfs.Range) (bool, 
 	if f.Append {
 		return false, nil
 	}
-	_, stored, err := ReadExtents(ctx, q.files.names.ViewBytes, f.Ino, r)
+	_, stored, err := ReadExtents(ctx, q.files.db.ViewBytes, f.Ino, r)
 	isBorder := func(off int64) bool {
 		return off%pageSize == 0 ||
 			slices.ContainsFunc(stored, func(e meta.Extent) bool { return off == e.Off || off == e.Range().End() })

@@ -22,7 +22,7 @@ const Now int64 = -1 << 63
 
 // SetAttr changes attributes. Kinds TooLarge, Invalid.
 func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, err error) {
-	_, done := made(ctx) // with a size, the truncation is the change that counts
+	_, done := inheritedChange(ctx) // with a size, the truncation is the change that counts
 	if done && c.Size == nil {
 		return v.GetAttr(ctx, ino)
 	}
@@ -31,35 +31,35 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 			return a, err
 		}
 	}
-	if c.Mtime != nil && (!v.names.Owns(ino) || v.overwrites(ctx, ino)) {
+	if c.Mtime != nil && (!v.db.Owns(ino) || v.hasOnlyOverwrites(ctx, ino)) {
 		// commit first: otherwise other mounts, or snapshots, would see these times both without
 		// and with the new bytes
 		if err := v.data.WriteOut(ctx, ino); err != nil && !waitsForRoom(err) {
 			return a, err
 		}
 	}
-	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
+	err = v.db.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
 		}
-		was, err := v.stat(tx, n)
+		was, err := v.attrWithHoles(tx, n)
 		if err != nil {
 			return err
 		}
-		access, err := list(tx, n, aclAccess)
+		access, err := readACL(tx, n, aclAccess)
 		if err != nil {
 			return err
 		}
 		now := tx.Now(n)
 		rec := tx.Edit(n)
 		if c.DropPrivileges {
-			rec.Mode = plain(rec.Mode)
+			rec.Mode = withoutSetID(rec.Mode)
 		}
 		if c.Mode != nil {
 			rec.Mode = rec.Mode&^modeBits | *c.Mode&modeBits
 			if access != nil {
-				if err := putList(tx, n, aclAccess, access.follow(rec.Mode)); err != nil {
+				if err := writeACL(tx, n, aclAccess, access.afterChmod(rec.Mode)); err != nil {
 					return err
 				}
 			}
@@ -77,22 +77,22 @@ func (v *Volume) SetAttr(ctx context.Context, ino lcfs.Ino, c Change) (a Attr, e
 		setTime(&rec.Mtime, c.Mtime, now)
 		rec.Ctime = now
 		if c.Size == nil {
-			completes(ctx, tx, n)
+			completeRequest(ctx, tx, n)
 		}
-		a = v.attr(tx, n)
+		a = v.attrOf(tx, n)
 		a.Holes = was.Holes
 		return nil
 	})
 	return a, err
 }
 
-// overwrites reports whether a file has uncommitted bytes that will not change its size.
-func (v *Volume) overwrites(ctx context.Context, ino lcfs.Ino) bool {
+// hasOnlyOverwrites reports whether a file has uncommitted bytes that will not change its size.
+func (v *Volume) hasOnlyOverwrites(ctx context.Context, ino lcfs.Ino) bool {
 	size, _, dirty := v.data.PendingAttrs(ino)
 	if !dirty {
 		return false
 	}
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	rec, err := ReadRecord(ctx, v.db.Peek, ino)
 	return err == nil && size <= rec.Size
 }
 
@@ -104,9 +104,9 @@ func setTime(t, to *int64, now int64) {
 	}
 }
 
-// plain returns mode without the set-user-ID bit and, if the group may execute, without the
+// withoutSetID returns mode without the set-user-ID bit and, if the group may execute, without the
 // set-group-ID bit.
-func plain(mode uint32) uint32 {
+func withoutSetID(mode uint32) uint32 {
 	mode &^= modeSetUID
 	if mode&0o010 != 0 {
 		mode &^= modeSetGID
@@ -116,8 +116,8 @@ func plain(mode uint32) uint32 {
 
 // MayBeSetID is false if the cached record of a file has no set-ID bit that a write would remove.
 func MayBeSetID(ctx context.Context, v *Volume, ino lcfs.Ino) bool {
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
-	return err != nil || plain(rec.Mode) != rec.Mode
+	rec, err := ReadRecord(ctx, v.db.Peek, ino)
+	return err != nil || withoutSetID(rec.Mode) != rec.Mode
 }
 
 // DropPrivileges removes the set-ID bits and capabilities of a file that an unprivileged user
@@ -134,14 +134,14 @@ func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool
 		if capable = err == nil; !capable && lcfs.KindOf(err) != lcfs.NoAttr {
 			return err
 		}
-		dropped = capable || plain(n.Rec.Mode) != n.Rec.Mode
+		dropped = capable || withoutSetID(n.Rec.Mode) != n.Rec.Mode
 		return nil
 	}
 	// check first: every write of an ordinary user comes here, and a change may have to wait
-	if err := v.names.View(ctx, look); err != nil || !dropped {
+	if err := v.db.View(ctx, look); err != nil || !dropped {
 		return false, err
 	}
-	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
+	err = v.db.Change(ctx, func(tx *metadata.Tx) error {
 		if err := look(tx); err != nil || !dropped {
 			return err
 		}
@@ -151,7 +151,7 @@ func (v *Volume) DropPrivileges(ctx context.Context, ino lcfs.Ino) (dropped bool
 			}
 		}
 		now, rec := tx.Now(n), tx.Edit(n)
-		rec.Mode, rec.Ctime = plain(rec.Mode), now
+		rec.Mode, rec.Ctime = withoutSetID(rec.Mode), now
 		return nil
 	})
 	return dropped, err

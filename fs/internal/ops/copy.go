@@ -29,8 +29,8 @@ type Source struct {
 	Extents func(context.Context, lcfs.Ino, lcfs.Range) ([]meta.Extent, int64, error)
 }
 
-// copying is a Copy in progress. src and dst describe the part that is left.
-type copying struct {
+// rangeCopy is a Copy in progress. src and dst describe the part that is left.
+type rangeCopy struct {
 	v    *Volume
 	from Source
 	to   File
@@ -46,16 +46,16 @@ type copying struct {
 // source, at the limit for one call or at the quota. Kind Unsupported means that the caller should
 // read and write the bytes instead.
 func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, n int64) (int64, error) {
-	c := &copying{v: v, from: from, to: to, src: lcfs.Range{Off: off, Len: min(n, mostCopied)}, dst: at}
+	c := &rangeCopy{v: v, from: from, to: to, src: lcfs.Range{Off: off, Len: min(n, mostCopied)}, dst: at}
 	fail := func(kind lcfs.Kind) (int64, error) { return 0, &lcfs.Error{Op: "copy", Kind: kind, Ino: to.Ino} }
 	switch {
 	case off < 0 || at < 0 || n < 0:
 		return fail(lcfs.Invalid)
 	case at > lcfs.MaxFileSize-c.src.Len:
 		return fail(lcfs.TooLarge)
-	case c.present() && from.Ino == to.Ino && c.src.Intersect(lcfs.Range{Off: at, Len: c.src.Len}).Len > 0:
+	case c.isFromLiveVolume() && from.Ino == to.Ino && c.src.Intersect(lcfs.Range{Off: at, Len: c.src.Len}).Len > 0:
 		return fail(lcfs.Invalid)
-	case c.present() && c.src.Len <= littleDirty && v.data.PendingBytes(from.Ino) > 0:
+	case c.isFromLiveVolume() && c.src.Len <= littleDirty && v.data.PendingBytes(from.Ino) > 0:
 		return fail(lcfs.Unsupported)
 	}
 	if err := to.Heard.Write(); err != nil {
@@ -68,7 +68,7 @@ func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, 
 	}
 	c.some = c.src.Len
 	for tries := 0; c.src.Len > 0; {
-		done, err := c.step(ctx)
+		done, err := c.copyNextPart(ctx)
 		if lcfs.KindOf(err) == lcfs.ChunkClosed { // the source has other extents by now
 			if tries++; tries < copyTries {
 				continue
@@ -87,21 +87,22 @@ func (v *Volume) Copy(ctx context.Context, from Source, off int64, to File, at, 
 	return c.src.Off - off, nil
 }
 
-func (c *copying) present() bool { return c.from.Extents == nil }
+func (c *rangeCopy) isFromLiveVolume() bool { return c.from.Extents == nil }
 
-// presentExtents is Source.Extents for the live volume.
-func (v *Volume) presentExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64,
+// liveExtents is Source.Extents for the live volume.
+func (v *Volume) liveExtents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) (list []meta.Extent, size int64,
 	err error) {
-	rec, list, err := ReadExtents(ctx, v.names.View, ino, r)
+	rec, list, err := ReadExtents(ctx, v.db.View, ino, r)
 	return list, rec.Size, err
 }
 
-// step copies as much as suits one change. The target then looks like a copy that ends there.
-func (c *copying) step(ctx context.Context) (done int64, err error) {
+// copyNextPart copies as much as suits one change. The target then looks like a copy that ends
+// there.
+func (c *rangeCopy) copyNextPart(ctx context.Context) (done int64, err error) {
 	src := lcfs.Range{Off: c.src.Off, Len: min(c.src.Len, c.some)}
-	look, change := c.from.Extents, c.v.names.ChangeAndWait
-	if c.present() {
-		look, change = c.v.presentExtents, c.v.names.Change
+	look, change := c.from.Extents, c.v.db.ChangeAndWait
+	if c.isFromLiveVolume() {
+		look, change = c.v.liveExtents, c.v.db.Change
 	}
 	found, size, err := look(ctx, c.from.Ino, src)
 	if err != nil {
@@ -110,7 +111,7 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 	err = change(ctx, func(tx *metadata.Tx) error {
 		extents, size := found, size
 		var nameless *metadata.Node
-		if c.present() {
+		if c.isFromLiveVolume() {
 			n, err := tx.Inode(c.from.Ino)
 			if err != nil {
 				return err
@@ -133,7 +134,7 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 		if done = 0; r.Len <= 0 {
 			return nil
 		}
-		done, err = c.share(tx, r, extents)
+		done, err = c.shareExtents(tx, r, extents)
 		if err == nil && nameless != nil {
 			tx.Edit(nameless) // the masters then hear of its close, and free it, only after this change
 		}
@@ -142,8 +143,9 @@ func (c *copying) step(ctx context.Context) (done int64, err error) {
 	return done, err
 }
 
-// share puts as many extents of r into the target as fit, and returns the number of bytes covered.
-func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (int64, error) {
+// shareExtents puts as many extents of r into the target as fit, and returns the number of bytes
+// covered.
+func (c *rangeCopy) shareExtents(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (int64, error) {
 	n, err := tx.Inode(c.to.Ino)
 	if err != nil {
 		return 0, err
@@ -161,24 +163,24 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 		to.Len = min(to.Len, old[replacedRows].Off-to.Off)
 		r.Len = to.Len
 	}
-	list, stored := c.moved(extents, r)
-	growth := max(0, stored-(to.Len-sizeOf(holesIn(to, old)).Bytes))
+	list, stored := c.shiftToTarget(extents, r)
+	growth := max(0, stored-(to.Len-totalSize(holesIn(to, old)).Bytes))
 	room, err := tx.ClaimRoom(n, lcfs.Amount{Bytes: growth})
 	if err != nil {
 		return 0, err
 	}
 	if room.Bytes < growth {
-		if r.Len = fitting(to, holesIn(to, old), room.Bytes); r.Len == 0 {
+		if r.Len = fittingLength(to, holesIn(to, old), room.Bytes); r.Len == 0 {
 			return 0, metadata.ProjectFullError(n.Rec.Project())
 		}
 		to.Len = r.Len
-		list, stored = c.moved(extents, r)
+		list, stored = c.shiftToTarget(extents, r)
 	}
 	if err := tx.SpendAllowance(n, int64(max(1, len(list)))*extentCost); err != nil {
 		return 0, err
 	}
 	if len(old) > 0 && len(list) > 0 {
-		list[0] = joined(old[0], list[0])
+		list[0] = joinIfAdjacent(old[0], list[0])
 	}
 	if err := tx.CutExtents(n, to); err != nil {
 		return 0, err
@@ -195,9 +197,10 @@ func (c *copying) share(tx *metadata.Tx, r lcfs.Range, extents []meta.Extent) (i
 	return to.Len, nil
 }
 
-// joined merges a and b if they are adjacent parts of one extent of the source, and otherwise
-// returns b. So a file that is copied in small pieces has no more extents than its source.
-func joined(a, b meta.Extent) meta.Extent {
+// joinIfAdjacent merges a and b if they are adjacent parts of one extent of the source, and
+// otherwise returns b. So a file that is copied in small pieces has no more extents than its
+// source.
+func joinIfAdjacent(a, b meta.Extent) meta.Extent {
 	whole := a
 	whole.Len += b.Len
 	if a.Range().End() == b.Off && a.Off/lcfs.WindowSize == b.Off/lcfs.WindowSize &&
@@ -207,8 +210,8 @@ func joined(a, b meta.Extent) meta.Extent {
 	return b
 }
 
-// moved returns the extents of r at their offsets in the target, and their total length.
-func (c *copying) moved(extents []meta.Extent, r lcfs.Range) (list []meta.Extent, stored int64) {
+// shiftToTarget returns the extents of r at their offsets in the target, and their total length.
+func (c *rangeCopy) shiftToTarget(extents []meta.Extent, r lcfs.Range) (list []meta.Extent, stored int64) {
 	for _, e := range extents {
 		part := e.Range().Intersect(r)
 		if part.Len <= 0 {
@@ -220,5 +223,5 @@ func (c *copying) moved(extents []meta.Extent, r lcfs.Range) (list []meta.Extent
 		}
 		list, stored = append(list, e), stored+part.Len
 	}
-	return shift(list, c.dst-r.Off), stored
+	return shiftExtents(list, c.dst-r.Off), stored
 }

@@ -20,11 +20,11 @@ const (
 // permissions. Kinds Exist, Quota.
 func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, who Caller) (a Attr,
 	err error) {
-	if ino, ok := made(ctx); ok {
+	if ino, ok := inheritedChange(ctx); ok {
 		return v.GetAttr(ctx, ino)
 	}
-	err = v.create(ctx, parent, name, mode, rdev, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
-		a = v.attr(tx, n)
+	err = v.createNamed(ctx, parent, name, mode, rdev, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
+		a = v.attrOf(tx, n)
 		return nil
 	})
 	return a, err
@@ -34,16 +34,16 @@ func (v *Volume) Create(ctx context.Context, parent lcfs.Ino, name string, mode,
 // mount could remove the file.
 func (v *Volume) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (a Attr, f File, err error) {
-	if ino, ok := made(ctx); ok {
-		return v.openMade(ctx, ino, appends)
+	if ino, ok := inheritedChange(ctx); ok {
+		return v.openInheritedCreate(ctx, ino, appends)
 	}
-	err = v.create(ctx, parent, name, mode, 0, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
+	err = v.createNamed(ctx, parent, name, mode, 0, 0, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Hold(n)
-		a = v.attr(tx, n)
+		a = v.attrOf(tx, n)
 		return nil
 	})
 	if err == nil {
-		f, err = v.file(ctx, &a, appends)
+		f, err = v.newFile(ctx, &a, appends)
 	}
 	return a, f, err
 }
@@ -53,34 +53,35 @@ func (v *Volume) Symlink(ctx context.Context, parent lcfs.Ino, name, target stri
 	if len(target) > lcfs.MaxSymlink {
 		return a, &lcfs.Error{Op: "symlink", Kind: lcfs.NameTooLong, Ino: parent}
 	}
-	if ino, ok := made(ctx); ok {
+	if ino, ok := inheritedChange(ctx); ok {
 		return v.GetAttr(ctx, ino)
 	}
 	const mode = meta.TypeSymlink | 0o777
 	cost := xattrCost("", []byte(target))
-	err = v.create(ctx, parent, name, mode, 0, cost, who, func(tx *metadata.Tx, n *metadata.Node) error {
+	err = v.createNamed(ctx, parent, name, mode, 0, cost, who, func(tx *metadata.Tx, n *metadata.Node) error {
 		tx.Edit(n).Size = int64(len(target))
-		a = v.attr(tx, n)
+		a = v.attrOf(tx, n)
 		return tx.SetXattr(n, "", seal.ValueSymlink, []byte(target))
 	})
 	return a, err
 }
 
-// create creates an inode with a name. finish adds metadata with this cost.
-func (v *Volume) create(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, cost int64, who Caller,
-	finish func(*metadata.Tx, *metadata.Node) error) error {
-	return v.names.Change(ctx, func(tx *metadata.Tx) error {
-		n, err := newNamed(tx, parent, name, mode, rdev, cost, who)
+// createNamed creates an inode with a name. finish adds metadata with this cost.
+func (v *Volume) createNamed(ctx context.Context, parent lcfs.Ino, name string, mode, rdev uint32, cost int64,
+	who Caller, finish func(*metadata.Tx, *metadata.Node) error) error {
+	return v.db.Change(ctx, func(tx *metadata.Tx) error {
+		n, err := newNamedInode(tx, parent, name, mode, rdev, cost, who)
 		if err != nil {
 			return err
 		}
-		completes(ctx, tx, n)
+		completeRequest(ctx, tx, n)
 		return finish(tx, n)
 	})
 }
 
-// newNamed creates an inode under a name that is free. cost is as in newInode, without the name.
-func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, cost int64,
+// newNamedInode creates an inode under a name that is free. cost is as in newInode, without the
+// name.
+func newNamedInode(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, cost int64,
 	who Caller) (*metadata.Node, error) {
 	dir, n, err := tx.Resolve(parent, name)
 	if err != nil {
@@ -89,7 +90,7 @@ func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, 
 	if n != nil {
 		return nil, &lcfs.Error{Op: "create", Kind: lcfs.Exist, Ino: parent}
 	}
-	if err := vacant(dir, name); err != nil {
+	if err := checkNewName(dir, name); err != nil {
 		return nil, err
 	}
 	if n, err = newInode(tx, dir, mode, rdev, cost+nameCost(name), who); err != nil {
@@ -105,7 +106,7 @@ func newNamed(tx *metadata.Tx, parent lcfs.Ino, name string, mode, rdev uint32, 
 // newInode creates an inode without a name. It applies the set-group-ID bit and the default access
 // control list of dir. cost is that of the operation's other metadata.
 func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, cost int64, who Caller) (*metadata.Node, error) {
-	inherited, err := list(tx, dir, aclDefault)
+	inherited, err := readACL(tx, dir, aclDefault)
 	if err != nil {
 		return nil, err
 	}
@@ -136,21 +137,21 @@ func newInode(tx *metadata.Tx, dir *metadata.Node, mode, rdev uint32, cost int64
 	}
 	n := tx.New(dir, rec)
 	if rec.IsDir() {
-		if err := putList(tx, n, aclDefault, inherited); err != nil {
+		if err := writeACL(tx, n, aclDefault, inherited); err != nil {
 			return nil, err
 		}
 	}
-	return n, putList(tx, n, aclAccess, inherited.inherit(mode))
+	return n, writeACL(tx, n, aclAccess, inherited.forNewInode(mode))
 }
 
 // Tmpfile creates and opens a file without a name. The file needs a Release. Link may give it a
 // name later.
 func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (a Attr, f File,
 	err error) {
-	if ino, ok := made(ctx); ok {
-		return v.openMade(ctx, ino, appends)
+	if ino, ok := inheritedChange(ctx); ok {
+		return v.openInheritedCreate(ctx, ino, appends)
 	}
-	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
+	err = v.db.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
 		dir, err := tx.Dir(parent)
 		if err != nil {
 			return err
@@ -165,19 +166,19 @@ func (v *Volume) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who 
 		tx.Hold(n)
 		holdForKernel(ctx, tx, n)
 		tx.Edit(n).Flags |= metadata.FlagUnnamed
-		completes(ctx, tx, n)
-		a = v.attr(tx, n)
+		completeRequest(ctx, tx, n)
+		a = v.attrOf(tx, n)
 		return nil
 	})
 	if err == nil {
-		f, err = v.file(ctx, &a, appends)
+		f, err = v.newFile(ctx, &a, appends)
 	}
 	return a, f, err
 }
 
-// vacant refuses invalid names, which the kernel never sends. It also refuses a directory that was
-// removed while a program still used it.
-func vacant(dir *metadata.Node, name string) error {
+// checkNewName refuses invalid names, which the kernel never sends. It also refuses a directory
+// that was removed while a program still used it.
+func checkNewName(dir *metadata.Node, name string) error {
 	if len(name) > lcfs.MaxName {
 		return &lcfs.Error{Op: "create", Kind: lcfs.NameTooLong, Ino: dir.Rec.Ino}
 	}

@@ -7,17 +7,17 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// crosser is an inode that a rename takes from one directory into the project of another.
-type crosser struct{ n, from, to *metadata.Node }
+// crossing is an inode that a rename takes from one directory into the project of another.
+type crossing struct{ n, from, to *metadata.Node }
 
-// crossers returns the inodes that a rename takes across a border. n has the old name in src, and
-// old has the new name in dst, or is nil. Kind CrossDomain: one of them cannot cross.
-func (r *renaming) crossers(src, n, dst, old *metadata.Node) (list []crosser, err error) {
+// listCrossings returns the inodes that a rename takes across a border. n has the old name in src,
+// and old has the new name in dst, or is nil. Kind CrossDomain: one of them cannot cross.
+func (r *renaming) listCrossings(src, n, dst, old *metadata.Node) (list []crossing, err error) {
 	if !r.across {
 		return nil, nil
 	}
-	if list = []crosser{{n, src, dst}}; r.flags == RenameExchange {
-		list = append(list, crosser{old, dst, src})
+	if list = []crossing{{n, src, dst}}; r.flags == RenameExchange {
+		list = append(list, crossing{old, dst, src})
 	}
 	for _, c := range list {
 		if err := metadata.CheckCrossing(c.from, c.n); err != nil {
@@ -27,18 +27,18 @@ func (r *renaming) crossers(src, n, dst, old *metadata.Node) (list []crosser, er
 	return list, nil
 }
 
-// renameAcross runs change, the transaction of a rename that has met a border. The masters may
-// refuse it, so it waits for them even under write leases.
-func (v *Volume) renameAcross(ctx context.Context, r *renaming, change func(*metadata.Tx) error) error {
+// renameAcrossProjects runs change, the transaction of a rename that has met a border. The masters
+// may refuse it, so it waits for them even under write leases.
+func (v *Volume) renameAcrossProjects(ctx context.Context, r *renaming, change func(*metadata.Tx) error) error {
 	r.across = true
 	var files []lcfs.Ino
 	var targets []lcfs.ProjectID
-	err := v.names.View(ctx, func(tx *metadata.Tx) error {
+	err := v.db.View(ctx, func(tx *metadata.Tx) error {
 		src, n, dst, old, err := r.resolve(tx)
 		if err != nil {
 			return err
 		}
-		list, err := r.crossers(src, n, dst, old)
+		list, err := r.listCrossings(src, n, dst, old)
 		for _, c := range list {
 			if targets = append(targets, c.to.Rec.Project()); c.n.Rec.IsFile() {
 				files = append(files, c.n.Rec.Ino)
@@ -52,20 +52,20 @@ func (v *Volume) renameAcross(ctx context.Context, r *renaming, change func(*met
 	// The dirty bytes must be committed before the masters weigh the file. Programs may go on
 	// writing, and close the file: the handle keeps the record of where these bytes were accepted.
 	for _, ino := range files {
-		if err := v.names.Open(ctx, ino); lcfs.KindOf(err) == lcfs.Stale {
+		if err := v.db.Open(ctx, ino); lcfs.KindOf(err) == lcfs.Stale {
 			continue // another mount has removed the file, as change will find
 		} else if err != nil {
 			return err
 		}
 		defer func() {
 			_ = v.data.WriteOut(ctx, ino) // the programs of the file learn of a loss
-			v.letGo(ino)
+			v.releaseHandle(ino)
 		}()
 		if err := v.data.WriteOut(ctx, ino); err != nil {
 			return err
 		}
 	}
-	try := func() error { return v.names.ChangeAndWait(ctx, change) }
+	try := func() error { return v.db.ChangeAndWait(ctx, change) }
 	if v.quotas.rooms == nil {
 		return try()
 	}

@@ -19,7 +19,7 @@ import (
 type ExtentStore struct {
 	Names      *metadata.DB
 	BlockSize  int
-	Written    *Written
+	Written    *WriteTimes
 	Fragmented Fragmented
 	SessionID  func() lcfs.SessionID // needed only for updates with Overtaken
 }
@@ -73,29 +73,29 @@ func (s ExtentStore) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*w
 func (s ExtentStore) Session() uint64 { return s.Names.Session() }
 
 // Commit commits file updates and chunk lengths; see chunkio.Committer.
-func (s ExtentStore) Commit(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit) error {
+func (s ExtentStore) Commit(ctx context.Context, updates []filedata.FileUpdate, chunks []meta.ChunkCommit) error {
 	done := make(chan error, 1)
-	s.Start(ctx, cuts, chunks, func(err error) { done <- err })(false)
+	s.Start(ctx, updates, chunks, func(err error) { done <- err })(false)
 	return <-done
 }
 
 // Start is like Commit, but does not wait; see chunkio.Starter. It needs more than one command only
 // for an update that replaces very many extents.
-func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chunks []meta.ChunkCommit,
+func (s ExtentStore) Start(ctx context.Context, updates []filedata.FileUpdate, chunks []meta.ChunkCommit,
 	done func(error)) (send func(attend bool)) {
-	if len(cuts) > 0 && !slices.ContainsFunc(cuts, func(c filedata.FileUpdate) bool { return c.Instead == nil }) {
+	if len(updates) > 0 && !slices.ContainsFunc(updates, func(c filedata.FileUpdate) bool { return c.Instead == nil }) {
 		ctx = metadata.ForUpkeep(ctx)
 	}
 	var rest []filedata.FileUpdate
 	return s.Names.StartChange(ctx, func(tx *metadata.Tx) error {
-		plan, left, err := s.plan(tx, cuts)
+		plan, left, err := s.planChanges(tx, updates)
 		if err != nil {
 			return err
 		}
 		rest = left
 		tx.AddChunks(chunks)
 		for _, p := range plan {
-			if err := s.apply(tx, p); err != nil {
+			if err := s.applyChange(tx, p); err != nil {
 				return err
 			}
 		}
@@ -109,8 +109,8 @@ func (s ExtentStore) Start(ctx context.Context, cuts []filedata.FileUpdate, chun
 	})
 }
 
-// piece is the change that one command makes to one file.
-type piece struct {
+// fileChange is the change that one command makes to one file.
+type fileChange struct {
 	n       *metadata.Node
 	extents []meta.Extent
 	size    int64
@@ -119,36 +119,36 @@ type piece struct {
 	note    *handover.Note // of the request that this piece completes, or nil
 }
 
-// plan reads all rows that the updates need. It returns the pieces that fit into one command, and
-// the remaining updates. It skips files that are gone, and overtaken updates.
-func (s ExtentStore) plan(tx *metadata.Tx,
-	cuts []filedata.FileUpdate) (plan []piece, rest []filedata.FileUpdate, err error) {
-	inos, room := make([]lcfs.Ino, len(cuts)), cutRows
-	for i, c := range cuts {
+// planChanges reads all rows that the updates need. It returns the pieces that fit into one
+// command, and the remaining updates. It skips files that are gone, and overtaken updates.
+func (s ExtentStore) planChanges(tx *metadata.Tx,
+	updates []filedata.FileUpdate) (plan []fileChange, rest []filedata.FileUpdate, err error) {
+	inos, room := make([]lcfs.Ino, len(updates)), cutRows
+	for i, c := range updates {
 		inos[i] = c.Ino
 	}
 	if err := tx.Inodes(inos); err != nil {
 		return nil, nil, err
 	}
-	for i, c := range cuts {
+	for i, c := range updates {
 		if c.Session != tx.Session() {
 			return nil, nil, &lcfs.Error{Op: "commit", Kind: lcfs.IO, Ino: c.Ino,
 				Err: errors.New("the session in which this was written has ended")}
 		}
 		n, err := tx.Inode(c.Ino)
-		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (unused(tx, n) != 0 || s.isOvertaken(&c, n)) {
+		if lcfs.KindOf(err) == lcfs.Stale || err == nil && (inoIfUnused(tx, n) != 0 || s.isOvertaken(&c, n)) {
 			continue
 		}
 		if err != nil {
 			return nil, nil, err
 		}
 		if c.Instead != nil {
-			p, used, err := same(tx, n, cuts, c)
+			p, used, err := planReseal(tx, n, updates, c)
 			if err != nil {
 				return nil, nil, err
 			}
 			if room -= used; room < 0 && len(plan) > 0 {
-				return plan, cuts[i:], nil
+				return plan, updates[i:], nil
 			}
 			if used > 0 {
 				plan = append(plan, p)
@@ -162,28 +162,28 @@ func (s ExtentStore) plan(tx *metadata.Tx,
 					end = max(end, p.size)
 				}
 			}
-			c.Extents, c.Size, c.Append = shift(c.Extents, end), c.Size+end, false
+			c.Extents, c.Size, c.Append = shiftExtents(c.Extents, end), c.Size+end, false
 		}
-		p := piece{n: n, size: c.Size, mtime: c.Mtime, appends: cuts[i].Append, note: c.Note}
+		p := fileChange{n: n, size: c.Size, mtime: c.Mtime, appends: updates[i].Append, note: c.Note}
 		for j, e := range c.Extents {
 			var taken int64 // up to here, this update replaces the cached extents
 			if len(p.extents) > 0 {
 				taken = p.extents[len(p.extents)-1].Range().End()
 			}
-			e, old, err := s.joined(tx, n, e, taken)
+			e, old, err := s.joinWithPrevious(tx, n, e, taken)
 			if err != nil {
 				return nil, nil, err
 			}
 			if room -= len(old) + 1; room < 0 && (len(p.extents) > 0 || len(plan) > 0) {
 				p.size, p.note = 0, nil
 				c.Extents = c.Extents[j:]
-				return append(plan, p), append([]filedata.FileUpdate{c}, cuts[i+1:]...), nil
+				return append(plan, p), append([]filedata.FileUpdate{c}, updates[i+1:]...), nil
 			}
 			if len(old) > cutRows {
-				head, tail := divide(e, old[cutRows].Off)
+				head, tail := splitExtent(e, old[cutRows].Off)
 				c.Extents = append([]meta.Extent{tail}, c.Extents[j+1:]...)
-				return append(plan, piece{n: n, extents: []meta.Extent{head}, mtime: c.Mtime}),
-					append([]filedata.FileUpdate{c}, cuts[i+1:]...), nil
+				return append(plan, fileChange{n: n, extents: []meta.Extent{head}, mtime: c.Mtime}),
+					append([]filedata.FileUpdate{c}, updates[i+1:]...), nil
 			}
 			p.extents = append(p.extents, e)
 		}
@@ -196,14 +196,14 @@ func (s ExtentStore) isOvertaken(c *filedata.FileUpdate, n *metadata.Node) bool 
 	return c.Overtaken != nil && c.Overtaken(n.ForeignChange(s.SessionID()))
 }
 
-func divide(e meta.Extent, at int64) (head, tail meta.Extent) {
+func splitExtent(e meta.Extent, at int64) (head, tail meta.Extent) {
 	return e.Slice(lcfs.Range{Off: e.Off, Len: at - e.Off}), e.Slice(lcfs.Range{Off: at, Len: e.Range().End() - at})
 }
 
-// joined merges e with the preceding extent if e also continues that extent in the chunk. It also
-// returns the old extents that e overlaps or follows. An extent that begins before taken is being
-// overwritten, and is not merged.
-func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
+// joinWithPrevious merges e with the preceding extent if e also continues that extent in the chunk.
+// It also returns the old extents that e overlaps or follows. An extent that begins before taken is
+// being overwritten, and is not merged.
+func (s ExtentStore) joinWithPrevious(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
 	taken int64) (meta.Extent, []meta.Extent, error) {
 	r := e.Range()
 	if r.Off%lcfs.WindowSize != 0 {
@@ -218,8 +218,8 @@ func (s ExtentStore) joined(tx *metadata.Tx, n *metadata.Node, e meta.Extent,
 	return e, old, err
 }
 
-// shift moves extents by an offset, and splits them at the borders of windows.
-func shift(extents []meta.Extent, by int64) []meta.Extent {
+// shiftExtents moves extents by an offset, and splits them at the borders of windows.
+func shiftExtents(extents []meta.Extent, by int64) []meta.Extent {
 	out := make([]meta.Extent, 0, len(extents)+1)
 	for _, e := range extents {
 		e.Off += by
@@ -233,12 +233,12 @@ func shift(extents []meta.Extent, by int64) []meta.Extent {
 	return out
 }
 
-func (s ExtentStore) apply(tx *metadata.Tx, p piece) error {
-	before, mtime := rowsAt(p), s.Written.mtime(tx, p)
+func (s ExtentStore) applyChange(tx *metadata.Tx, p fileChange) error {
+	before, mtime := extentsInWindow(p), s.Written.mtimeForCommit(tx, p)
 	if err := tx.PutExtents(p.n, p.extents); err != nil {
 		return err
 	}
-	s.Fragmented.note(p, before)
+	s.Fragmented.queueIfFragmented(p, before)
 	tx.CompleteRequest(p.note, p.n.Rec.Ino)
 	rec := tx.Edit(p.n)
 	dense := rec.Size // how far the file would reach without new holes

@@ -54,23 +54,23 @@ type window struct {
 // grown again.
 func NewFragmented() Fragmented { return make(Fragmented, 64) }
 
-func rowsAt(p piece) int {
+func extentsInWindow(p fileChange) int {
 	if len(p.extents) == 0 {
 		return 0
 	}
 	return p.n.Rows(p.extents[0].Off)
 }
 
-// note queues the window of p if a commit has taken its number of extents from before past a
-// multiple of manyRows.
-func (c Fragmented) note(p piece, before int) {
-	if rowsAt(p)/manyRows <= before/manyRows {
+// queueIfFragmented queues the window of p if a commit has taken its number of extents from before
+// past a multiple of manyRows.
+func (c Fragmented) queueIfFragmented(p fileChange, before int) {
+	if extentsInWindow(p)/manyRows <= before/manyRows {
 		return
 	}
-	c.put(window{ino: p.n.Rec.Ino, index: p.extents[0].Off / lcfs.WindowSize, noted: time.Now()})
+	c.tryQueue(window{ino: p.n.Rec.Ino, index: p.extents[0].Off / lcfs.WindowSize, noted: time.Now()})
 }
 
-func (c Fragmented) put(w window) {
+func (c Fragmented) tryQueue(w window) {
 	select {
 	case c <- w:
 	default:
@@ -80,7 +80,7 @@ func (c Fragmented) put(w window) {
 // defragmenter reseals file data to save rows (defragmentation) or to free chunks (compaction).
 // Both use filedata.Data.Reseal.
 type defragmenter struct {
-	names      *metadata.DB
+	db         *metadata.DB
 	data       *filedata.Data
 	fragmented Fragmented
 	compact    chan *wire.Compact // the masters' next request for compaction
@@ -96,11 +96,11 @@ func (d *defragmenter) Compact(c *wire.Compact) {
 	}
 }
 
-// defragmentOn defragments and compacts windows until ctx ends.
-func (d *defragmenter) defragmentOn(ctx context.Context) {
+// defragmentLoop defragments and compacts windows until ctx ends.
+func (d *defragmenter) defragmentLoop(ctx context.Context) {
 	ctx = metadata.ForUpkeep(ctx)
 	one := func(w window) {
-		err := d.defragment(ctx, w)
+		err := d.defragmentWindow(ctx, w)
 		if kind := lcfs.KindOf(err); err != nil && ctx.Err() == nil && kind != lcfs.Stale && kind != lcfs.Busy {
 			d.log.Warn("extents stay as they are", "ino", w.ino, "err", err)
 		}
@@ -130,11 +130,11 @@ func (d *defragmenter) defragmentOn(ctx context.Context) {
 	}
 }
 
-// defragment reseals the runs of extents in one window of a file. A run that changes meanwhile is
-// left for the next round. A window that keeps changing is queued again.
-func (d *defragmenter) defragment(ctx context.Context, w window) error {
+// defragmentWindow reseals the runs of extents in one window of a file. A run that changes
+// meanwhile is left for the next round. A window that keeps changing is queued again.
+func (d *defragmenter) defragmentWindow(ctx context.Context, w window) error {
 	for range 10 {
-		rec, runs, later, err := d.fragmentsIn(ctx, w)
+		rec, runs, later, err := d.findRunsToReseal(ctx, w)
 		if err != nil || len(runs) == 0 && !later {
 			return err
 		}
@@ -147,7 +147,7 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 		}
 		for _, run := range runs {
 			if w.chunks == nil {
-				err = d.join(ctx, w.ino, rec.FID, run)
+				err = d.joinRunAndPause(ctx, w.ino, rec.FID, run)
 			} else {
 				err = d.data.Reseal(ctx, w.ino, rec.FID, run)
 			}
@@ -155,18 +155,18 @@ func (d *defragmenter) defragment(ctx context.Context, w window) error {
 				return err
 			}
 			if w.chunks == nil && len(d.compact) > 0 { // compaction frees space, so it comes first
-				d.fragmented.put(w)
+				d.fragmented.tryQueue(w)
 				return nil
 			}
 		}
 	}
-	time.AfterFunc(time.Second, func() { d.fragmented.put(w) })
+	time.AfterFunc(time.Second, func() { d.fragmented.tryQueue(w) })
 	return nil
 }
 
 // withReplicas returns a context for Reseal that has the number of replicas of a project.
 func (d *defragmenter) withReplicas(ctx context.Context, id lcfs.ProjectID) (context.Context, error) {
-	rooms := d.names.Rooms()
+	rooms := d.db.Rooms()
 	if id == 0 || rooms == nil {
 		return ctx, nil
 	}
@@ -174,14 +174,15 @@ func (d *defragmenter) withReplicas(ctx context.Context, id lcfs.ProjectID) (con
 	return filedata.WithReplicas(ctx, n), err
 }
 
-// join reseals the small extents that the file now has in the range of run, and then pauses.
-func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run []meta.Extent) error {
+// joinRunAndPause reseals the small extents that the file now has in the range of run, and then
+// pauses.
+func (d *defragmenter) joinRunAndPause(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run []meta.Extent) error {
 	began := time.Now()
-	_, extents, err := ReadExtents(ctx, d.names.ViewBytes, ino, Span(run))
+	_, extents, err := ReadExtents(ctx, d.db.ViewBytes, ino, Span(run))
 	if err == nil {
-		extents, err = d.synced(ctx, extents)
+		extents, err = d.skipUnsynced(ctx, extents)
 	}
-	for _, run := range fragments(extents) {
+	for _, run := range smallRunsOf(extents) {
 		if err == nil {
 			err = d.data.Reseal(ctx, ino, fid, run)
 		}
@@ -193,52 +194,52 @@ func (d *defragmenter) join(ctx context.Context, ino lcfs.Ino, fid lcfs.FID, run
 	return err
 }
 
-// joinNow reseals the small extents in the window of an offset, without pauses, and reports whether
-// there were any.
-func (d *defragmenter) joinNow(ctx context.Context, ino lcfs.Ino, off int64) (found bool, err error) {
+// joinWindowNow reseals the small extents in the window of an offset, without pauses, and reports
+// whether there were any.
+func (d *defragmenter) joinWindowNow(ctx context.Context, ino lcfs.Ino, off int64) (found bool, err error) {
 	if err := d.data.WriteOut(ctx, ino); err != nil {
 		return false, err
 	}
 	r := lcfs.Range{Off: off - off%lcfs.WindowSize, Len: lcfs.WindowSize}
-	rec, extents, err := ReadExtents(ctx, d.names.ViewBytes, ino, r)
-	runs := fragments(extents)
+	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, ino, r)
+	runs := smallRunsOf(extents)
 	for i := 0; i < len(runs) && err == nil; i++ {
 		err = d.data.Reseal(ctx, ino, rec.FID, runs[i])
 	}
 	return len(runs) > 0, err
 }
 
-// fragmentsIn returns the runs of extents that are worth resealing. later is true if the window has
-// many extents and some are too recent for that.
-func (d *defragmenter) fragmentsIn(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent, later bool,
-	err error) {
+// findRunsToReseal returns the runs of extents that are worth resealing. later is true if the
+// window has many extents and some are too recent for that.
+func (d *defragmenter) findRunsToReseal(ctx context.Context, w window) (rec meta.Inode, runs [][]meta.Extent,
+	later bool, err error) {
 	r := lcfs.Range{Off: w.index * lcfs.WindowSize, Len: lcfs.WindowSize}
-	rec, extents, err := ReadExtents(ctx, d.names.ViewBytes, w.ino, r)
+	rec, extents, err := ReadExtents(ctx, d.db.ViewBytes, w.ino, r)
 	if w.chunks != nil || err != nil {
 		return rec, runsOf(extents, func(e meta.Extent) bool { return w.chunks[e.Chunk] }), false, err
 	}
-	if waits(len(extents), time.Duration(d.names.Now()-rec.Mtime), time.Since(w.noted)) {
+	if shouldPostpone(len(extents), time.Duration(d.db.Now()-rec.Mtime), time.Since(w.noted)) {
 		return rec, nil, true, nil
 	}
-	old, err := d.synced(ctx, extents)
-	return rec, fragments(old), len(extents) >= manyRows && len(old) < len(extents), err
+	old, err := d.skipUnsynced(ctx, extents)
+	return rec, smallRunsOf(old), len(extents) >= manyRows && len(old) < len(extents), err
 }
 
-// waits reports whether a window is left for later. quiet is the time since the last write to the
-// file, and waited the time since the window was first queued.
-func waits(rows int, quiet, waited time.Duration) bool {
+// shouldPostpone reports whether a window is left for later. quiet is the time since the last write
+// to the file, and waited the time since the window was first queued.
+func shouldPostpone(rows int, quiet, waited time.Duration) bool {
 	return rows >= manyRows && quiet < resting && (rows < busyRows || rows <= pageRows && waited < burst)
 }
 
-// synced leaves out small extents whose bytes the replicas may not have synced yet. The masters
-// would have to send each of them separately, which delays commits that programs wait for.
-func (d *defragmenter) synced(ctx context.Context, extents []meta.Extent) ([]meta.Extent, error) {
+// skipUnsynced leaves out small extents whose bytes the replicas may not have synced yet. The
+// masters would have to send each of them separately, which delays commits that programs wait for.
+func (d *defragmenter) skipUnsynced(ctx context.Context, extents []meta.Extent) ([]meta.Extent, error) {
 	ends := map[lcfs.ChunkID]uint32{}
 	out := make([]meta.Extent, 0, len(extents))
 	for _, e := range extents {
 		end, known := ends[e.Chunk]
 		if !known && e.Len < smallExtent {
-			row, err := d.names.Chunk(ctx, e.Chunk, true)
+			row, err := d.db.Chunk(ctx, e.Chunk, true)
 			if err != nil {
 				return nil, err
 			}
@@ -252,8 +253,8 @@ func (d *defragmenter) synced(ctx context.Context, extents []meta.Extent) ([]met
 	return out, nil
 }
 
-// fragments returns the contiguous runs of small extents that are worth joining.
-func fragments(extents []meta.Extent) [][]meta.Extent {
+// smallRunsOf returns the contiguous runs of small extents that are worth joining.
+func smallRunsOf(extents []meta.Extent) [][]meta.Extent {
 	runs := runsOf(extents, func(e meta.Extent) bool { return e.Len < smallExtent })
 	return slices.DeleteFunc(runs, func(run []meta.Extent) bool { return len(run) < fewSmall })
 }
@@ -279,14 +280,14 @@ func runsOf(extents []meta.Extent, chosen func(meta.Extent) bool) (runs [][]meta
 	return runs
 }
 
-// same plans an update that only reseals bytes, and returns the number of rows that the update
-// needs. rows is 0 if the file has changed in that range, or if the commit has other updates of the
-// file.
-func same(tx *metadata.Tx, n *metadata.Node, cuts []filedata.FileUpdate,
-	c filedata.FileUpdate) (p piece, rows int, err error) {
+// planReseal plans an update that only reseals bytes, and returns the number of rows that the
+// update needs. rows is 0 if the file has changed in that range, or if the commit has other updates
+// of the file.
+func planReseal(tx *metadata.Tx, n *metadata.Node, updates []filedata.FileUpdate,
+	c filedata.FileUpdate) (p fileChange, rows int, err error) {
 	others := 0
-	for i := range cuts {
-		if cuts[i].Ino == c.Ino {
+	for i := range updates {
+		if updates[i].Ino == c.Ino {
 			others++
 		}
 	}
@@ -298,5 +299,5 @@ func same(tx *metadata.Tx, n *metadata.Node, cuts []filedata.FileUpdate,
 	if err != nil || others > 1 || !slices.Equal(old, c.Instead) {
 		return p, 0, err
 	}
-	return piece{n: n, extents: c.Extents}, len(old) + len(c.Extents), nil
+	return fileChange{n: n, extents: c.Extents}, len(old) + len(c.Extents), nil
 }

@@ -5,4 +5,4 @@ import "time"
 // AbsenceTrust returns how long the kernel may cache that a name does not exist, in any directory.
 //
 // Deprecated: use the Trust of the Attr that Lookup returns with Kind NotFound.
-func (v *Volume) AbsenceTrust() time.Duration { return v.names.VolumeTrust() }
+func (v *Volume) AbsenceTrust() time.Duration { return v.db.VolumeTrust() }

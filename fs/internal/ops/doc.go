@@ -18,14 +18,14 @@
 //
 // While a file has uncommitted data, its size and mtime come from filedata (Pending). The record
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
-// other mounts could read the file meanwhile, its mtime is the time of the commit (Written).
+// other mounts could read the file meanwhile, its mtime is the time of the commit (WriteTimes).
 //
 // In a project, an operation claims room before it grows anything (quota.go, package quota),
 // and spends the cost of the metadata that it adds (allowance.go).
 // There, fallocate fills holes with extents of zeros (allocate.go).
 //
 // The next process may run an operation again. An operation that must not take effect twice begins
-// with made, and calls completes in its transaction (inherit.go).
+// with inheritedChange, and calls completeRequest in its transaction (inherit.go).
 //
 // mtime and ctime follow POSIX. atime changes only when a program sets it, as with the mount option
 // noatime.

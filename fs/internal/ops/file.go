@@ -42,20 +42,20 @@ type File struct {
 // the content in time for the next open on any mount.
 type openFiles struct {
 	inodes  *inodes
-	names   *metadata.DB
+	db      *metadata.DB
 	data    *filedata.Data
 	losses  *losses.Log
 	space   *freeSpace
 	quotas  quotas
-	appends appends
+	appends appendTracker
 }
 
 // Open opens a regular file. Every Open needs a Release. appends stands for O_APPEND.
 func (o *openFiles) Open(ctx context.Context, ino lcfs.Ino, appends bool) (f File, err error) {
-	if err := o.names.Open(ctx, ino); err != nil {
+	if err := o.db.Open(ctx, ino); err != nil {
 		return f, err
 	}
-	return o.file(ctx, &Attr{Inode: meta.Inode{Ino: ino}}, appends)
+	return o.newFile(ctx, &Attr{Inode: meta.Inode{Ino: ino}}, appends)
 }
 
 // OpenDir opens a directory; every OpenDir needs a CloseDir.
@@ -64,17 +64,17 @@ func (o *openFiles) OpenDir(ino lcfs.Ino) File { return File{Ino: ino, Heard: o.
 // CloseDir closes a directory that OpenDir has opened.
 func (o *openFiles) CloseDir(ino lcfs.Ino) { o.losses.Close(ino) }
 
-// file returns the File for an inode that has just been opened. It may have to wait, so it also
+// newFile returns the File for an inode that has just been opened. It may have to wait, so it also
 // updates a, the attributes for the kernel.
-func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, err error) {
+func (o *openFiles) newFile(ctx context.Context, a *Attr, appends bool) (f File, err error) {
 	ino := a.Ino
 	heard := o.losses.Open(ino)
-	err = o.names.Peek(ctx, func(tx *metadata.Tx) error { // the kernel has just looked the name up
+	err = o.db.Peek(ctx, func(tx *metadata.Tx) error { // the kernel has just looked the name up
 		n, err := tx.Inode(ino)
 		if err == nil {
 			f = File{Ino: ino, FID: n.Rec.FID, Heard: heard, Append: appends, Content: tx.ContentVersion(n),
 				Quiet: tx.Owns(n) && !o.space.nearlyFull.Load(), project: n.Rec.Project()}
-			*a = o.inodes.attr(tx, n)
+			*a = o.inodes.attrOf(tx, n)
 			f.Read, f.Size = a.Read, a.Size
 		}
 		return err
@@ -82,7 +82,7 @@ func (o *openFiles) file(ctx context.Context, a *Attr, appends bool) (f File, er
 	if err != nil {
 		o.Release(ino)
 	}
-	f.Alone = appends && o.names.Alone()
+	f.Alone = appends && o.db.Alone()
 	return f, err
 }
 
@@ -98,28 +98,28 @@ func (o *openFiles) Mapped(ctx context.Context, ino lcfs.Ino) {
 // Release closes a file that Open, CreateFile or Tmpfile has opened.
 func (o *openFiles) Release(ino lcfs.Ino) {
 	o.losses.Close(ino)
-	o.letGo(ino)
+	o.releaseHandle(ino)
 }
 
-// letGo releases one handle of an inode. A file without names is gone with its last handle.
-func (o *openFiles) letGo(ino lcfs.Ino) {
-	if o.names.Close(ino) {
+// releaseHandle releases one handle of an inode. A file without names is gone with its last handle.
+func (o *openFiles) releaseHandle(ino lcfs.Ino) {
+	if o.db.Close(ino) {
 		o.data.Forget(ino)
 	}
 }
 
 // Read reads into dst from offset off. A short read means the end of the file.
 func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (int, error) {
-	look := o.names.Peek // the kernel has just asked for the attributes
+	look := o.db.Peek // the kernel has just asked for the attributes
 	if f.Append {
-		look = o.names.View // the kernel does not ask before a read through such a handle
+		look = o.db.View // the kernel does not ask before a read through such a handle
 	}
 	for tries := 1; ; tries++ {
 		var size int64
 		err := look(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(f.Ino)
 			if err == nil {
-				size = o.inodes.attr(tx, n).Size
+				size = o.inodes.attrOf(tx, n).Size
 			}
 			return err
 		})
@@ -132,7 +132,7 @@ func (o *openFiles) Read(ctx context.Context, f File, off int64, dst []byte) (in
 		}
 		// a chunk was erased after the lookup, for example while this mount was cut off: another
 		// mount has overwritten or removed the file
-		look = o.names.View
+		look = o.db.View
 	}
 }
 
@@ -164,28 +164,28 @@ func (o *openFiles) write(ctx context.Context, f File, off int64, p []byte, leas
 	if f.Append {
 		p = handover.NoteOf(ctx).Clip(p)
 	}
-	if _, appended := made(ctx); appended && f.Append {
+	if _, appended := inheritedChange(ctx); appended && f.Append {
 		n = len(p)
 	} else {
-		n, err = o.accept(ctx, f, off, p, least)
+		n, err = o.claimAndWrite(ctx, f, off, p, least)
 	}
 	o.space.written.Store(true)
 	if err == nil && f.Quiet && !o.mayCommitLater(f.Ino) {
 		// checked after the write: a recall flushes only earlier writes
-		if err = o.commit(ctx, f.Ino); err == nil || waitsForRoom(err) {
+		if err = o.commitUnlessDeferred(ctx, f.Ino); err == nil || waitsForRoom(err) {
 			err = f.Heard.Write()
 		}
 	}
 	return n, err
 }
 
-// accept claims room and takes the bytes. The claim comes first, because the return of a lease
-// waits for appends, and must not wait for room.
-func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
-	claim, fits, err := o.quotas.claim(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))}, false)
+// claimAndWrite claims room and takes the bytes. The claim comes first, because the return of a
+// lease waits for appends, and must not wait for room.
+func (o *openFiles) claimAndWrite(ctx context.Context, f File, off int64, p []byte, least int) (int, error) {
+	claim, fits, err := o.quotas.claimRoom(ctx, f, lcfs.Range{Off: off, Len: int64(len(p))}, false)
 	defer claim.EndWrite(f.Ino)
 	if err == nil && fits >= int64(least) {
-		err = o.quotas.spend(ctx, claim.Project, f, lcfs.Range{Off: off, Len: fits})
+		err = o.quotas.spendOnWrite(ctx, claim.Project, f, lcfs.Range{Off: off, Len: fits})
 	}
 	ctx = o.quotas.withReplicas(ctx, claim.Project)
 	switch {
@@ -194,9 +194,9 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 	case fits < int64(least):
 		return 0, metadata.ProjectFullError(claim.Project)
 	case !f.Append && preparesMapping(off, p):
-		return len(p), o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.names.Now())
+		return len(p), o.data.WriteMapped(ctx, f.Ino, f.FID, off, p, o.db.Now())
 	case !f.Append:
-		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.names.Now())
+		return int(fits), o.data.Write(ctx, f.Ino, f.FID, off, p[:fits], o.db.Now())
 	}
 	if fits < int64(len(p)) {
 		handover.NoteOf(ctx).Shorten(int(fits))
@@ -208,28 +208,28 @@ func (o *openFiles) accept(ctx context.Context, f File, off int64, p []byte, lea
 // the end at the time of the commit.
 func (o *openFiles) append(ctx context.Context, f File, p []byte, claim *quota.Claim) error {
 	done := o.appends.begin()
-	if !o.names.Owns(f.Ino) {
+	if !o.db.Owns(f.Ino) {
 		done()
 		held := *claim // an interrupted append outlives this call
 		*claim = quota.Claim{}
-		return o.data.Append(ctx, f.Ino, f.FID, p, o.names.Now(), held.End)
+		return o.data.Append(ctx, f.Ino, f.FID, p, o.db.Now(), held.End)
 	}
 	defer done()
 	a, err := o.inodes.GetAttr(ctx, f.Ino)
 	if err != nil {
 		return err
 	}
-	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, a.Size, p, o.names.Now())
+	return o.data.WriteAtEnd(ctx, f.Ino, f.FID, a.Size, p, o.db.Now())
 }
 
-// appends tracks the appends in progress under a lease. An append first finds the end of the file,
-// which may take a request, and then writes there. Its channel is closed when it is done.
-type appends struct {
+// appendTracker tracks the appends in progress under a lease. An append first finds the end of the
+// file, which may take a request, and then writes there. Its channel is closed when it is done.
+type appendTracker struct {
 	mu    sync.Mutex
 	under map[chan struct{}]struct{} // guarded by mu
 }
 
-func (a *appends) begin() (done func()) {
+func (a *appendTracker) begin() (done func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.under == nil {
@@ -261,7 +261,7 @@ func (o *openFiles) Appended() {
 // file's data, so that the next open on any mount sees the data. FlushFile also commits when the
 // disks are nearly full.
 func (o *openFiles) FlushFile(ctx context.Context, f File) error {
-	err := o.commit(ctx, f.Ino)
+	err := o.commitUnlessDeferred(ctx, f.Ino)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
 		return err
 	}
@@ -271,8 +271,8 @@ func (o *openFiles) FlushFile(ctx context.Context, f File) error {
 	return err
 }
 
-// commit commits the data of a file, unless that may wait (mayCommitLater).
-func (o *openFiles) commit(ctx context.Context, ino lcfs.Ino) error {
+// commitUnlessDeferred commits the data of a file, unless that may wait (mayCommitLater).
+func (o *openFiles) commitUnlessDeferred(ctx context.Context, ino lcfs.Ino) error {
 	if o.mayCommitLater(ino) {
 		return nil
 	}
@@ -280,13 +280,13 @@ func (o *openFiles) commit(ctx context.Context, ino lcfs.Ino) error {
 	if err := o.data.WriteOut(ctx, ino); err != nil || !dirty {
 		return err
 	}
-	return o.exists(ctx, ino)
+	return o.checkExists(ctx, ino)
 }
 
 // mayCommitLater reports whether data may be committed after the program has closed its file: no
 // other mount has to see the data, and the cluster has space.
 func (o *openFiles) mayCommitLater(ino lcfs.Ino) bool {
-	return !o.space.nearlyFull.Load() && o.names.Owns(ino)
+	return !o.space.nearlyFull.Load() && o.db.Owns(ino)
 }
 
 // FsyncFile makes a file's content, attributes and names durable, or reports their loss.
@@ -297,13 +297,13 @@ func (o *openFiles) FsyncFile(ctx context.Context, f File) error {
 	if err := o.FsyncDir(ctx, f); err != nil {
 		return err
 	}
-	return o.exists(ctx, f.Ino)
+	return o.checkExists(ctx, f.Ino)
 }
 
 // FsyncDir makes all changes of names and attributes durable, in all directories. It reports
 // earlier losses of f, and any loss that occurs while it waits.
 func (o *openFiles) FsyncDir(ctx context.Context, f File) error {
-	err := o.names.Flush(ctx)
+	err := o.db.Flush(ctx)
 	if lcfs.KindOf(err) == lcfs.Interrupted {
 		return err
 	}
@@ -313,9 +313,9 @@ func (o *openFiles) FsyncDir(ctx context.Context, f File) error {
 	return err
 }
 
-// whole makes a file's content durable before the file gets a durable name or replaces another
-// file. It fails once if the file has a loss that no program has been told of.
-func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
+// makeContentDurable makes a file's content durable before the file gets a durable name or replaces
+// another file. It fails once if the file has a loss that no program has been told of.
+func (o *openFiles) makeContentDurable(ctx context.Context, ino lcfs.Ino) error {
 	err := o.data.Flush(ctx, ino)
 	if err != nil && lcfs.KindOf(err) != lcfs.Interrupted {
 		o.losses.MarkReported(ino)
@@ -323,30 +323,30 @@ func (o *openFiles) whole(ctx context.Context, ino lcfs.Ino) error {
 	return err
 }
 
-// exists returns an error of Kind Stale if an open file is gone, with all its data. That happens
-// only if the session ended before the masters knew of the file, or of the handle on a file without
-// a name.
-func (o *openFiles) exists(ctx context.Context, ino lcfs.Ino) error {
-	_, err := ReadRecord(ctx, o.names.Peek, ino)
+// checkExists returns an error of Kind Stale if an open file is gone, with all its data. That
+// happens only if the session ended before the masters knew of the file, or of the handle on a file
+// without a name.
+func (o *openFiles) checkExists(ctx context.Context, ino lcfs.Ino) error {
+	_, err := ReadRecord(ctx, o.db.Peek, ino)
 	return err
 }
 
 // Flush is FlushFile for a caller that has no File.
 func (o *openFiles) Flush(ctx context.Context, ino lcfs.Ino) error {
-	return o.with(ctx, ino, o.FlushFile)
+	return o.withTemporaryFile(ctx, ino, o.FlushFile)
 }
 
 // Fsync is FsyncFile for a caller that has no File.
 func (o *openFiles) Fsync(ctx context.Context, ino lcfs.Ino) error {
-	return o.with(ctx, ino, o.FsyncFile)
+	return o.withTemporaryFile(ctx, ino, o.FsyncFile)
 }
 
 // SyncNames is FsyncDir for a caller that has no File.
 func (o *openFiles) SyncNames(ctx context.Context, ino lcfs.Ino) error {
-	return o.with(ctx, ino, o.FsyncDir)
+	return o.withTemporaryFile(ctx, ino, o.FsyncDir)
 }
 
-func (o *openFiles) with(ctx context.Context, ino lcfs.Ino, do func(context.Context, File) error) error {
+func (o *openFiles) withTemporaryFile(ctx context.Context, ino lcfs.Ino, do func(context.Context, File) error) error {
 	defer o.CloseDir(ino)
 	return do(ctx, o.OpenDir(ino))
 }

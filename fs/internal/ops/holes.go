@@ -26,7 +26,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		return err
 	}
 	// a promised name must get the file as it was before the cut
-	if err := v.names.AwaitPromise(ctx, ino); err != nil {
+	if err := v.db.AwaitPromise(ctx, ino); err != nil {
 		return err
 	}
 	if err := v.data.Truncate(ctx, ino, size); err != nil {
@@ -39,7 +39,7 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 		}
 	}
 	for done := false; !done; {
-		err := v.names.Change(ctx, func(tx *metadata.Tx) error {
+		err := v.db.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err
@@ -47,12 +47,12 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 			if !n.Rec.IsFile() {
 				return &lcfs.Error{Op: "truncate", Kind: lcfs.Invalid, Ino: ino}
 			}
-			to, err := cutBehind(tx, n, size)
+			to, err := removeExtentsBehind(tx, n, size)
 			if err != nil {
 				return err
 			}
 			if done = to == size; done {
-				completes(ctx, tx, n)
+				completeRequest(ctx, tx, n)
 			}
 			now := tx.Now(n)
 			rec := tx.Edit(n)
@@ -69,9 +69,9 @@ func (v *Volume) truncate(ctx context.Context, ino lcfs.Ino, size int64) error {
 	return nil
 }
 
-// cutBehind removes extents from the end of a file, down to size bytes or up to the limit of one
-// command. It returns the resulting size.
-func cutBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
+// removeExtentsBehind removes extents from the end of a file, down to size bytes or up to the limit
+// of one command. It returns the resulting size.
+func removeExtentsBehind(tx *metadata.Tx, n *metadata.Node, size int64) (int64, error) {
 	behind := func() lcfs.Range { return lcfs.Range{Off: size, Len: n.Rec.Size - size} }
 	windows, err := tx.Windows(n, behind())
 	if err != nil {
@@ -113,12 +113,12 @@ func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs
 		return err
 	}
 	if mode&AllocatePunchHole == 0 {
-		if filled, err := v.fill(ctx, ino, mode, r); filled || err != nil {
+		if filled, err := v.allocateZeros(ctx, ino, mode, r); filled || err != nil {
 			return err
 		}
 	}
 	if !zeroes && r.Len > lcfs.MaxChunkSize { // a smaller range is not worth a request
-		if err := v.fits(ctx, ino, r.End()); err != nil {
+		if err := v.checkSpaceToGrow(ctx, ino, r.End()); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, 
 	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	for off := r.Off; off < r.End(); {
 		end := r.End()
-		err := v.names.Change(ctx, func(tx *metadata.Tx) error {
+		err := v.db.Change(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(ino)
 			if err != nil {
 				return err
@@ -184,9 +184,9 @@ func (v *Volume) allocateSparse(ctx context.Context, ino lcfs.Ino, mode uint32, 
 	return nil
 }
 
-// fits checks that the cluster has space for a file to grow to end. Kind NoSpace.
-func (v *Volume) fits(ctx context.Context, ino lcfs.Ino, end int64) error {
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+// checkSpaceToGrow checks that the cluster has space for a file to grow to end. Kind NoSpace.
+func (v *Volume) checkSpaceToGrow(ctx context.Context, ino lcfs.Ino, end int64) error {
+	rec, err := ReadRecord(ctx, v.db.Peek, ino)
 	if err != nil {
 		return err
 	}
@@ -211,7 +211,7 @@ func (v *Volume) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (
 	} else if err != nil {
 		return 0, err
 	}
-	return v.seek(ctx, ino, off, hole)
+	return v.seekCommitted(ctx, ino, off, hole)
 }
 
 // seekDense is like Seek, but sees no holes.
@@ -228,14 +228,14 @@ func (in *inodes) seekDense(ctx context.Context, ino lcfs.Ino, off int64, hole b
 	return off, nil
 }
 
-// seek is Seek for a file without uncommitted data.
-func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
+// seekCommitted is Seek for a file without uncommitted data.
+func (in *inodes) seekCommitted(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
 	nothing := &lcfs.Error{Op: "seek", Kind: lcfs.RangeInvalid, Ino: ino}
 	if off < 0 {
 		return 0, nothing
 	}
 	found := off
-	err := in.names.View(ctx, func(tx *metadata.Tx) error {
+	err := in.db.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -243,7 +243,7 @@ func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) 
 		if off >= n.Rec.Size {
 			return nothing
 		}
-		found, err = seek(tx, n, off, hole)
+		found, err = seekInExtents(tx, n, off, hole)
 		if err == nil && found == n.Rec.Size && !hole {
 			return nothing
 		}
@@ -252,8 +252,9 @@ func (in *inodes) seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) 
 	return found, err
 }
 
-// seek is Seek for an offset within the file. It returns the file's size if no data follows.
-func seek(tx *metadata.Tx, n *metadata.Node, off int64, hole bool) (int64, error) {
+// seekInExtents is Seek for an offset within the file. It returns the file's size if no data
+// follows.
+func seekInExtents(tx *metadata.Tx, n *metadata.Node, off int64, hole bool) (int64, error) {
 	windows, err := tx.Windows(n, lcfs.Range{Off: off, Len: n.Rec.Size - off})
 	if err != nil {
 		return 0, err

@@ -16,54 +16,55 @@ func ShareLocks(v *Volume, shared *handover.Memory) { v.heldLocks.table.inherit(
 // KeepPromises begins to keep the promises of the previous process.
 func KeepPromises(v *Volume, promises []*metadata.Promise) {
 	for _, p := range promises {
-		go v.keep(p)
+		go v.keepPromise(p)
 	}
 }
 
 // InheritOpens takes over the rest of what the previous process knew of its open files. Call it
 // after each Reopen, and before the session says hello.
 func InheritOpens(v *Volume) {
-	held := v.names.InheritOpens(func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
+	held := v.db.InheritOpens(func(ino lcfs.Ino) bool { return v.data.PendingBytes(ino) > 0 })
 	if len(held) == 0 {
 		return
 	}
 	go func() {
 		_ = v.data.WriteOut(v.running, held...) // the programs of a file learn of a loss
 		for _, ino := range held {
-			v.letGo(ino)
+			v.releaseHandle(ino)
 		}
 	}()
 }
 
 // Settled returns a channel that is closed once the notes of inherited requests are final. It is
 // nil if they are.
-func Settled(v *Volume) <-chan struct{} { return v.names.TakeoverSettled() }
+func Settled(v *Volume) <-chan struct{} { return v.db.TakeoverSettled() }
 
 // Reopen opens a file that the previous process had open, without a request to the masters. It
 // fills in f.Heard. Call it before the session says hello. The file needs a Release.
 func Reopen(v *Volume, f *File) {
-	v.names.Reopen(f.Ino, f.FID)
+	v.db.Reopen(f.Ino, f.FID)
 	f.Heard, f.late = v.losses.Reopen(f.Ino), &lateProject{}
 }
 
 // ReopenDir opens a directory that the previous process had open. It needs a CloseDir.
 func ReopenDir(v *Volume, ino lcfs.Ino) File { return File{Ino: ino, Heard: v.losses.Reopen(ino)} }
 
-// made reports whether the previous process has made the change of this request, and to which
-// inode. The operation then answers from the present state.
-func made(ctx context.Context) (lcfs.Ino, bool) { return handover.NoteOf(ctx).Change() }
+// inheritedChange reports whether the previous process has made the change of this request, and to
+// which inode. The operation then answers from the present state.
+func inheritedChange(ctx context.Context) (lcfs.Ino, bool) { return handover.NoteOf(ctx).Change() }
 
-// completes says that tx makes the change that the request must not repeat.
-func completes(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
+// completeRequest says that tx makes the change that the request must not repeat.
+func completeRequest(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
 	tx.CompleteRequest(handover.NoteOf(ctx), n.Rec.Ino)
 }
 
-// openMade answers a request to create and open a file that the previous process has created.
-func (v *Volume) openMade(ctx context.Context, ino lcfs.Ino, appends bool) (a Attr, f File, err error) {
-	if err := v.names.Open(ctx, ino); err != nil {
+// openInheritedCreate answers a request to create and open a file that the previous process has
+// created.
+func (v *Volume) openInheritedCreate(ctx context.Context, ino lcfs.Ino, appends bool) (a Attr, f File, err error) {
+	if err := v.db.Open(ctx, ino); err != nil {
 		return a, f, err
 	}
 	a.Inode = meta.Inode{Ino: ino}
-	f, err = v.file(ctx, &a, appends)
+	f, err = v.newFile(ctx, &a, appends)
 	return a, f, err
 }

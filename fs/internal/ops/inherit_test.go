@@ -59,7 +59,7 @@ func (w *world) process(t *testing.T, conn *fakemaster.Conn, memory handovertest
 	p, lost, log := &process{Conn: conn, memory: memory}, losses.New(), slog.New(slog.DiscardHandler)
 	p.names = metadata.New(metadata.Config{Ring: w.ring, Root: w.root, Losses: lost, Shared: memory.Memory,
 		Log: log}, p)
-	written, fragmented := &ops.Written{}, ops.NewFragmented()
+	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
 	p.data = filedata.New(filedata.Config{Losses: lost,
 		Meta:   ops.ExtentStore{Names: p.names, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented},
 		Chunks: chunkio.Config{Master: w.cluster, Servers: chunktest.Data{Cluster: w.cluster}, Keys: w.cluster.Keys}})

@@ -20,8 +20,8 @@ type Attr struct {
 
 // inodes reads attributes, names and the targets of symbolic links. It changes nothing.
 type inodes struct {
-	names *metadata.DB
-	data  uncommitted
+	db   *metadata.DB
+	data uncommitted
 }
 
 // uncommitted knows sizes and times that are not in the records yet; see filedata.Data.
@@ -32,8 +32,8 @@ type uncommitted interface {
 	WasMtimeSeen(lcfs.Ino) bool
 }
 
-// attr returns the attributes of n, with the size and times of uncommitted data.
-func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
+// attrOf returns the attributes of n, with the size and times of uncommitted data.
+func (in *inodes) attrOf(tx *metadata.Tx, n *metadata.Node) Attr {
 	a := Attr{Inode: n.Rec, Trust: tx.KernelTrust(), Read: tx.ReadVersion(n)}
 	a.Auth = nil
 	if a.IsFile() {
@@ -51,10 +51,10 @@ func (in *inodes) attr(tx *metadata.Tx, n *metadata.Node) Attr {
 	return a
 }
 
-// stat is like attr, and also counts the holes. It may have to fetch, so a change calls it before
-// its first write.
-func (in *inodes) stat(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
-	a := in.attr(tx, n)
+// attrWithHoles is like attrOf, and also counts the holes. It may have to fetch, so a change calls
+// it before its first write.
+func (in *inodes) attrWithHoles(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
+	a := in.attrOf(tx, n)
 	// growth by uncommitted writes; if they have fewer bytes than that, they leave a hole
 	grown := a.Size - n.Rec.Size
 	if n.Rec.Flags&metadata.FlagHoles == 0 && (grown == 0 || grown <= in.data.PendingBytes(n.Rec.Ino)) {
@@ -72,10 +72,10 @@ func (in *inodes) stat(tx *metadata.Tx, n *metadata.Node) (Attr, error) {
 // Lookup finds a name in a directory. With Kind NotFound, only Trust is set: it says how long the
 // kernel may cache the negative result.
 func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a Attr, err error) {
-	err = in.names.View(ctx, func(tx *metadata.Tx) error {
-		_, n, err := existing(tx, "lookup", parent, name)
+	err = in.db.View(ctx, func(tx *metadata.Tx) error {
+		_, n, err := resolveExisting(tx, "lookup", parent, name)
 		if err == nil {
-			a, err = in.stat(tx, n)
+			a, err = in.attrWithHoles(tx, n)
 		} else if lcfs.KindOf(err) == lcfs.NotFound {
 			a = Attr{Trust: tx.KernelTrust()}
 		}
@@ -84,8 +84,7 @@ func (in *inodes) Lookup(ctx context.Context, parent lcfs.Ino, name string) (a A
 	return a, err
 }
 
-// existing resolves a name that must exist.
-func existing(tx *metadata.Tx, op string, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
+func resolveExisting(tx *metadata.Tx, op string, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if len(name) > lcfs.MaxName {
 		return nil, nil, &lcfs.Error{Op: op, Kind: lcfs.NameTooLong, Ino: parent}
 	}
@@ -98,10 +97,10 @@ func existing(tx *metadata.Tx, op string, parent lcfs.Ino, name string) (dir, n 
 
 // GetAttr reads the attributes of an inode.
 func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error) {
-	err = in.names.View(ctx, func(tx *metadata.Tx) error {
+	err = in.db.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
-			a, err = in.stat(tx, n)
+			a, err = in.attrWithHoles(tx, n)
 		}
 		if err == nil && !tx.Hidden(n) {
 			in.data.MarkMtimeSeen(ino)
@@ -113,10 +112,10 @@ func (in *inodes) GetAttr(ctx context.Context, ino lcfs.Ino) (a Attr, err error)
 
 // Attrs reads the attributes of many inodes at once. The result omits inodes that are gone.
 func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.Ino]Attr, err error) {
-	err = in.names.View(ctx, func(tx *metadata.Tx) error {
+	err = in.db.View(ctx, func(tx *metadata.Tx) error {
 		attrs = make(map[lcfs.Ino]Attr, len(inos))
 		return tx.EachInode(inos, func(n *metadata.Node) (err error) {
-			attrs[n.Rec.Ino], err = in.stat(tx, n)
+			attrs[n.Rec.Ino], err = in.attrWithHoles(tx, n)
 			return err
 		})
 	})
@@ -126,11 +125,11 @@ func (in *inodes) Attrs(ctx context.Context, inos []lcfs.Ino) (attrs map[lcfs.In
 // HasHoles reports whether a file has holes. It trusts the cache, because the kernel has just
 // looked the file up.
 func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err error) {
-	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
+	err = in.db.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			var a Attr
-			a, err = in.stat(tx, n)
+			a, err = in.attrWithHoles(tx, n)
 			holes = a.Holes > 0
 		}
 		return err
@@ -140,7 +139,7 @@ func (in *inodes) HasHoles(ctx context.Context, ino lcfs.Ino) (holes bool, err e
 
 // Readlink returns the target of a symbolic link. Kind Invalid for any other inode.
 func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, err error) {
-	err = in.names.Peek(ctx, func(tx *metadata.Tx) error {
+	err = in.db.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -156,7 +155,7 @@ func (in *inodes) Readlink(ctx context.Context, ino lcfs.Ino) (target []byte, er
 
 // Next reads the next entries of a directory into w, without "." and "..".
 func (in *inodes) Next(ctx context.Context, dir lcfs.Ino, w *metadata.DirCursor) error {
-	return in.names.Next(ctx, dir, w)
+	return in.db.Next(ctx, dir, w)
 }
 
 // List returns all entries of a directory in the order of their cookies, without "." and "..".
@@ -174,10 +173,10 @@ func (in *inodes) List(ctx context.Context, ino lcfs.Ino) (list []metadata.Entry
 // is 0 for a name that no longer exists. Trust applies to the name, too. A damaged inode has no
 // Mode, so that the other names can still be listed; a lookup of its name returns the error.
 func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Entry) (attrs []Attr, err error) {
-	err = in.names.View(ctx, func(tx *metadata.Tx) error {
+	err = in.db.View(ctx, func(tx *metadata.Tx) error {
 		attrs = make([]Attr, len(part))
 		return tx.Present(dir, part, func(i int, n *metadata.Node) (err error) {
-			attrs[i], err = in.stat(tx, n)
+			attrs[i], err = in.attrWithHoles(tx, n)
 			return err
 		})
 	})
@@ -199,7 +198,7 @@ func (in *inodes) Present(ctx context.Context, dir lcfs.Ino, part []metadata.Ent
 
 // Listing returns a number that stays the same as long as the kernel's cached listing of a
 // directory is valid. 0 means that the kernel must not cache the listing.
-func (in *inodes) Listing(dir lcfs.Ino) uint64 { return in.names.Listing(dir) }
+func (in *inodes) Listing(dir lcfs.Ino) uint64 { return in.db.Listing(dir) }
 
 // Known returns the inode under a cached name, or 0 if the name is not cached.
-func (in *inodes) Known(dir lcfs.Ino, name string) lcfs.Ino { return in.names.Known(dir, name) }
+func (in *inodes) Known(dir lcfs.Ino, name string) lcfs.Ino { return in.db.Known(dir, name) }

@@ -26,7 +26,7 @@ func holdForKernel(ctx context.Context, tx *metadata.Tx, n *metadata.Node) {
 // ReleaseForKernel says that the kernel has forgotten an inode, or has given it a name. It does not
 // wait, and does nothing for an inode that the volume does not keep for the kernel.
 func ReleaseForKernel(v *Volume, ino lcfs.Ino) {
-	if v.names.ReleaseForKernel(ino) {
+	if v.db.ReleaseForKernel(ino) {
 		v.data.Forget(ino)
 	}
 }
@@ -34,7 +34,7 @@ func ReleaseForKernel(v *Volume, ino lcfs.Ino) {
 // ReviewKernelHolds releases the inodes that the kernel no longer uses. Call it every second. It
 // asks only about inodes that have had no other handle since the previous call.
 func ReviewKernelHolds(v *Volume, uses func(ino lcfs.Ino, file bool) bool) {
-	v.names.ReviewKernelHolds(false, func(ino lcfs.Ino, file bool) {
+	v.db.ReviewKernelHolds(false, func(ino lcfs.Ino, file bool) {
 		if !uses(ino, file) {
 			ReleaseForKernel(v, ino)
 		}
@@ -43,5 +43,5 @@ func ReviewKernelHolds(v *Volume, uses func(ino lcfs.Ino, file bool) bool) {
 
 // EndKernelHolds releases all inodes that the volume keeps for a mount that has ended.
 func EndKernelHolds(v *Volume) {
-	v.names.ReviewKernelHolds(true, func(ino lcfs.Ino, _ bool) { ReleaseForKernel(v, ino) })
+	v.db.ReviewKernelHolds(true, func(ino lcfs.Ino, _ bool) { ReleaseForKernel(v, ino) })
 }

@@ -15,20 +15,20 @@ const soonDurable = 1 << 20
 // Link gives an inode another name. After a crash, the name either does not exist or has at least
 // the data written before Link. Kinds Exist, NotPermitted (directories), CrossDomain.
 func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, err error) {
-	if _, ok := made(ctx); ok {
+	if _, ok := inheritedChange(ctx); ok {
 		return v.GetAttr(ctx, ino)
 	}
 	if v.isSoonDurable(ino) {
-		a, promised, err := v.promise(ctx, ino, parent, name)
+		a, promised, err := v.promiseLink(ctx, ino, parent, name)
 		if promised || err != nil {
 			return a, err
 		}
 	}
-	if err := v.whole(ctx, ino); err != nil {
+	if err := v.makeContentDurable(ctx, ino); err != nil {
 		return a, err
 	}
-	err = v.names.Change(ctx, func(tx *metadata.Tx) error {
-		dir, n, err := linkable(tx, ino, parent, name)
+	err = v.db.Change(ctx, func(tx *metadata.Tx) error {
+		dir, n, err := resolveForLink(tx, ino, parent, name)
 		if err != nil {
 			return err
 		}
@@ -40,15 +40,16 @@ func (v *Volume) Link(ctx context.Context, ino, parent lcfs.Ino, name string) (a
 		if err := addName(tx, dir, name, n, now); err != nil {
 			return err
 		}
-		completes(ctx, tx, n)
-		a = v.attr(tx, n)
+		completeRequest(ctx, tx, n)
+		a = v.attrOf(tx, n)
 		return nil
 	})
 	return a, err
 }
 
-// linkable returns the directory and the inode for a link, and checks that the link is allowed.
-func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
+// resolveForLink returns the directory and the inode for a link, and checks that the link is
+// allowed.
+func resolveForLink(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metadata.Node, err error) {
 	if n, err = tx.Inode(ino); err != nil {
 		return nil, nil, err
 	}
@@ -62,7 +63,7 @@ func linkable(tx *metadata.Tx, ino, parent lcfs.Ino, name string) (dir, n *metad
 	case n.Rec.Nlink == 0 && n.Rec.Flags&metadata.FlagUnnamed == 0:
 		err = &lcfs.Error{Op: "link", Kind: lcfs.NotFound, Ino: ino}
 	default:
-		if err = vacant(dir, name); err == nil {
+		if err = checkNewName(dir, name); err == nil {
 			err = tx.CheckBorder(n, dir)
 		}
 	}
@@ -87,12 +88,13 @@ func (v *Volume) isSoonDurable(ino lcfs.Ino) bool {
 		v.losses.UnreportedLoss(ino) == nil
 }
 
-// promise answers Link before the file's bytes are durable, and creates the name once they are.
+// promiseLink answers Link before the file's bytes are durable, and creates the name once they are.
 // promised is false if Link must wait for the bytes.
-func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, promised bool, err error) {
+func (v *Volume) promiseLink(ctx context.Context, ino, parent lcfs.Ino, name string) (a Attr, promised bool,
+	err error) {
 	var p *metadata.Promise
-	err = v.names.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
-		dir, n, err := linkable(tx, ino, parent, name)
+	err = v.db.ChangeUnseen(ctx, func(tx *metadata.Tx) error {
+		dir, n, err := resolveForLink(tx, ino, parent, name)
 		if err != nil {
 			return err
 		}
@@ -104,7 +106,7 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 		}
 		now := max(tx.Now(dir), tx.Now(n))
 		Touch(tx, dir, now)
-		a = v.attr(tx, n)
+		a = v.attrOf(tx, n)
 		a.Nlink++
 		a.Ctime = now
 		p.Completes(handover.NoteOf(ctx), now)
@@ -113,18 +115,18 @@ func (v *Volume) promise(ctx context.Context, ino, parent lcfs.Ino, name string)
 	if err != nil || p == nil {
 		return a, false, err
 	}
-	go v.keep(p)
+	go v.keepPromise(p)
 	return a, true, nil
 }
 
-// keep creates a promised name once the file's bytes are durable.
-func (v *Volume) keep(p *metadata.Promise) {
+// keepPromise creates a promised name once the file's bytes are durable.
+func (v *Volume) keepPromise(p *metadata.Promise) {
 	err := v.data.Flush(v.running, p.Ino)
 	gone := p.Keep(v.running, err, func(tx *metadata.Tx) error {
 		if _, n, err := tx.Resolve(p.Dir, p.Name); err != nil || n != nil && n.Rec.Ino == p.Ino {
 			return err // nil: the previous process has created the name
 		}
-		dir, n, err := linkable(tx, p.Ino, p.Dir, p.Name)
+		dir, n, err := resolveForLink(tx, p.Ino, p.Dir, p.Name)
 		if err != nil {
 			return err
 		}

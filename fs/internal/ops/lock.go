@@ -37,7 +37,7 @@ type heldLocks struct {
 	mu    sync.Mutex // guards the fields below; not held during a request to the masters
 	table lockTable
 	// unanswered requests; the answer to an interrupted request may come late, or never
-	asked map[holding][]*request
+	asked map[holding][]*lockRequest
 	waits *shares.Pool // has the unanswered requests that may wait
 	// each channel is closed once the locks of a closed file have been released
 	dropping  map[lcfs.Ino][]<-chan struct{}
@@ -46,8 +46,8 @@ type heldLocks struct {
 	unlocking map[locks.File]int // unlock requests in flight to the masters
 }
 
-// request is a lock that a program wants.
-type request struct {
+// lockRequest is a lock that a program wants.
+type lockRequest struct {
 	locks.Lock
 	ctx   context.Context // ends when the program is interrupted
 	party shares.Party
@@ -55,7 +55,7 @@ type request struct {
 }
 
 func newHeldLocks(m Locker, files *openFiles) *heldLocks {
-	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*request{},
+	return &heldLocks{master: m, files: files, table: newLockTable(), asked: map[holding][]*lockRequest{},
 		waits: shares.NewPool(locks.MaxWaits), dropping: map[lcfs.Ino][]<-chan struct{}{},
 		uses: map[locks.File]*lockUse{}, leases: shares.NewPool(maxLeases), unlocking: map[locks.File]int{}}
 }
@@ -68,29 +68,29 @@ func newHeldLocks(m Locker, files *openFiles) *heldLocks {
 // the masters. A program that has closed a file holds no lock on it, but the masters may not know
 // that yet. Lock waits until they do, even if wait is false.
 func (h *heldLocks) Lock(ctx context.Context, l locks.Lock, wait bool) error {
-	dropping := h.drops(l.Ino)
-	if !wait && len(dropping) == 0 && h.refuses(l) {
+	dropping := h.pendingDrops(l.Ino)
+	if !wait && len(dropping) == 0 && h.hasLocalConflict(l) {
 		return lcfs.E("lock", lcfs.Locked, nil)
 	}
-	err := h.lock(ctx, l, wait)
-	if wait || len(dropping) == 0 || lcfs.KindOf(err) != lcfs.Locked || !ended(ctx, dropping) {
+	err := h.lockAndRefresh(ctx, l, wait)
+	if wait || len(dropping) == 0 || lcfs.KindOf(err) != lcfs.Locked || !awaitAllClosed(ctx, dropping) {
 		return err
 	}
-	return h.lock(ctx, l, false)
+	return h.lockAndRefresh(ctx, l, false)
 }
 
-// refuses reports whether another program of this mount holds a lock that conflicts with l. It is
-// false for the conversion of a flock(2) lock: a failed conversion drops the old lock, and the
-// masters must hear of that.
-func (h *heldLocks) refuses(l locks.Lock) bool {
+// hasLocalConflict reports whether another program of this mount holds a lock that conflicts with
+// l. It is false for the conversion of a flock(2) lock: a failed conversion drops the old lock, and
+// the masters must hear of that.
+func (h *heldLocks) hasLocalConflict(l locks.Lock) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, found := h.table.Test(l)
 	return found && !(l.Flock && h.table.Has(l))
 }
 
-// ended waits until all channels are closed. It returns false if ctx ends first.
-func ended(ctx context.Context, dropping []<-chan struct{}) bool {
+// awaitAllClosed waits until all channels are closed. It returns false if ctx ends first.
+func awaitAllClosed(ctx context.Context, dropping []<-chan struct{}) bool {
 	for _, done := range dropping {
 		select {
 		case <-done:
@@ -101,20 +101,20 @@ func ended(ctx context.Context, dropping []<-chan struct{}) bool {
 	return true
 }
 
-func (h *heldLocks) lock(ctx context.Context, l locks.Lock, wait bool) error {
-	err := h.ask(ctx, l, wait)
+func (h *heldLocks) lockAndRefresh(ctx context.Context, l locks.Lock, wait bool) error {
+	err := h.requestLock(ctx, l, wait)
 	if err == nil { // read the attributes again: they show the changes of the lock's previous holder
 		_, err = h.files.inodes.GetAttr(ctx, l.Ino)
 	}
 	return err
 }
 
-// ask decides a request locally under a lease, or sends it to the masters.
-func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
+// requestLock decides a request locally under a lease, or sends it to the masters.
+func (h *heldLocks) requestLock(ctx context.Context, l locks.Lock, wait bool) error {
 	h.mu.Lock()
-	if h.leased(ctx, &l, wait) {
+	if h.mayDecideLocally(ctx, &l, wait) {
 		defer h.mu.Unlock()
-		return h.decide(l, shares.PartyOf(ctx))
+		return h.decideLocally(l, shares.PartyOf(ctx))
 	}
 	r := h.addRequest(ctx, l, wait)
 	h.mu.Unlock()
@@ -124,7 +124,7 @@ func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 	return h.master.Lock(ctx, l, wait, func(err error) {
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		switch wanted := h.removeRequests(&l, func(other *request) bool { return other == r }); {
+		switch wanted := h.removeRequests(&l, func(other *lockRequest) bool { return other == r }); {
 		case !wanted: // DropLocks has released it meanwhile
 		case err == nil:
 			h.table.Put(l, r.party)
@@ -137,8 +137,8 @@ func (h *heldLocks) ask(ctx context.Context, l locks.Lock, wait bool) error {
 // addRequest notes a request for the masters, or returns nil if its party has no room for it. The
 // request holds the room for its lock, so that the mount never has more locks than a hello may
 // list. mu is held.
-func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *request {
-	r := &request{Lock: l, ctx: ctx, party: h.table.findPayer(&l, shares.PartyOf(ctx))}
+func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *lockRequest {
+	r := &lockRequest{Lock: l, ctx: ctx, party: h.table.findPayer(&l, shares.PartyOf(ctx))}
 	if wait {
 		r.waits = 1
 	}
@@ -152,10 +152,10 @@ func (h *heldLocks) addRequest(ctx context.Context, l locks.Lock, wait bool) *re
 
 // removeRequests forgets some requests of the owner of l, frees their room, and reports whether
 // there were any. mu is held.
-func (h *heldLocks) removeRequests(l *locks.Lock, which func(*request) bool) (found bool) {
+func (h *heldLocks) removeRequests(l *locks.Lock, which func(*lockRequest) bool) (found bool) {
 	key := holdingOf(l)
 	before := h.asked[key]
-	left := slices.DeleteFunc(before, func(r *request) bool {
+	left := slices.DeleteFunc(before, func(r *lockRequest) bool {
 		if !which(r) {
 			return false
 		}
@@ -174,24 +174,24 @@ func (h *heldLocks) removeRequests(l *locks.Lock, which func(*request) bool) (fo
 // Unlock releases locks. The next holder sees the data that was written under them. Kind NoLocks:
 // the call would split a lock of a party that has its share, and has released nothing.
 func (h *heldLocks) Unlock(ctx context.Context, l locks.Lock) error {
-	err := h.files.commit(ctx, l.Ino)
+	err := h.files.commitUnlessDeferred(ctx, l.Ino)
 	if waitsForRoom(err) {
 		err = nil
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	leased := h.leased(ctx, &l, false)
+	leased := h.mayDecideLocally(ctx, &l, false)
 	if !h.table.MayUnlock(l) {
 		return lcfs.E("unlock", lcfs.NoLocks, nil)
 	}
 	if h.table.Unlock(l); leased {
 		return err
 	}
-	return cmp.Or(err, h.unlockThere(ctx, l))
+	return cmp.Or(err, h.unlockAtMasters(ctx, l))
 }
 
-// unlockThere releases locks at the masters. mu is held, but not while waiting.
-func (h *heldLocks) unlockThere(ctx context.Context, l locks.Lock) error {
+// unlockAtMasters releases locks at the masters. mu is held, but not while waiting.
+func (h *heldLocks) unlockAtMasters(ctx context.Context, l locks.Lock) error {
 	file := l.File()
 	h.unlocking[file]++
 	h.mu.Unlock()
@@ -206,15 +206,15 @@ func (h *heldLocks) unlockThere(ctx context.Context, l locks.Lock) error {
 	return err
 }
 
-// drops returns channels that are closed once the current DropLocks calls on ino are done.
-func (h *heldLocks) drops(ino lcfs.Ino) []<-chan struct{} {
+// pendingDrops returns channels that are closed once the current DropLocks calls on ino are done.
+func (h *heldLocks) pendingDrops(ino lcfs.Ino) []<-chan struct{} {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return slices.Clone(h.dropping[ino])
 }
 
-// drop records that locks on ino are being released, until end is called.
-func (h *heldLocks) drop(ino lcfs.Ino) (end func()) {
+// beginDrop records that locks on ino are being released, until end is called.
+func (h *heldLocks) beginDrop(ino lcfs.Ino) (end func()) {
 	done := make(chan struct{})
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -230,24 +230,24 @@ func (h *heldLocks) drop(ino lcfs.Ino) (end func()) {
 	}
 }
 
-// abandoned removes the interrupted requests of the owner of l, and reports whether there were any.
-// The masters may grant such a request although the owner no longer wants the lock.
-func (h *heldLocks) abandoned(l locks.Lock) (found bool) {
+// removeInterrupted removes the interrupted requests of the owner of l, and reports whether there
+// were any. The masters may grant such a request although the owner no longer wants the lock.
+func (h *heldLocks) removeInterrupted(l locks.Lock) (found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.removeRequests(&l, func(r *request) bool { return r.ctx.Err() != nil })
+	return h.removeRequests(&l, func(r *lockRequest) bool { return r.ctx.Err() != nil })
 }
 
 // DropLocks releases all locks that an owner has on a file.
 func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) error {
-	defer h.drop(ino)()
+	defer h.beginDrop(ino)()
 	for _, flock := range []bool{false, true} {
 		l := locks.Lock{Ino: ino, Flock: flock, Owner: locks.Owner{ID: owner}, Range: lcfs.Range{Len: locks.End}}
-		if h.abandoned(l) {
+		if h.removeInterrupted(l) {
 			now, cancel := context.WithCancel(ctx)
 			cancel() // a program that was killed must not wait for masters that are away
 			h.mu.Lock()
-			_ = h.unlockThere(now, l)
+			_ = h.unlockAtMasters(now, l)
 			h.mu.Unlock()
 		}
 		h.mu.Lock()
@@ -265,9 +265,9 @@ func (h *heldLocks) DropLocks(ctx context.Context, ino lcfs.Ino, owner uint64) e
 // TestLock returns a lock that conflicts with l, or nil. It ignores the locks of a program that has
 // closed the file.
 func (h *heldLocks) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
-	ended(ctx, h.drops(l.Ino))
+	awaitAllClosed(ctx, h.pendingDrops(l.Ino))
 	h.mu.Lock()
-	leased := h.leased(ctx, &l, false)
+	leased := h.mayDecideLocally(ctx, &l, false)
 	other, found := h.table.Test(l)
 	h.mu.Unlock()
 	switch {

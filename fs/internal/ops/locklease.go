@@ -13,7 +13,7 @@ const (
 	maxLeases = 2048 // files whose requests are counted
 )
 
-// lockUse records how programs have used the locks of a file since the last returnIdle.
+// lockUse records how programs have used the locks of a file since the last returnIdleLeases.
 type lockUse struct {
 	party    shares.Party // of the first request
 	requests int
@@ -23,11 +23,11 @@ type lockUse struct {
 	overtaken bool
 }
 
-// leased counts a request, and reports whether this mount may decide it locally. If not, the
-// request must go to the masters, and leased first returns any lease. While a request for a lease
-// is in flight, leased waits for the answer: a lock request that reached the masters after it would
-// recall the lease. mu is held, but not while waiting.
-func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
+// mayDecideLocally counts a request, and reports whether this mount may decide it locally. If not,
+// the request must go to the masters, and the mount first returns any lease. While a request for a
+// lease is in flight, the call waits for the answer: a lock request that reached the masters after
+// it would recall the lease. mu is held, but not while waiting.
+func (h *heldLocks) mayDecideLocally(ctx context.Context, l *locks.Lock, wait bool) bool {
 	file := l.File()
 	use := h.uses[file]
 	if use == nil {
@@ -39,11 +39,11 @@ func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 	}
 	if use.requests++; use.requests == leaseAt && !use.leased {
 		use.asked = make(chan struct{})
-		h.master.LeaseLocks(file, func(granted bool) { h.answered(use, granted) })
+		h.master.LeaseLocks(file, func(granted bool) { h.noteLeaseAnswer(use, granted) })
 	}
 	if asked := use.asked; asked != nil {
 		h.mu.Unlock()
-		ended(ctx, []<-chan struct{}{asked})
+		awaitAllClosed(ctx, []<-chan struct{}{asked})
 		h.mu.Lock()
 	}
 	if !use.leased {
@@ -62,15 +62,15 @@ func (h *heldLocks) leased(ctx context.Context, l *locks.Lock, wait bool) bool {
 	return ours
 }
 
-// decide answers a request under a lease. mu is held.
-func (h *heldLocks) decide(l locks.Lock, who shares.Party) error {
+// decideLocally answers a request under a lease. mu is held.
+func (h *heldLocks) decideLocally(l locks.Lock, who shares.Party) error {
 	if kind := h.table.Ask(l, who); kind != 0 {
 		return lcfs.E("lock", kind, nil)
 	}
 	return nil
 }
 
-func (h *heldLocks) answered(use *lockUse, granted bool) {
+func (h *heldLocks) noteLeaseAnswer(use *lockUse, granted bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	close(use.asked)
@@ -92,9 +92,9 @@ func (h *heldLocks) returnLease(file locks.File) {
 	}
 }
 
-// returnIdle gives back the leases that no program has used since its last call, a second ago: a
-// mount that falls silent with a lease keeps other mounts waiting.
-func (h *heldLocks) returnIdle() {
+// returnIdleLeases gives back the leases that no program has used since its last call, a second
+// ago: a mount that falls silent with a lease keeps other mounts waiting.
+func (h *heldLocks) returnIdleLeases() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for file, use := range h.uses {

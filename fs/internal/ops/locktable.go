@@ -113,13 +113,13 @@ func (t *lockTable) inherit(shared *handover.Memory) {
 // Put adds a lock that the masters have granted.
 func (t *lockTable) Put(l locks.Lock, who shares.Party) {
 	t.Table.Put(l)
-	t.changed(l, 0, who)
+	t.noteChange(l, 0, who)
 }
 
 // Unlock releases locks.
 func (t *lockTable) Unlock(l locks.Lock) {
 	t.Table.Unlock(l)
-	t.changed(l, lockReleased, shares.Party{})
+	t.noteChange(l, lockReleased, shares.Party{})
 }
 
 // Ask takes a lock if it is free, and otherwise returns why not.
@@ -129,9 +129,9 @@ func (t *lockTable) Ask(l locks.Lock, who shares.Party) lcfs.Kind {
 	}
 	kind := t.Table.Ask(locks.Request{Lock: l})[0].Kind
 	if kind == 0 {
-		t.changed(l, 0, who)
+		t.noteChange(l, 0, who)
 	} else if l.Flock && !t.Has(l) { // a failed flock(2) drops the owner's earlier lock
-		t.changed(l, lockReleased, who)
+		t.noteChange(l, lockReleased, who)
 	}
 	return kind
 }
@@ -143,19 +143,19 @@ func (t *lockTable) clear() {
 		t.pool.Add(c.party, -c.locks)
 	}
 	clear(t.charges)
-	t.compact()
+	t.compactRecords()
 }
 
-func (t *lockTable) changed(l locks.Lock, flags uint64, who shares.Party) {
+func (t *lockTable) noteChange(l locks.Lock, flags uint64, who shares.Party) {
 	if who = t.updateCharge(&l, who); t.shared == nil {
 		return
 	}
-	if t.record(l, flags, who); len(t.records) > 2*t.held+spareLocks {
-		t.compact()
+	if t.appendRecord(l, flags, who); len(t.records) > 2*t.held+spareLocks {
+		t.compactRecords()
 	}
 }
 
-func (t *lockTable) record(l locks.Lock, flags uint64, who shares.Party) {
+func (t *lockTable) appendRecord(l locks.Lock, flags uint64, who shares.Party) {
 	flags |= handover.Flag(l.Flock)*lockFlock | handover.Flag(l.Write)*lockWrite
 	var body [partySize]byte
 	binary.BigEndian.PutUint64(body[:], uint64(who.Project))
@@ -164,12 +164,12 @@ func (t *lockTable) record(l locks.Lock, flags uint64, who shares.Party) {
 		uint64(l.Len), uint64(l.PID), flags))
 }
 
-// compact records the present locks, and drops the earlier records. It begins with the oldest, so
-// that no lock outlives the record of its release.
-func (t *lockTable) compact() {
+// compactRecords records the present locks, and drops the earlier records. It begins with the
+// oldest, so that no lock outlives the record of its release.
+func (t *lockTable) compactRecords() {
 	old := len(t.records)
 	for _, l := range t.Held() {
-		t.record(l, 0, t.charges[holdingOf(&l)].party)
+		t.appendRecord(l, 0, t.charges[holdingOf(&l)].party)
 	}
 	for i := range old {
 		t.records[i].Drop()

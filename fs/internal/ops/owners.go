@@ -43,14 +43,14 @@ func (m IDMap) Check() error {
 	return nil
 }
 
-func storedOf(p IDPair) uint32 { return p.Stored }
-func localOf(p IDPair) uint32  { return p.Local }
+func storedIDOf(p IDPair) uint32 { return p.Stored }
+func localIDOf(p IDPair) uint32  { return p.Local }
 
 // Local returns the id with which a stored id appears.
-func (m IDMap) Local(stored uint32) uint32 { return m.translate(stored, storedOf, localOf) }
+func (m IDMap) Local(stored uint32) uint32 { return m.translate(stored, storedIDOf, localIDOf) }
 
 // Stored is the inverse of Local.
-func (m IDMap) Stored(local uint32) uint32 { return m.translate(local, localOf, storedOf) }
+func (m IDMap) Stored(local uint32) uint32 { return m.translate(local, localIDOf, storedIDOf) }
 
 func (m IDMap) translate(id uint32, from, to func(IDPair) uint32) uint32 {
 	find := func(side func(IDPair) uint32) int {
@@ -103,5 +103,5 @@ func (o Owners) translateACL(name string, value []byte, translate func(IDMap, ui
 			entries[i].id = translate(o.Groups, e.id)
 		}
 	}
-	return entries.bytes()
+	return entries.encode()
 }

@@ -441,15 +441,15 @@ func TestManyExtents(t *testing.T) {
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
 	const many = 5000
-	cut := filedata.FileUpdate{Ino: ino}
+	update := filedata.FileUpdate{Ino: ino}
 	fill := func(chunk lcfs.ChunkID) {
 		t.Helper()
-		cut.Extents = cut.Extents[:0]
+		update.Extents = update.Extents[:0]
 		for i := range int64(many) {
-			cut.Extents = append(cut.Extents, meta.Extent{Off: i * 2 * cell, Len: cell, Sealed: cell, Chunk: chunk,
-				Block: lcfs.ChunkHeaderSize})
+			update.Extents = append(update.Extents, meta.Extent{Off: i * 2 * cell, Len: cell, Sealed: cell,
+				Chunk: chunk, Block: lcfs.ChunkHeaderSize})
 		}
-		must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
+		must(t, m.store.Commit(bg, []filedata.FileUpdate{update}, nil))
 	}
 	count := func(want int) {
 		t.Helper()
@@ -462,8 +462,8 @@ func TestManyExtents(t *testing.T) {
 	fill(2)
 	count(many)
 	size := int64(2 * many * cell)
-	cut.Extents = []meta.Extent{{Len: uint32(size), Sealed: uint32(size), Chunk: 3, Block: lcfs.ChunkHeaderSize}}
-	must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
+	update.Extents = []meta.Extent{{Len: uint32(size), Sealed: uint32(size), Chunk: 3, Block: lcfs.ChunkHeaderSize}}
+	must(t, m.store.Commit(bg, []filedata.FileUpdate{update}, nil))
 	if got := m.attr(t, ino).Size; got != size {
 		t.Errorf("size %d, want %d", got, size)
 	}
@@ -479,12 +479,12 @@ func TestAppendsInOneCommit(t *testing.T) {
 	w := newWorld(t)
 	m := w.mount(t, false)
 	ino := m.create(t, root, "f", meta.TypeFile|0o644)
-	var cuts []filedata.FileUpdate
+	var updates []filedata.FileUpdate
 	for i := range uint32(2) {
 		e := meta.Extent{Len: cell, Sealed: cell, Chunk: 1, Block: lcfs.ChunkHeaderSize + i*2*cell}
-		cuts = append(cuts, filedata.FileUpdate{Ino: ino, Extents: []meta.Extent{e}, Size: cell, Append: true})
+		updates = append(updates, filedata.FileUpdate{Ino: ino, Extents: []meta.Extent{e}, Size: cell, Append: true})
 	}
-	must(t, m.store.Commit(bg, cuts, nil))
+	must(t, m.store.Commit(bg, updates, nil))
 	list, size, err := m.store.Extents(bg, ino, lcfs.Range{Len: 4 * cell})
 	if err != nil || size != 2*cell || len(list) != 2 || list[1].Off != cell {
 		t.Errorf("size %d, extents %+v, %v", size, list, err)

@@ -13,11 +13,11 @@ import (
 // with that session. Kinds Exist, Limit (projects lie too deep), Fenced.
 func CreateTop(ctx context.Context, v *Volume, parent lcfs.Ino, name string, mode uint32, who Caller,
 	id lcfs.ProjectID, session uint64) error {
-	return v.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+	return v.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		if tx.Session() != session {
 			return lcfs.Errorf("create project", lcfs.Fenced, "the mount's session has ended meanwhile")
 		}
-		n, err := newNamed(tx, parent, name, meta.TypeDir|mode&modeBits, 0, 0, who)
+		n, err := newNamedInode(tx, parent, name, meta.TypeDir|mode&modeBits, 0, 0, who)
 		if err == nil {
 			tx.Edit(n).Quota = lcfs.Ino(id)
 		}
@@ -31,6 +31,6 @@ func (f *File) Project() lcfs.ProjectID { return f.project }
 // FindProject returns the project of an inode that the kernel has just looked up, or 0 if the inode
 // cannot be read.
 func FindProject(ctx context.Context, v *Volume, ino lcfs.Ino) lcfs.ProjectID {
-	rec, _ := ReadRecord(ctx, v.names.Peek, ino)
+	rec, _ := ReadRecord(ctx, v.db.Peek, ino)
 	return rec.Project()
 }

@@ -31,7 +31,7 @@ func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
 	if id := f.late.id.Load(); id != nil {
 		return *id, nil
 	}
-	rec, err := ReadRecord(ctx, q.files.names.Peek, f.Ino)
+	rec, err := ReadRecord(ctx, q.files.db.Peek, f.Ino)
 	if err != nil && lcfs.KindOf(err) != lcfs.Stale { // the flush reports a file that is gone
 		return 0, err
 	}
@@ -40,15 +40,15 @@ func (q quotas) projectOf(ctx context.Context, f File) (lcfs.ProjectID, error) {
 	return id, nil
 }
 
-// claim claims room for a write to r. fits is how many bytes from the start of r have room. The
+// claimRoom claims room for a write to r. fits is how many bytes from the start of r have room. The
 // caller ends the claim. overdraw is as in quota.Need.
-func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c quota.Claim, fits int64,
+func (q quotas) claimRoom(ctx context.Context, f File, r lcfs.Range, overdraw bool) (c quota.Claim, fits int64,
 	err error) {
 	id, err := q.projectOf(ctx, f)
 	if err != nil || q.rooms == nil {
 		return c, r.Len, err
 	}
-	if id = q.files.names.ProjectOfWrite(f.Ino, id); id == 0 {
+	if id = q.files.db.ProjectOfWrite(f.Ino, id); id == 0 {
 		return c, r.Len, nil
 	}
 	c, ok := q.rooms.TryClaim(id, lcfs.Amount{Bytes: r.Len})
@@ -57,22 +57,22 @@ func (q quotas) claim(ctx context.Context, f File, r lcfs.Range, overdraw bool) 
 	}
 	holes := []lcfs.Range{r}
 	if q.rooms.IsNearlyFull(id) {
-		if holes, err = q.holes(ctx, f, r); err != nil {
+		if holes, err = q.findHoles(ctx, f, r); err != nil {
 			return c, 0, err
 		}
 	}
-	c, ok, err = q.rooms.ClaimFreeRoom(ctx, id, quota.Need{Amount: sizeOf(holes), Overdraw: overdraw})
+	c, ok, err = q.rooms.ClaimFreeRoom(ctx, id, quota.Need{Amount: totalSize(holes), Overdraw: overdraw})
 	if ok || err != nil {
 		return c, r.Len, err
 	}
 	// bytes that replace the file's own dirty data need no room either
 	if err = q.files.data.WriteOut(ctx, f.Ino); err == nil {
-		holes, err = q.holes(ctx, f, r)
+		holes, err = q.findHoles(ctx, f, r)
 	}
 	if err == nil {
-		c, err = q.rooms.ClaimAfterFlush(ctx, id, quota.Need{Amount: sizeOf(holes), Overdraw: overdraw})
+		c, err = q.rooms.ClaimAfterFlush(ctx, id, quota.Need{Amount: totalSize(holes), Overdraw: overdraw})
 	}
-	return c, fitting(r, holes, c.Bytes), err
+	return c, fittingLength(r, holes, c.Bytes), err
 }
 
 // expectRoom is like quota.Rooms.ExpectRoom, for any project.
@@ -83,11 +83,11 @@ func (q quotas) expectRoom(id lcfs.ProjectID) (released func()) {
 	return q.rooms.ExpectRoom(id)
 }
 
-// holes returns the parts of r by which a write would grow the file's committed extents.
-func (q quotas) holes(ctx context.Context, f File, r lcfs.Range) (holes []lcfs.Range, err error) {
+// findHoles returns the parts of r by which a write would grow the file's committed extents.
+func (q quotas) findHoles(ctx context.Context, f File, r lcfs.Range) (holes []lcfs.Range, err error) {
 	var stored []meta.Extent
 	if !f.Append {
-		_, stored, err = ReadExtents(ctx, q.files.names.ViewBytes, f.Ino, r)
+		_, stored, err = ReadExtents(ctx, q.files.db.ViewBytes, f.Ino, r)
 	}
 	return holesIn(r, stored), err
 }
@@ -110,8 +110,8 @@ func holesIn(r lcfs.Range, stored []meta.Extent) (holes []lcfs.Range) {
 	return holes
 }
 
-// fitting returns the length of the longest start of r whose holes fit into room.
-func fitting(r lcfs.Range, holes []lcfs.Range, room int64) int64 {
+// fittingLength returns the length of the longest start of r whose holes fit into room.
+func fittingLength(r lcfs.Range, holes []lcfs.Range, room int64) int64 {
 	for _, h := range holes {
 		if h.Len > room {
 			return h.Off + room - r.Off
@@ -121,7 +121,7 @@ func fitting(r lcfs.Range, holes []lcfs.Range, room int64) int64 {
 	return r.Len
 }
 
-func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
+func totalSize(holes []lcfs.Range) (size lcfs.Amount) {
 	for _, h := range holes {
 		size.Bytes += h.Len
 	}
@@ -134,7 +134,7 @@ func sizeOf(holes []lcfs.Range) (size lcfs.Amount) {
 // counts as a loss of the file.
 func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) error {
 	r := lcfs.Range{Off: off, Len: int64(len(p))}
-	claim, fits, err := v.quotas.claim(ctx, f, r, true)
+	claim, fits, err := v.quotas.claimRoom(ctx, f, r, true)
 	defer claim.EndWrite(f.Ino)
 	switch {
 	case lcfs.KindOf(err) == lcfs.NoSpace: // the quota may well have room: the commit decides
@@ -146,7 +146,7 @@ func WriteMapped(ctx context.Context, v *Volume, f File, off int64, p []byte) er
 		return err
 	}
 	v.space.written.Store(true)
-	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim.Project), f.Ino, f.FID, off, p, v.names.Now())
+	return v.data.WriteMapped(v.quotas.withReplicas(ctx, claim.Project), f.Ino, f.FID, off, p, v.db.Now())
 }
 
 // preparesMapping reports whether a write is a single zero behind the start of a file. SQLite and

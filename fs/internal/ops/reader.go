@@ -12,29 +12,29 @@ import (
 // of Volume with the same names.
 type Reader struct {
 	*inodes
-	*readXattrs
-	names *metadata.DB
-	data  *filedata.Data
-	key   func(lcfs.Ino) lcfs.Ino
+	*xattrReader
+	db   *metadata.DB
+	data *filedata.Data
+	key  func(lcfs.Ino) lcfs.Ino
 }
 
 // NewReader returns a Reader. key maps an inode to the number under which d knows the file.
 func NewReader(n *metadata.DB, d *filedata.Data, key func(lcfs.Ino) lcfs.Ino) *Reader {
-	return &Reader{inodes: &inodes{names: n, data: committed{}}, readXattrs: &readXattrs{names: n}, names: n, data: d,
+	return &Reader{inodes: &inodes{db: n, data: noUncommitted{}}, xattrReader: &xattrReader{db: n}, db: n, data: d,
 		key: key}
 }
 
-// committed implements uncommitted for a volume without uncommitted data.
-type committed struct{}
+// noUncommitted implements uncommitted for a volume without uncommitted data.
+type noUncommitted struct{}
 
-func (committed) PendingAttrs(lcfs.Ino) (size, mtime int64, dirty bool) { return 0, 0, false }
-func (committed) PendingBytes(lcfs.Ino) int64                           { return 0 }
-func (committed) MarkMtimeSeen(lcfs.Ino)                                {}
-func (committed) WasMtimeSeen(lcfs.Ino) bool                            { return true }
+func (noUncommitted) PendingAttrs(lcfs.Ino) (size, mtime int64, dirty bool) { return 0, 0, false }
+func (noUncommitted) PendingBytes(lcfs.Ino) int64                           { return 0 }
+func (noUncommitted) MarkMtimeSeen(lcfs.Ino)                                {}
+func (noUncommitted) WasMtimeSeen(lcfs.Ino) bool                            { return true }
 
 // Open returns the File for an inode. It needs no Release.
 func (r *Reader) Open(ctx context.Context, ino lcfs.Ino, _ bool) (f File, err error) {
-	err = r.names.Peek(ctx, func(tx *metadata.Tx) error {
+	err = r.db.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			f = File{Ino: ino, FID: n.Rec.FID, Content: tx.ContentVersion(n), Quiet: true}
@@ -53,7 +53,7 @@ func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, 
 	if off < 0 {
 		return 0, &lcfs.Error{Op: "read", Kind: lcfs.Invalid, Ino: f.Ino}
 	}
-	rec, err := ReadRecord(ctx, r.names.Peek, f.Ino)
+	rec, err := ReadRecord(ctx, r.db.Peek, f.Ino)
 	if err != nil || off >= rec.Size {
 		return 0, err
 	}
@@ -62,5 +62,5 @@ func (r *Reader) Read(ctx context.Context, f File, off int64, dst []byte) (int, 
 
 // Seek finds the next data or hole at or after off.
 func (r *Reader) Seek(ctx context.Context, ino lcfs.Ino, off int64, hole bool) (int64, error) {
-	return r.seek(ctx, ino, off, hole)
+	return r.seekCommitted(ctx, ino, off, hole)
 }

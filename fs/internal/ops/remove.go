@@ -12,7 +12,7 @@ import (
 
 // Unlink removes the name of any inode except a directory. Kinds NotFound, IsDir.
 func (v *Volume) Unlink(ctx context.Context, parent lcfs.Ino, name string) error {
-	return v.remove(ctx, "unlink", parent, name, func(n *metadata.Node) error {
+	return v.removeName(ctx, "unlink", parent, name, func(n *metadata.Node) error {
 		if n.Rec.IsDir() {
 			return &lcfs.Error{Op: "unlink", Kind: lcfs.IsDir, Ino: n.Rec.Ino}
 		}
@@ -22,11 +22,10 @@ func (v *Volume) Unlink(ctx context.Context, parent lcfs.Ino, name string) error
 
 // Rmdir removes an empty directory. Kinds NotFound, NotDir, NotEmpty.
 func (v *Volume) Rmdir(ctx context.Context, parent lcfs.Ino, name string) error {
-	return v.remove(ctx, "rmdir", parent, name, removable)
+	return v.removeName(ctx, "rmdir", parent, name, checkEmptyDir)
 }
 
-// removable checks that a node is an empty directory.
-func removable(n *metadata.Node) error {
+func checkEmptyDir(n *metadata.Node) error {
 	if !n.Rec.IsDir() {
 		return &lcfs.Error{Op: "rmdir", Kind: lcfs.NotDir, Ino: n.Rec.Ino}
 	}
@@ -36,14 +35,14 @@ func removable(n *metadata.Node) error {
 	return nil
 }
 
-func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name string,
+func (v *Volume) removeName(ctx context.Context, op string, parent lcfs.Ino, name string,
 	may func(*metadata.Node) error) error {
-	if _, ok := made(ctx); ok {
+	if _, ok := inheritedChange(ctx); ok {
 		return nil
 	}
 	var gone lcfs.Ino
-	err := v.names.Change(ctx, func(tx *metadata.Tx) error {
-		dir, n, err := existing(tx, op, parent, name)
+	err := v.db.Change(ctx, func(tx *metadata.Tx) error {
+		dir, n, err := resolveExisting(tx, op, parent, name)
 		if err != nil {
 			return err
 		}
@@ -56,9 +55,9 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 		}
 		Touch(tx, dir, now)
 		tx.Edit(n).Ctime = now
-		completes(ctx, tx, dir)
+		completeRequest(ctx, tx, dir)
 		holdForKernel(ctx, tx, n)
-		gone = unused(tx, n)
+		gone = inoIfUnused(tx, n)
 		return nil
 	})
 	if err == nil && gone != 0 {
@@ -67,8 +66,8 @@ func (v *Volume) remove(ctx context.Context, op string, parent lcfs.Ino, name st
 	return err
 }
 
-// unused returns the number of an inode that has neither name nor handle, else 0.
-func unused(tx *metadata.Tx, n *metadata.Node) lcfs.Ino {
+// inoIfUnused returns the number of an inode that has neither name nor handle, else 0.
+func inoIfUnused(tx *metadata.Tx, n *metadata.Node) lcfs.Ino {
 	if n.Rec.Nlink == 0 && tx.Opens(n.Rec.Ino) == 0 {
 		return n.Rec.Ino
 	}
@@ -82,21 +81,21 @@ const (
 	RenameWhiteout  = 4
 )
 
-// replaced holds the files that a rename has replaced. They stay open for a second or two: a
+// replacedFiles holds the files that a rename has replaced. They stay open for a second or two: a
 // program may have looked the name up before the rename, and must find the old file or the new one.
-type replaced struct {
+type replacedFiles struct {
 	mu       sync.Mutex
 	old, new []func() // each releases a file; guarded by mu
 }
 
-func (r *replaced) add(release func()) {
+func (r *replacedFiles) add(release func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.new = append(r.new, release)
 }
 
-// next is called every second, and returns the releases that are due.
-func (r *replaced) next() (old []func()) {
+// takeDue is called every second, and returns the releases that are due.
+func (r *replacedFiles) takeDue() (old []func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old, r.old, r.new = r.old, r.new, nil
@@ -112,7 +111,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	if flags > RenameExchange && flags&^RenameNoReplace != RenameWhiteout {
 		return &lcfs.Error{Op: "rename", Kind: lcfs.Invalid, Ino: from}
 	}
-	if _, ok := made(ctx); ok {
+	if _, ok := inheritedChange(ctx); ok {
 		return nil
 	}
 	if err := v.flushBeforeRename(ctx, from, name, to, newName); err != nil {
@@ -127,22 +126,22 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 		if err != nil {
 			return err
 		}
-		if completes(ctx, tx, n); old == nil {
+		if completeRequest(ctx, tx, n); old == nil {
 			return nil
 		}
 		// The masters may refuse a rename across a border. A last close must not drop the old
 		// file's data before they have answered.
-		if gone = unused(tx, old); old.Rec.IsFile() && (gone != 0 || r.across && old.Rec.Nlink == 0) {
+		if gone = inoIfUnused(tx, old); old.Rec.IsFile() && (gone != 0 || r.across && old.Rec.Nlink == 0) {
 			gone, replaced, project = 0, old.Rec.Ino, old.Rec.Project()
 			tx.Hold(old)
 		}
 		holdForKernel(ctx, tx, old)
-		gone = unused(tx, old)
+		gone = inoIfUnused(tx, old)
 		return nil
 	}
-	err := v.names.Change(ctx, change)
+	err := v.db.Change(ctx, change)
 	if lcfs.KindOf(err) == lcfs.CrossDomain {
-		err = v.renameAcross(ctx, r, change)
+		err = v.renameAcrossProjects(ctx, r, change)
 	}
 	if err == nil && gone != 0 {
 		v.data.Forget(gone)
@@ -150,7 +149,7 @@ func (v *Volume) Rename(ctx context.Context, from lcfs.Ino, name string, to lcfs
 	if err == nil && replaced != 0 {
 		released := v.quotas.expectRoom(project)
 		v.replaced.add(func() {
-			v.letGo(replaced)
+			v.releaseHandle(replaced)
 			released()
 		})
 	}
@@ -175,17 +174,17 @@ type renaming struct {
 // resolve returns the inode n with the old name in src, and the inode old with the new name in dst,
 // if there is one. It checks that the rename is allowed.
 func (r *renaming) resolve(tx *metadata.Tx) (src, n, dst, old *metadata.Node, err error) {
-	if src, n, err = existing(tx, "rename", r.from, r.name); err == nil {
+	if src, n, err = resolveExisting(tx, "rename", r.from, r.name); err == nil {
 		dst, old, err = tx.Resolve(r.to, r.newName)
 	}
 	if err == nil {
-		err = vacant(dst, r.newName)
+		err = checkNewName(dst, r.newName)
 	}
 	if err == nil && !r.across {
 		err = tx.CheckBorder(src, dst)
 	}
 	if err == nil {
-		err = mayRename(tx, src, n, dst, old, r.flags)
+		err = checkRename(tx, src, n, dst, old, r.flags)
 	}
 	return src, n, dst, old, err
 }
@@ -195,11 +194,11 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	if err != nil || old == n {
 		return n, nil, err // two names of one inode: POSIX says that nothing happens
 	}
-	crossers, err := r.crossers(src, n, dst, old)
+	crossers, err := r.listCrossings(src, n, dst, old)
 	if err != nil {
 		return nil, nil, err
 	}
-	left, err := r.successor(tx, src, dst, old)
+	left, err := r.takeOverOldName(tx, src, dst, old)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -231,10 +230,10 @@ func (r *renaming) move(tx *metadata.Tx) (n, old *metadata.Node, err error) {
 	return n, old, nil
 }
 
-// successor returns the inode that takes over the old name in dir after a rename, or nil. A
-// whiteout is a character device with number 0, and has the owner of the directory. successor also
+// takeOverOldName returns the inode that takes over the old name in dir after a rename, or nil. A
+// whiteout is a character device with number 0, and has the owner of the directory. The call also
 // spends the cost of the rename, unless the masters weigh it at a border.
-func (r *renaming) successor(tx *metadata.Tx, dir, dst, old *metadata.Node) (*metadata.Node, error) {
+func (r *renaming) takeOverOldName(tx *metadata.Tx, dir, dst, old *metadata.Node) (*metadata.Node, error) {
 	switch {
 	case r.flags == RenameExchange:
 		return old, nil
@@ -251,7 +250,7 @@ func (r *renaming) successor(tx *metadata.Tx, dir, dst, old *metadata.Node) (*me
 // name.
 func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name string, to lcfs.Ino, newName string) error {
 	var dirty lcfs.Ino
-	err := v.names.Peek(ctx, func(tx *metadata.Tx) error {
+	err := v.db.Peek(ctx, func(tx *metadata.Tx) error {
 		_, n, err := tx.Resolve(from, name)
 		if err != nil || n == nil || !n.Rec.IsFile() {
 			return err
@@ -265,10 +264,10 @@ func (v *Volume) flushBeforeRename(ctx context.Context, from lcfs.Ino, name stri
 	if err != nil || dirty == 0 {
 		return err
 	}
-	return v.whole(ctx, dirty)
+	return v.makeContentDurable(ctx, dirty)
 }
 
-func mayRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) error {
+func checkRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) error {
 	fail := func(k lcfs.Kind) error { return &lcfs.Error{Op: "rename", Kind: k, Ino: n.Rec.Ino} }
 	switch {
 	case old != nil && flags&RenameNoReplace != 0:
@@ -282,26 +281,27 @@ func mayRename(tx *metadata.Tx, src, n, dst, old *metadata.Node, flags uint32) e
 	case flags != RenameExchange && old != nil && !n.Rec.IsDir() && old.Rec.IsDir():
 		return fail(lcfs.IsDir)
 	case flags != RenameExchange && old != nil && old.Rec.IsDir():
-		if err := removable(old); err != nil {
+		if err := checkEmptyDir(old); err != nil {
 			return err
 		}
 	}
 	if src == dst {
 		return nil
 	}
-	if err := outside(tx, n, dst); err != nil {
+	if err := refuseMoveIntoItself(tx, n, dst); err != nil {
 		return err
 	}
 	if flags == RenameExchange {
-		return outside(tx, old, src)
+		return refuseMoveIntoItself(tx, old, src)
 	}
 	return nil
 }
 
 const maxDepth = 1 << 16 // ancestors of a directory
 
-// outside checks that dir is not inside n, if n is a directory. The masters check this again.
-func outside(tx *metadata.Tx, n, dir *metadata.Node) error {
+// refuseMoveIntoItself checks that dir is not inside n, if n is a directory. The masters check this
+// again.
+func refuseMoveIntoItself(tx *metadata.Tx, n, dir *metadata.Node) error {
 	if !n.Rec.IsDir() {
 		return nil
 	}

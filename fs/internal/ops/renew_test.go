@@ -496,10 +496,10 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 	m := w.mount(t, false)
 	f := m.create(t, root, "f", meta.TypeFile|0o644)
 	m.put(t, f, lcfs.WindowSize, 1)
-	cut := filedata.FileUpdate{Ino: f, Mtime: 1}
+	update := filedata.FileUpdate{Ino: f, Mtime: 1}
 	for i := range int64(300) {
-		cut.Extents = append(cut.Extents, meta.Extent{Off: lcfs.WindowSize + (2+2*i)*cell, Len: cell, Sealed: cell,
-			Chunk: 1, Block: lcfs.ChunkHeaderSize})
+		update.Extents = append(update.Extents, meta.Extent{Off: lcfs.WindowSize + (2+2*i)*cell, Len: cell,
+			Sealed: cell, Chunk: 1, Block: lcfs.ChunkHeaderSize})
 	}
 	for range 20 {
 		var changing atomic.Bool
@@ -509,7 +509,7 @@ func TestKeyChangesAmidExtents(t *testing.T) {
 			changing.Store(false)
 		}()
 		for changing.Load() {
-			must(t, m.store.Commit(bg, []filedata.FileUpdate{cut}, nil))
+			must(t, m.store.Commit(bg, []filedata.FileUpdate{update}, nil))
 		}
 		_, _, err := w.mount(t, false).store.Extents(bg, f, lcfs.Range{Off: lcfs.WindowSize, Len: lcfs.WindowSize})
 		must(t, err)

@@ -25,16 +25,16 @@ type freeSpace struct {
 	lastOf     sync.Map                         // the same for projects, by lcfs.ProjectID
 }
 
-// check is called every second.
-func (s *freeSpace) check(ctx context.Context) {
+// updateNearlyFull is called every second.
+func (s *freeSpace) updateNearlyFull(ctx context.Context) {
 	if s.written.Swap(false) || s.nearlyFull.Load() {
-		if room, err := s.ask(ctx); err == nil {
+		if room, err := s.askMasters(ctx); err == nil {
 			s.nearlyFull.Store(room.Free < nearFull)
 		}
 	}
 }
 
-func (s *freeSpace) ask(ctx context.Context) (*wire.StatFSReply, error) {
+func (s *freeSpace) askMasters(ctx context.Context) (*wire.StatFSReply, error) {
 	room, err := s.master.StatFS(ctx)
 	if err == nil {
 		s.last.Store(room)
@@ -45,7 +45,7 @@ func (s *freeSpace) ask(ctx context.Context) (*wire.StatFSReply, error) {
 // StatFS returns the capacity and free space of the cluster. If the masters do not answer before
 // ctx ends, it returns their last answer.
 func (s *freeSpace) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
-	room, err := s.ask(ctx)
+	room, err := s.askMasters(ctx)
 	if last := s.last.Load(); err != nil && last != nil {
 		return last, nil
 	}
@@ -57,7 +57,7 @@ func (v *Volume) StatFSOf(ctx context.Context, ino lcfs.Ino) (*wire.StatFSReply,
 	if ino == lcfs.RootIno {
 		return v.StatFS(ctx)
 	}
-	rec, err := ReadRecord(ctx, v.names.Peek, ino)
+	rec, err := ReadRecord(ctx, v.db.Peek, ino)
 	id := rec.Project()
 	if err != nil || id == 0 {
 		return v.StatFS(ctx)
@@ -90,5 +90,5 @@ func CommitGrowth(ctx context.Context, v *Volume) {
 	if files := v.quotas.rooms.WrittenFiles(); len(files) > 0 {
 		_ = v.data.WriteOut(ctx, files...)
 	}
-	_ = v.names.Flush(ctx) // programs get the error of a loss from their own calls
+	_ = v.db.Flush(ctx) // programs get the error of a loss from their own calls
 }

@@ -55,7 +55,7 @@ func (m *mount) tree(t testing.TB) map[string]string {
 	return out
 }
 
-func same(t testing.TB, what string, got, want map[string]string) {
+func planReseal(t testing.TB, what string, got, want map[string]string) {
 	t.Helper()
 	if maps.Equal(got, want) {
 		return
@@ -117,7 +117,7 @@ func TestTurns(t *testing.T) {
 		must(t, random.Check(m.Volume))
 		must(t, random.Check(other.Volume))
 	}
-	same(t, "the other mount", other.tree(t), m.tree(t))
+	planReseal(t, "the other mount", other.tree(t), m.tree(t))
 }
 
 // TestRefused refuses commits now and then, and ends the session: changes are lost, and reported,
@@ -162,7 +162,7 @@ func TestRefused(t *testing.T) {
 				calm.Store(true)
 				for m.SyncAll(bg) != nil { // each reports one of the files that have lost something
 				}
-				same(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
+				planReseal(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
 			})
 		}
 	}
@@ -405,7 +405,7 @@ func testLossBelow(t *testing.T) {
 	}
 	m.create(t, root, "c", meta.TypeFile)
 	must(t, m.SyncNames(bg, root))
-	same(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
+	planReseal(t, "the mount", m.tree(t), w.mount(t, false).tree(t))
 }
 
 // TestOvertaken has others change a directory again and again before a mount does: from the second

@@ -30,35 +30,35 @@ type Volume struct {
 	*heldLocks
 	*defragmenter
 
-	names    *metadata.DB
+	db       *metadata.DB
 	data     *filedata.Data
 	master   Master
 	losses   *losses.Log
 	space    *freeSpace
-	replaced replaced
+	replaced replacedFiles
 	running  context.Context // ends with Run
 	stop     context.CancelFunc
 }
 
 // New joins the parts of a volume. The caller starts Run in a goroutine. d must use an ExtentStore
-// with the same Written and Fragmented, and n and d must use the same losses.Log.
-func New(n *metadata.DB, d *filedata.Data, m Master, written *Written, fragmented Fragmented, lost *losses.Log,
+// with the same WriteTimes and Fragmented, and n and d must use the same losses.Log.
+func New(n *metadata.DB, d *filedata.Data, m Master, written *WriteTimes, fragmented Fragmented, lost *losses.Log,
 	log *slog.Logger) *Volume {
 	written.data = d
-	in := &inodes{names: n, data: d}
+	in := &inodes{db: n, data: d}
 	space := &freeSpace{master: m}
 	space.written.Store(true)
-	files := &openFiles{inodes: in, names: n, data: d, losses: lost, space: space}
-	joiner := &defragmenter{names: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
+	files := &openFiles{inodes: in, db: n, data: d, losses: lost, space: space}
+	joiner := &defragmenter{db: n, data: d, fragmented: fragmented, compact: make(chan *wire.Compact, 1), log: log}
 	files.quotas = quotas{files: files, defragmenter: joiner, rooms: n.Rooms()}
 	running, stop := context.WithCancel(context.Background())
 	return &Volume{
 		inodes:       in,
-		xattrs:       &xattrs{readXattrs{names: n}},
+		xattrs:       &xattrs{xattrReader{db: n}},
 		openFiles:    files,
 		heldLocks:    newHeldLocks(m, files),
 		defragmenter: joiner,
-		names:        n, data: d, master: m, losses: lost, space: space, running: running, stop: stop,
+		db:           n, data: d, master: m, losses: lost, space: space, running: running, stop: stop,
 	}
 }
 
@@ -68,18 +68,18 @@ func (v *Volume) Run(ctx context.Context) error {
 	defer v.stop()
 	var defragmenting sync.WaitGroup
 	defer defragmenting.Wait()
-	defragmenting.Go(func() { v.defragmentOn(ctx) })
+	defragmenting.Go(func() { v.defragmentLoop(ctx) })
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for {
-		v.space.check(ctx)
+		v.space.updateNearlyFull(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		v.returnIdle()
-		for _, release := range v.replaced.next() {
+		v.returnIdleLeases()
+		for _, release := range v.replaced.takeDue() {
 			release()
 		}
 	}
@@ -97,12 +97,12 @@ func (v *Volume) StatFS(ctx context.Context) (*wire.StatFSReply, error) { return
 // durable or lost. Without inos it covers all files. Programs still get the error of a loss from
 // their own calls. Kind NoSpace may mean that bytes wait in memory for room.
 func (v *Volume) Persist(ctx context.Context, inos ...lcfs.Ino) error {
-	return errors.Join(v.data.WriteOut(ctx, inos...), v.names.Flush(ctx))
+	return errors.Join(v.data.WriteOut(ctx, inos...), v.db.Flush(ctx))
 }
 
 // persistAll is like Persist, but takes the losses from a call of report.
 func (v *Volume) persistAll(ctx context.Context, report func() error) error {
-	data, names := v.data.WriteOut(ctx), v.names.Flush(ctx)
+	data, names := v.data.WriteOut(ctx), v.db.Flush(ctx)
 	if lcfs.KindOf(data) == lcfs.Interrupted || lcfs.KindOf(names) == lcfs.Interrupted {
 		return errors.Join(data, names)
 	}

@@ -17,7 +17,7 @@ func TestDefragmentingWaits(t *testing.T) {
 		{busyRows, 0, burst, false},
 		{pageRows + 1, 0, 0, false},
 	} {
-		if got := waits(c.rows, c.quiet, c.waited); got != c.want {
+		if got := shouldPostpone(c.rows, c.quiet, c.waited); got != c.want {
 			t.Errorf("%+v: %v", c, got)
 		}
 	}

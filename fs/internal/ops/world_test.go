@@ -115,7 +115,7 @@ func (w *world) mount(t testing.TB, jitter bool, change ...func(*metadata.Config
 		f(&cfg)
 	}
 	m.names = volume{metadata.New(cfg, m.conn)}
-	written, fragmented := &ops.Written{}, ops.NewFragmented()
+	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
 	m.store = ops.ExtentStore{Names: m.names.DB, BlockSize: lcfs.BlockSize, Written: written, Fragmented: fragmented}
 	data := filedata.Config{Meta: m.store, Losses: cfg.Losses, Chunks: chunkio.Config{Keys: w.ring.Keys},
 		Keep: m.keeper.AddLostBytes}

@@ -9,13 +9,13 @@ import (
 
 const justTold = time.Second
 
-// Written gives ExtentStore the times of uncommitted writes, because commits may come in another
+// WriteTimes gives ExtentStore the times of uncommitted writes, because commits may come in another
 // order than the writes. New initialises it.
-type Written struct{ data uncommitted }
+type WriteTimes struct{ data uncommitted }
 
-// last returns the time of the last write to a file, even if that write is uncommitted. mtime is 0
-// if the record has a newer time. pending is false if the file has no uncommitted data.
-func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
+// lastWrite returns the time of the last write to a file, even if that write is uncommitted. mtime
+// is 0 if the record has a newer time. pending is false if the file has no uncommitted data.
+func (w *WriteTimes) lastWrite(ino lcfs.Ino) (mtime int64, pending bool) {
 	if w.data == nil {
 		return 0, false
 	}
@@ -23,14 +23,14 @@ func (w *Written) last(ino lcfs.Ino) (mtime int64, pending bool) {
 	return mtime, pending
 }
 
-// mtime returns the mtime that a commit gives a file, or 0 to leave it unchanged.
+// mtimeForCommit returns the mtime that a commit gives a file, or 0 to leave it unchanged.
 //
 // If other mounts may have read the file since the write, the mtime is the time of the commit. The
 // new content is then younger than anything built from the old content, so make and incremental
 // backups miss nothing. But if a program has just read the mtime, the mtime stays: git and similar
 // programs recognise their own writes by it.
-func (w *Written) mtime(tx *metadata.Tx, p piece) int64 {
-	last, pending := w.last(p.n.Rec.Ino)
+func (w *WriteTimes) mtimeForCommit(tx *metadata.Tx, p fileChange) int64 {
+	last, pending := w.lastWrite(p.n.Rec.Ino)
 	switch {
 	case p.mtime == 0 || pending && last == 0:
 		return 0

@@ -11,14 +11,14 @@ import (
 )
 
 // xattrs reads and changes extended attributes, including access control lists.
-type xattrs struct{ readXattrs }
+type xattrs struct{ xattrReader }
 
-// readXattrs is the read-only part of xattrs.
-type readXattrs struct{ names *metadata.DB }
+// xattrReader is the read-only part of xattrs.
+type xattrReader struct{ db *metadata.DB }
 
-// attrName checks the name of an extended attribute. Kinds Unsupported (a namespace other than
-// user, trusted and security), Invalid.
-func attrName(name string) error {
+// checkXattrName checks the name of an extended attribute. Kinds Unsupported (a namespace other
+// than user, trusted and security), Invalid.
+func checkXattrName(name string) error {
 	space, rest, _ := strings.Cut(name, ".")
 	switch {
 	case space != "user" && space != "trusted" && space != "security":
@@ -30,15 +30,15 @@ func attrName(name string) error {
 }
 
 // GetXattr returns an extended attribute. Kinds NoAttr; Unsupported or Invalid for a bad name.
-func (x *readXattrs) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (value []byte, err error) {
-	if err := attrName(name); err != nil && !isACL(name) {
+func (x *xattrReader) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (value []byte, err error) {
+	if err := checkXattrName(name); err != nil && !isACL(name) {
 		return nil, err
 	}
-	view := x.names.View
+	view := x.db.View
 	if isACL(name) {
 		// the kernel has just read the inode, and asks for its lists at every access by a user
 		// other than the owner
-		view = x.names.Peek
+		view = x.db.Peek
 	}
 	err = view(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
@@ -54,8 +54,8 @@ func (x *readXattrs) GetXattr(ctx context.Context, ino lcfs.Ino, name string) (v
 }
 
 // ListXattr returns the names of all extended attributes.
-func (x *readXattrs) ListXattr(ctx context.Context, ino lcfs.Ino) (list []string, err error) {
-	err = x.names.View(ctx, func(tx *metadata.Tx) error {
+func (x *xattrReader) ListXattr(ctx context.Context, ino lcfs.Ino) (list []string, err error) {
+	err = x.db.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			list, err = tx.Xattrs(n)
@@ -74,7 +74,7 @@ const (
 // SetXattr sets an extended attribute, or removes it if value is nil. Kinds Exist, NoAttr,
 // TooLarge; NoSpace if the inode has too many attributes; Unsupported or Invalid for a bad name.
 func (x *xattrs) SetXattr(ctx context.Context, ino lcfs.Ino, name string, value []byte, flags uint32) error {
-	if _, ok := made(ctx); ok {
+	if _, ok := inheritedChange(ctx); ok {
 		return nil
 	}
 	return x.set(ctx, ino, name, value, flags, handover.NoteOf(ctx))
@@ -87,13 +87,13 @@ func (x *xattrs) set(ctx context.Context, ino lcfs.Ino, name string, value []byt
 	if isACL(name) {
 		return x.SetACL(ctx, ino, name, value, false)
 	}
-	if err := attrName(name); err != nil {
+	if err := checkXattrName(name); err != nil {
 		return err
 	}
 	if len(value) > lcfs.MaxXattr {
 		return fail(lcfs.TooLarge)
 	}
-	return x.names.Change(ctx, func(tx *metadata.Tx) error {
+	return x.db.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -140,7 +140,7 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 			return err
 		}
 	}
-	return x.names.Change(ctx, func(tx *metadata.Tx) error {
+	return x.db.Change(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err != nil {
 			return err
@@ -148,8 +148,8 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 		if _, err := tx.Xattrs(n); err != nil {
 			return err
 		}
-		if name != aclAccess || !a.plain() { // otherwise only the mode changes
-			if err := spendOnXattr(tx, n, name, listCost(name, a)); err != nil {
+		if name != aclAccess || !a.fitsInMode() { // otherwise only the mode changes
+			if err := spendOnXattr(tx, n, name, aclCost(name, a)); err != nil {
 				return err
 			}
 		}
@@ -159,7 +159,7 @@ func (x *xattrs) SetACL(ctx context.Context, ino lcfs.Ino, name string, value []
 		if dropGroup && name == aclAccess {
 			rec.Mode &^= modeSetGID
 		}
-		return putList(tx, n, name, a)
+		return writeACL(tx, n, name, a)
 	})
 }
 
@@ -168,7 +168,7 @@ const capability = "security.capability"
 // DropCapability removes the capabilities of a file (security.capability) before the file is
 // changed. It costs no request if the file has none.
 func (x *xattrs) DropCapability(ctx context.Context, ino lcfs.Ino) error {
-	err := x.names.Peek(ctx, func(tx *metadata.Tx) error {
+	err := x.db.Peek(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			_, err = tx.Xattr(n, capability)

@@ -24,8 +24,7 @@ const (
 	copyTime  = 5 * time.Second // for an extent
 )
 
-// fill gives inodes their content.
-func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
+func (k *Salvager) fillInodes(ctx context.Context, inodes []*inode) error {
 	var running sync.WaitGroup
 	errs := make(chan error, len(inodes))
 	places := make(chan struct{}, filling)
@@ -36,7 +35,7 @@ func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 		places <- struct{}{}
 		running.Go(func() {
 			defer func() { <-places }()
-			if err := k.content(ctx, r); err != nil {
+			if err := k.fillInode(ctx, r); err != nil {
 				errs <- err
 				return
 			}
@@ -51,17 +50,17 @@ func (k *Salvager) fill(ctx context.Context, inodes []*inode) error {
 	return <-errs
 }
 
-// content gives an inode its bytes and extended attributes. An inode that a user has removed
+// fillInode gives an inode its bytes and extended attributes. An inode that a user has removed
 // meanwhile is no error.
-func (k *Salvager) content(ctx context.Context, r *inode) error {
+func (k *Salvager) fillInode(ctx context.Context, r *inode) error {
 	r.missing = nil
 	if len(r.lost) > 0 || len(r.Windows) > 0 {
-		old, err := k.old(ctx, r)
+		old, err := k.oldExtents(ctx, r)
 		if err != nil {
 			return err
 		}
-		if err := k.take(ctx, r, old); err != nil {
-			return gone(err)
+		if err := k.restoreOldBytes(ctx, r, old); err != nil {
+			return ignoreGone(err)
 		}
 	}
 	for _, l := range r.lost {
@@ -81,7 +80,7 @@ func (k *Salvager) content(ctx context.Context, r *inode) error {
 		l := &filedata.Lost{Parts: []filedata.Part{{Bytes: r.text}}, Size: int64(len(r.text))}
 		return k.data.Restore(ctx, r.ino, r.fid, l, r.Rec.Mtime)
 	}
-	return gone(k.setXattrs(ctx, r))
+	return ignoreGone(k.setXattrs(ctx, r))
 }
 
 func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
@@ -89,7 +88,7 @@ func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
 		if name == "" { // the target of a symbolic link
 			continue
 		}
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			// one by one: all together may be too much for a command
 			n, err := tx.Inode(r.ino)
 			if err != nil {
@@ -107,13 +106,13 @@ func (k *Salvager) setXattrs(ctx context.Context, r *inode) error {
 	return nil
 }
 
-// old returns the extents of the file outside the ranges of its lost bytes.
-func (k *Salvager) old(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
+// oldExtents returns the extents of the file outside the ranges of its lost bytes.
+func (k *Salvager) oldExtents(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	for _, list := range r.Windows {
 		extents = append(extents, list...)
 	}
 	if !r.Listed || len(r.Unread) > 0 {
-		now, err := k.unread(ctx, r)
+		now, err := k.uncachedExtents(ctx, r)
 		if err != nil {
 			return nil, err
 		}
@@ -121,14 +120,14 @@ func (k *Salvager) old(ctx context.Context, r *inode) (extents []meta.Extent, er
 	}
 	slices.SortFunc(extents, func(a, b meta.Extent) int { return int(min(1, max(-1, a.Off-b.Off))) })
 	for _, l := range r.lost {
-		extents = without(extents, l.Parts)
+		extents = withoutParts(extents, l.Parts)
 	}
 	return extents, nil
 }
 
-// take gives an inode its old bytes. It shares extents in chunks that are still in use, and copies
-// the other extents unless they are already erased.
-func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) error {
+// restoreOldBytes gives an inode its old bytes. It shares extents in chunks that are still in use,
+// and copies the other extents unless they are already erased.
+func (k *Salvager) restoreOldBytes(ctx context.Context, r *inode, extents []meta.Extent) error {
 	var shared []meta.Extent
 	var holes []string
 	rows := map[lcfs.ChunkID]*wire.ChunkRow{}
@@ -136,7 +135,7 @@ func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) er
 		row, known := rows[e.Chunk]
 		if !known {
 			var err error
-			if row, err = k.names.Chunk(ctx, e.Chunk, true); err != nil && lcfs.KindOf(err) != lcfs.NotFound {
+			if row, err = k.db.Chunk(ctx, e.Chunk, true); err != nil && lcfs.KindOf(err) != lcfs.NotFound {
 				return err
 			}
 			rows[e.Chunk] = row
@@ -147,7 +146,7 @@ func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) er
 		end := uint64(e.Block) + uint64(e.Skip) + uint64(e.Len) + lcfs.BlockOverhead
 		if row.GetState() != uint32(meta.ChunkDoomed) && end <= uint64(row.GetLength()) {
 			shared = append(shared, e)
-		} else if len(row.GetReplicas()) == 0 || k.copy(ctx, r, e) != nil {
+		} else if len(row.GetReplicas()) == 0 || k.copyExtent(ctx, r, e) != nil {
 			holes = append(holes, fmt.Sprintf("%d-%d", e.Off, e.Range().End()-1))
 		}
 	}
@@ -155,11 +154,11 @@ func (k *Salvager) take(ctx context.Context, r *inode, extents []meta.Extent) er
 		r.missing = append(r.missing, "old bytes that others have removed are zeros: "+strings.Join(
 			holes[:min(len(holes), 100)], " "))
 	}
-	return k.share(ctx, r, shared)
+	return k.shareExtents(ctx, r, shared)
 }
 
-// copy saves bytes from a chunk that is about to be erased.
-func (k *Salvager) copy(ctx context.Context, r *inode, e meta.Extent) error {
+// copyExtent saves bytes from a chunk that is about to be erased.
+func (k *Salvager) copyExtent(ctx context.Context, r *inode, e meta.Extent) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTime)
 	defer cancel()
 	for rest := e.Range(); rest.Len > 0; {
@@ -177,8 +176,9 @@ func (k *Salvager) copy(ctx context.Context, r *inode, e meta.Extent) error {
 	return nil
 }
 
-// unread returns the file's current extents in the windows that package metadata had not cached.
-func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
+// uncachedExtents returns the file's current extents in the windows that package metadata had not
+// cached.
+func (k *Salvager) uncachedExtents(ctx context.Context, r *inode) (extents []meta.Extent, err error) {
 	if r.now.V == 0 {
 		r.missing = append(r.missing, "only what was written is here: others have removed the file with its old bytes")
 		return nil, nil
@@ -188,7 +188,7 @@ func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent,
 	}
 	size := r.Rec.Size
 	var parts metadata.Parts
-	err = k.names.View(ctx, func(tx *metadata.Tx) error {
+	err = k.db.View(ctx, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(r.now.Ino)
 		if err == nil {
 			parts, err = tx.Windows(n, lcfs.Range{Len: size})
@@ -202,14 +202,14 @@ func (k *Salvager) unread(ctx context.Context, r *inode) (extents []meta.Extent,
 			continue
 		}
 		var some []meta.Extent
-		_, some, err = ops.ReadExtents(ctx, k.names.View, r.now.Ino, part)
+		_, some, err = ops.ReadExtents(ctx, k.db.View, r.now.Ino, part)
 		extents = append(extents, some...)
 	}
-	return extents, gone(err)
+	return extents, ignoreGone(err)
 }
 
-// without removes the ranges of parts from extents.
-func without(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) {
+// withoutParts removes the ranges of parts from extents.
+func withoutParts(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) {
 	for _, e := range extents {
 		for len(parts) > 0 && parts[0].Range().End() <= e.Off {
 			parts = parts[1:]
@@ -232,10 +232,10 @@ func without(extents []meta.Extent, parts []filedata.Part) (rest []meta.Extent) 
 	return rest
 }
 
-// share adds extents of another file to an inode. The bytes stay in their chunks.
-func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) error {
+// shareExtents adds extents of another file to an inode. The bytes stay in their chunks.
+func (k *Salvager) shareExtents(ctx context.Context, r *inode, extents []meta.Extent) error {
 	for group := range slices.Chunk(extents, shareRows) {
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(r.ino)
 			if err != nil {
 				return err
@@ -252,12 +252,12 @@ func (k *Salvager) share(ctx context.Context, r *inode, extents []meta.Extent) e
 	return nil
 }
 
-// missing returns the content of missing.txt, which is empty if all files are complete.
-func (p *plan) missing() []byte {
+// missingText returns the content of missing.txt, which is empty if all files are complete.
+func (p *plan) missingText() []byte {
 	var b strings.Builder
 	for _, r := range p.inodes {
 		for _, m := range r.missing {
-			b.WriteString(list(r.at) + ": " + m + "\n")
+			b.WriteString(joinPaths(r.at) + ": " + m + "\n")
 		}
 	}
 	return []byte(b.String())

@@ -18,25 +18,25 @@ type dirPath struct {
 	known bool // false: the directory is gone
 }
 
-// where returns the paths of an inode. If none of its names was cached, where searches the
+// pathsOfInode returns the paths of an inode. If none of its names was cached, it searches the
 // directory in which the inode was created.
-func (k *Salvager) where(ctx context.Context, p *plan, s metadata.Seen) ([]string, error) {
+func (k *Salvager) pathsOfInode(ctx context.Context, p *plan, s metadata.Seen) ([]string, error) {
 	if len(s.Names) == 0 && s.Rec.Parent != 0 {
-		name, err := k.name(ctx, s.Rec.Parent, s.Rec.Ino)
+		name, err := k.findName(ctx, s.Rec.Parent, s.Rec.Ino)
 		if err != nil || name == "" {
 			return nil, err
 		}
 		s.Names = []metadata.Place{{Dir: s.Rec.Parent, Name: name}}
 	}
-	return k.paths(ctx, p, s.Names)
+	return k.pathsOfPlaces(ctx, p, s.Names)
 }
 
-// paths returns the paths of places. A place without a cached path gets the current path of its
-// directory.
-func (k *Salvager) paths(ctx context.Context, p *plan, places []metadata.Place) (list []string, err error) {
+// pathsOfPlaces returns the paths of places. A place without a cached path gets the current path of
+// its directory.
+func (k *Salvager) pathsOfPlaces(ctx context.Context, p *plan, places []metadata.Place) (list []string, err error) {
 	for _, at := range places {
 		if at.Path == "" {
-			above, err := k.path(ctx, p, at.Dir)
+			above, err := k.pathOfDir(ctx, p, at.Dir)
 			if err != nil {
 				return nil, err
 			}
@@ -49,21 +49,21 @@ func (k *Salvager) paths(ctx context.Context, p *plan, places []metadata.Place) 
 	return list, nil
 }
 
-// path returns the current path of a directory.
-func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
+// pathOfDir returns the current path of a directory.
+func (k *Salvager) pathOfDir(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, error) {
 	if at, ok := p.dirs[dir]; ok {
 		return at, nil
 	}
 	p.dirs[dir] = dirPath{} // also ends the recursion if the parents form a cycle
-	rec, err := ops.ReadRecord(ctx, k.names.View, dir)
+	rec, err := ops.ReadRecord(ctx, k.db.View, dir)
 	if err != nil || !rec.IsDir() {
-		return dirPath{}, gone(err)
+		return dirPath{}, ignoreGone(err)
 	}
-	above, err := k.path(ctx, p, rec.Parent)
+	above, err := k.pathOfDir(ctx, p, rec.Parent)
 	if err != nil || !above.known {
 		return dirPath{}, err
 	}
-	name, err := k.name(ctx, rec.Parent, dir)
+	name, err := k.findName(ctx, rec.Parent, dir)
 	if err != nil || name == "" {
 		return dirPath{}, err
 	}
@@ -75,36 +75,36 @@ func (k *Salvager) path(ctx context.Context, p *plan, dir lcfs.Ino) (dirPath, er
 	return at, nil
 }
 
-// gone returns nil if err says that an inode or directory does not exist, and otherwise err.
-func gone(err error) error {
+// ignoreGone returns nil if err says that an inode or directory does not exist, and otherwise err.
+func ignoreGone(err error) error {
 	if kind := lcfs.KindOf(err); kind == lcfs.Stale || kind == lcfs.NotDir {
 		return nil
 	}
 	return err
 }
 
-// name returns a name of an inode in a directory, or "" if it has none there.
-func (k *Salvager) name(ctx context.Context, dir, ino lcfs.Ino) (name string, err error) {
+// findName returns a name of an inode in a directory, or "" if it has none there.
+func (k *Salvager) findName(ctx context.Context, dir, ino lcfs.Ino) (name string, err error) {
 	for w := (metadata.DirCursor{}); !w.End && err == nil; {
-		err = k.names.Next(ctx, dir, &w)
+		err = k.db.Next(ctx, dir, &w)
 		for _, e := range w.Page {
 			if e.Ino == ino {
 				return e.Name, nil
 			}
 		}
 	}
-	return "", gone(err)
+	return "", ignoreGone(err)
 }
 
-// text returns the content of undone.txt.
-func (k *Salvager) text(w *incident) []byte {
+// undoneText returns the content of undone.txt.
+func (k *Salvager) undoneText(w *incident) []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, `Programs on %s had been told that these changes were made. The servers did not get them in time, or refused them, and at
 %s they were undone. What programs had made or written is kept beside this file, under the paths
 that it had; missing.txt says what could not be found of it, if there is any. Everything else is as others know it.
 Once you have taken what you need, remove this directory.
 
-`, quote(k.cfg.Host), stamp(w.at.UnixNano()))
+`, quotePath(k.cfg.Host), formatTime(w.at.UnixNano()))
 	for _, r := range w.plan.inodes {
 		kind := "made     "
 		switch {
@@ -113,7 +113,7 @@ Once you have taken what you need, remove this directory.
 		case r.lost != nil:
 			kind = "new      "
 		}
-		b.WriteString(kind + list(r.at) + "\n")
+		b.WriteString(kind + joinPaths(r.at) + "\n")
 	}
 	for _, line := range w.plan.lines {
 		b.WriteString(line + "\n")
@@ -121,19 +121,19 @@ Once you have taken what you need, remove this directory.
 	return []byte(b.String())
 }
 
-func stamp(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02 15:04:05 UTC") }
+func formatTime(ns int64) string { return time.Unix(0, ns).UTC().Format("2006-01-02 15:04:05 UTC") }
 
-func list(paths []string) string {
+func joinPaths(paths []string) string {
 	var out []string
 	for _, path := range paths {
-		out = append(out, quote(path))
+		out = append(out, quotePath(path))
 	}
 	return strings.Join(out, ", ")
 }
 
-// quote quotes a path that has control or invisible characters, or characters that could be taken
-// for the end of the path.
-func quote(path string) string {
+// quotePath quotes a path that has control or invisible characters, or characters that could be
+// taken for the end of the path.
+func quotePath(path string) string {
 	q := strconv.Quote(path)
 	if q[1:len(q)-1] == path && !strings.ContainsAny(path, " ,;") {
 		return path

@@ -30,7 +30,7 @@ type plan struct {
 	dir    string               // path of that directory, for the log
 	notes  *inode               // missing.txt
 	tried  map[lcfs.FID]bool    // FIDs of directories that earlier tries may have created
-	dirs   map[lcfs.Ino]dirPath // current paths of directories; see Salvager.path
+	dirs   map[lcfs.Ino]dirPath // current paths of directories; see Salvager.pathOfDir
 }
 
 // inode is an inode to recreate in lost+found.
@@ -45,10 +45,10 @@ type inode struct {
 	missing []string // its lines in missing.txt
 }
 
-// look compares an incident with the current volume, and returns the plan.
-func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
+// makePlan compares an incident with the current volume, and returns the plan.
+func (k *Salvager) makePlan(ctx context.Context, w *incident) (*plan, error) {
 	p := &plan{tried: map[lcfs.FID]bool{}, dirs: map[lcfs.Ino]dirPath{lcfs.RootIno: {known: true}}}
-	now, err := k.present(ctx, w)
+	now, err := k.readCurrentRecords(ctx, w)
 	if err != nil {
 		return nil, err
 	}
@@ -60,9 +60,9 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 		if is.FID != s.Rec.FID || s.Told == 0 && is.Nlink == 0 { // about to be freed: the masters never got its name
 			is = meta.Inode{}
 		}
-		same, err := k.same(ctx, is, lost)
+		same, err := k.hasLostBytes(ctx, is, lost)
 		if lost == nil && len(s.Windows) > 0 { // it had received extents of another file
-			same, err = k.sameExtents(ctx, is, s)
+			same, err = k.hasSameExtents(ctx, is, s)
 		}
 		switch {
 		case err != nil:
@@ -72,7 +72,7 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 		case is.V == 0 || !same:
 			p.inodes = append(p.inodes, &inode{Seen: s, lost: lost, now: is})
 		default:
-			if err := k.attributes(ctx, p, s, is, lost != nil); err != nil {
+			if err := k.listUndoneAttrs(ctx, p, s, is, lost != nil); err != nil {
 				return nil, err
 			}
 		}
@@ -81,25 +81,26 @@ func (k *Salvager) look(ctx context.Context, w *incident) (*plan, error) {
 		if now[r.Ino].V == 0 {
 			continue // another mount has removed it
 		}
-		if err := k.renamed(ctx, p, r); err != nil {
+		if err := k.listUndoneNames(ctx, p, r); err != nil {
 			return nil, err
 		}
 	}
 	if len(p.inodes)+len(p.lines) == 0 {
 		return p, nil
 	}
-	return p, k.arrange(ctx, w, p)
+	return p, k.buildTree(ctx, w, p)
 }
 
-// present reads the current records of an incident's inodes. The result omits inodes that are gone.
-func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.Inode, error) {
+// readCurrentRecords reads the current records of an incident's inodes. The result omits inodes
+// that are gone.
+func (k *Salvager) readCurrentRecords(ctx context.Context, w *incident) (map[lcfs.Ino]meta.Inode, error) {
 	var inos []lcfs.Ino
 	for _, s := range w.Inodes {
 		inos = append(inos, s.Rec.Ino)
 	}
 	now := make(map[lcfs.Ino]meta.Inode, len(inos))
 	for part := range slices.Chunk(inos, atOnce) {
-		err := k.names.View(ctx, func(tx *metadata.Tx) error {
+		err := k.db.View(ctx, func(tx *metadata.Tx) error {
 			return tx.EachInode(part, func(n *metadata.Node) error {
 				now[n.Rec.Ino] = n.Rec
 				return nil
@@ -112,9 +113,9 @@ func (k *Salvager) present(ctx context.Context, w *incident) (map[lcfs.Ino]meta.
 	return now, nil
 }
 
-// same reports whether a file contains all its lost bytes after all: only the masters' answer was
-// lost, or a program has written the bytes again. Unreadable bytes count as different.
-func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
+// hasLostBytes reports whether a file contains all its lost bytes after all: only the masters'
+// answer was lost, or a program has written the bytes again. Unreadable bytes count as different.
+func (k *Salvager) hasLostBytes(ctx context.Context, is meta.Inode, lost []*filedata.Lost) (bool, error) {
 	if len(lost) == 0 {
 		return true, nil
 	}
@@ -143,15 +144,15 @@ func (k *Salvager) same(ctx context.Context, is meta.Inode, lost []*filedata.Los
 	return true, nil
 }
 
-// sameExtents reports whether a file has the extents that programs saw after a copy: only the
+// hasSameExtents reports whether a file has the extents that programs saw after a copy: only the
 // masters' answer was lost. Size and mtime do not prove that, as a program may set the mtime back.
-func (k *Salvager) sameExtents(ctx context.Context, is meta.Inode, s metadata.Seen) (bool, error) {
+func (k *Salvager) hasSameExtents(ctx context.Context, is meta.Inode, s metadata.Seen) (bool, error) {
 	if is.V == 0 || is.Size != s.Rec.Size || is.Mtime != s.Rec.Mtime {
 		return false, nil
 	}
 	for i, seen := range s.Windows {
 		window := lcfs.Range{Off: int64(i) * lcfs.WindowSize, Len: lcfs.WindowSize}
-		_, now, err := ops.ReadExtents(ctx, k.names.View, is.Ino, window)
+		_, now, err := ops.ReadExtents(ctx, k.db.View, is.Ino, window)
 		if lcfs.KindOf(err) == lcfs.Interrupted {
 			return false, err
 		}
@@ -162,9 +163,9 @@ func (k *Salvager) sameExtents(ctx context.Context, is meta.Inode, s metadata.Se
 	return true, nil
 }
 
-// attributes lists the undone attributes of an existing inode in the plan. If the inode was written
-// to, size and mtime follow from the bytes and are not listed.
-func (k *Salvager) attributes(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
+// listUndoneAttrs lists the undone attributes of an existing inode in the plan. If the inode was
+// written to, size and mtime follow from the bytes and are not listed.
+func (k *Salvager) listUndoneAttrs(ctx context.Context, p *plan, s metadata.Seen, is meta.Inode, written bool) error {
 	var were []string
 	if s.Rec.Mode != is.Mode {
 		were = append(were, fmt.Sprintf("mode %04o", s.Rec.Mode&0o7777))
@@ -176,12 +177,12 @@ func (k *Salvager) attributes(ctx context.Context, p *plan, s metadata.Seen, is 
 		were = append(were, fmt.Sprintf("size %d", s.Rec.Size))
 	}
 	if !written && !is.IsDir() && s.Rec.Mtime != is.Mtime {
-		were = append(were, "modified "+stamp(s.Rec.Mtime))
+		were = append(were, "modified "+formatTime(s.Rec.Mtime))
 	}
 	if s.SetXattrs {
 		var now map[string][]byte
-		err := k.names.View(ctx, func(tx *metadata.Tx) (err error) {
-			now, err = xattrs(tx, is.Ino)
+		err := k.db.View(ctx, func(tx *metadata.Tx) (err error) {
+			now, err = readXattrs(tx, is.Ino)
 			return err
 		})
 		if err != nil && lcfs.KindOf(err) != lcfs.Stale {
@@ -194,12 +195,12 @@ func (k *Salvager) attributes(ctx context.Context, p *plan, s metadata.Seen, is 
 	if len(were) == 0 {
 		return nil
 	}
-	paths, err := k.where(ctx, p, s)
-	p.lines = append(p.lines, fmt.Sprintf("changed  %s had %s", list(paths), strings.Join(were, ", ")))
+	paths, err := k.pathsOfInode(ctx, p, s)
+	p.lines = append(p.lines, fmt.Sprintf("changed  %s had %s", joinPaths(paths), strings.Join(were, ", ")))
 	return err
 }
 
-func xattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
+func readXattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 	n, err := tx.Inode(ino)
 	if err != nil {
 		return nil, err
@@ -212,12 +213,12 @@ func xattrs(tx *metadata.Tx, ino lcfs.Ino) (map[string][]byte, error) {
 	return all, err
 }
 
-// renamed lists the undone names of an existing inode in the plan.
-func (k *Salvager) renamed(ctx context.Context, p *plan, r metadata.Renamed) error {
+// listUndoneNames lists the undone names of an existing inode in the plan.
+func (k *Salvager) listUndoneNames(ctx context.Context, p *plan, r metadata.Renamed) error {
 	undone := false
 	for i, at := range slices.Concat(r.Old, r.New) {
 		stands := false
-		err := k.names.View(ctx, func(tx *metadata.Tx) error {
+		err := k.db.View(ctx, func(tx *metadata.Tx) error {
 			_, n, err := tx.Resolve(at.Dir, at.Name)
 			stands = err == nil && n != nil && n.Rec.Ino == r.Ino
 			return err
@@ -231,18 +232,18 @@ func (k *Salvager) renamed(ctx context.Context, p *plan, r metadata.Renamed) err
 	if !undone {
 		return nil
 	}
-	old, err := k.paths(ctx, p, r.Old)
+	old, err := k.pathsOfPlaces(ctx, p, r.Old)
 	if err != nil {
 		return err
 	}
-	to, err := k.paths(ctx, p, r.New)
+	to, err := k.pathsOfPlaces(ctx, p, r.New)
 	switch {
 	case len(old) == 0:
-		p.lines = append(p.lines, fmt.Sprintf("linked   %s had been another name of a file that is there", list(to)))
+		p.lines = append(p.lines, fmt.Sprintf("linked   %s had been another name of a file that is there", joinPaths(to)))
 	case len(to) == 0:
-		p.lines = append(p.lines, fmt.Sprintf("removed  %s is there again", list(old)))
+		p.lines = append(p.lines, fmt.Sprintf("removed  %s is there again", joinPaths(old)))
 	default:
-		p.lines = append(p.lines, fmt.Sprintf("moved    %s is there again; it had gone to %s", list(old), list(to)))
+		p.lines = append(p.lines, fmt.Sprintf("moved    %s is there again; it had gone to %s", joinPaths(old), joinPaths(to)))
 	}
 	return err
 }

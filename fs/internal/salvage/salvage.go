@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	gather   = time.Second      // delay, so that changes undone together are saved together
-	maxPause = 20 * time.Second // between two tries
+	gatherDelay = time.Second      // delay, so that changes undone together are saved together
+	maxPause    = 20 * time.Second // between two tries
 	// tries to save an incident: about ten minutes, not counting time without masters
 	maxTries = 30
 )
@@ -32,11 +32,11 @@ type Config struct {
 
 // Salvager saves undone changes in lost+found. It is safe for concurrent use.
 type Salvager struct {
-	cfg   Config
-	names *metadata.DB
-	data  *filedata.Data
-	wake  chan struct{}
-	turn  chan struct{} // held by the running Save
+	cfg  Config
+	db   *metadata.DB
+	data *filedata.Data
+	wake chan struct{}
+	turn chan struct{} // held by the running Save
 
 	mu sync.Mutex
 	// lost bytes of files whose names are not known yet, oldest first; guarded by mu
@@ -63,7 +63,7 @@ func New(cfg Config) *Salvager {
 }
 
 // Connect connects the Salvager to the other parts of the mount. Call it before they run.
-func (k *Salvager) Connect(n *metadata.DB, d *filedata.Data) { k.names, k.data = n, d }
+func (k *Salvager) Connect(n *metadata.DB, d *filedata.Data) { k.db, k.data = n, d }
 
 // AddLostBytes receives the lost bytes of a file; see filedata.Config.Keep.
 func (k *Salvager) AddLostBytes(l *filedata.Lost) {
@@ -82,18 +82,18 @@ func (k *Salvager) LostFiles() (now []lcfs.Ino) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for ino, lost := range k.files {
-		if keep, _ := k.fate(ino, lost); keep {
+		if keep, _ := k.decideKeepOrDrop(ino, lost); keep {
 			now = append(now, ino)
 		}
 	}
 	return now
 }
 
-// fate decides whether to keep or drop the lost bytes of a file. Bytes that found no space are
-// dropped if a program got the error: that program knows best what to do, and the bytes would use
-// up the remaining space. Both results are false while a program that has the file open may still
-// get the error.
-func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
+// decideKeepOrDrop decides whether to keep or drop the lost bytes of a file. Bytes that found no
+// space are dropped if a program got the error: that program knows best what to do, and the bytes
+// would use up the remaining space. Both results are false while a program that has the file open
+// may still get the error.
+func (k *Salvager) decideKeepOrDrop(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	if slices.ContainsFunc(lost, func(l *filedata.Lost) bool { return !l.Full }) {
 		return true, false
 	}
@@ -101,12 +101,13 @@ func (k *Salvager) fate(ino lcfs.Ino, lost []*filedata.Lost) (keep, drop bool) {
 	return !heard && !open, heard
 }
 
-// tidy drops the lost bytes that are not to be saved, and reports whether any file is undecided.
-func (k *Salvager) tidy() (later bool) {
+// dropUnwantedBytes drops the lost bytes that are not to be saved, and reports whether any file is
+// undecided.
+func (k *Salvager) dropUnwantedBytes() (later bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for ino, lost := range k.files {
-		keep, drop := k.fate(ino, lost)
+		keep, drop := k.decideKeepOrDrop(ino, lost)
 		if later = later || !keep && !drop; drop {
 			for _, l := range lost {
 				k.data.DropLost(l)
@@ -122,7 +123,7 @@ func (k *Salvager) AddUndone(u *metadata.Undone) {
 	if len(u.Inodes) == 0 {
 		return
 	}
-	w := &incident{Undone: u, lost: map[lcfs.Ino][]*filedata.Lost{}, at: time.Unix(0, k.names.Now()).UTC()}
+	w := &incident{Undone: u, lost: map[lcfs.Ino][]*filedata.Lost{}, at: time.Unix(0, k.db.Now()).UTC()}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, s := range u.Inodes {
@@ -151,16 +152,16 @@ func (k *Salvager) Run(ctx context.Context) error {
 		case <-k.wake:
 		}
 		for tries := 0; ; tries++ {
-			if pause(ctx, gather) != nil {
+			if pause(ctx, gatherDelay) != nil {
 				return nil
 			}
-			if k.Save(ctx) == nil && !k.tidy() {
+			if k.Save(ctx) == nil && !k.dropUnwantedBytes() {
 				break
 			}
 			select { // a new incident must not wait: its old bytes may be erased soon
 			case <-k.wake:
 				tries = -1
-			case <-time.After(min(gather<<min(tries, 10), maxPause) - gather):
+			case <-time.After(min(gatherDelay<<min(tries, 10), maxPause) - gatherDelay):
 			case <-ctx.Done():
 				return nil
 			}
@@ -187,8 +188,8 @@ func (k *Salvager) Save(ctx context.Context) error {
 		return lcfs.E("keep what was undone", lcfs.Interrupted, ctx.Err())
 	}
 	defer func() { <-k.turn }()
-	k.tidy()
-	if len(k.LostFiles()) > 0 && !k.names.Describe() {
+	k.dropUnwantedBytes()
+	if len(k.LostFiles()) > 0 && !k.db.Describe() {
 		return lcfs.Errorf("keep what was undone", lcfs.Busy, "more is about to be undone")
 	}
 	k.mu.Lock()
@@ -197,7 +198,7 @@ func (k *Salvager) Save(ctx context.Context) error {
 	k.mu.Unlock()
 	var failed error
 	for i, w := range incidents {
-		err := k.save(ctx, w)
+		err := k.saveIncident(ctx, w)
 		if err == nil {
 			continue
 		}
@@ -208,7 +209,7 @@ func (k *Salvager) Save(ctx context.Context) error {
 			failed = errors.Join(failed, err)
 		} else {
 			k.cfg.Log.Error("what was undone could not be kept and is lost", "err", err, "inodes", len(w.Inodes))
-			k.drop(w)
+			k.dropLostBytes(w)
 		}
 		if ctx.Err() != nil {
 			k.mu.Lock()
@@ -223,15 +224,14 @@ func (k *Salvager) Save(ctx context.Context) error {
 // Finish is like Save, but tries a few times. A mount calls it when it ends.
 func (k *Salvager) Finish(ctx context.Context) (err error) {
 	for tries := range 3 {
-		if err = k.Save(ctx); err == nil || pause(ctx, gather<<tries) != nil {
+		if err = k.Save(ctx); err == nil || pause(ctx, gatherDelay<<tries) != nil {
 			break
 		}
 	}
 	return err
 }
 
-// drop frees the lost bytes of an incident.
-func (k *Salvager) drop(w *incident) {
+func (k *Salvager) dropLostBytes(w *incident) {
 	for _, list := range w.lost {
 		for _, l := range list {
 			k.data.DropLost(l)
@@ -239,22 +239,22 @@ func (k *Salvager) drop(w *incident) {
 	}
 }
 
-// save saves one incident. It may be called again after an error.
-func (k *Salvager) save(ctx context.Context, w *incident) error {
+// saveIncident saves one incident. It may be called again after an error.
+func (k *Salvager) saveIncident(ctx context.Context, w *incident) error {
 	if w.plan == nil {
-		p, err := k.look(ctx, w)
+		p, err := k.makePlan(ctx, w)
 		if err != nil {
 			return err
 		}
 		w.plan = p
 	}
 	if len(w.plan.inodes)+len(w.plan.lines) > 0 {
-		err := k.write(ctx, w)
+		err := k.carryOutPlan(ctx, w)
 		if w.plan.root.ino == 0 {
 			w.plan = nil // plan again: people may have tidied up before the next try
 			return err
 		}
-		if gone(err) != nil { // otherwise a user has already removed the directory
+		if ignoreGone(err) != nil { // otherwise a user has already removed the directory
 			return err
 		}
 		k.cfg.Log.Warn("changes that programs had made were undone; what they were is kept in the volume", "dir",
@@ -264,6 +264,6 @@ func (k *Salvager) save(ctx context.Context, w *incident) error {
 			k.cfg.Told(len(w.plan.inodes) - 1 + len(w.plan.lines))
 		}
 	}
-	k.drop(w)
+	k.dropLostBytes(w)
 	return nil
 }

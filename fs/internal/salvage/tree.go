@@ -56,8 +56,8 @@ type id struct {
 
 func idOf(n *metadata.Node) id { return id{n.Rec.Ino, n.Rec.FID} }
 
-// add adds a child under name, with a suffix if the name is taken.
-func (at *node) add(name string, rec meta.Inode, r *inode) *node {
+// addChild adds a child under name, with a suffix if the name is taken.
+func (at *node) addChild(name string, rec meta.Inode, r *inode) *node {
 	free := name
 	for i := 2; at.named[free] != nil; i++ {
 		suffix := fmt.Sprintf("~%d", i)
@@ -68,17 +68,17 @@ func (at *node) add(name string, rec meta.Inode, r *inode) *node {
 	return c
 }
 
-// mine returns the record of a directory or file that only the mount's user may access.
-func (c *Config) mine(w *incident, kind uint32) meta.Inode {
+// privateRecord returns the record of a directory or file that only the mount's user may access.
+func (c *Config) privateRecord(w *incident, kind uint32) meta.Inode {
 	now := w.at.UnixNano()
 	return meta.Inode{Mode: kind | 0o700, UID: c.UID, GID: c.GID, Atime: now, Mtime: now, Btime: now}
 }
 
-// arrange builds the tree of names, with each inode under its former paths.
-func (k *Salvager) arrange(ctx context.Context, w *incident, p *plan) error {
+// buildTree builds the tree of names, with each inode under its former paths.
+func (k *Salvager) buildTree(ctx context.Context, w *incident, p *plan) error {
 	p.root = &node{named: map[string]*node{}}
 	for _, r := range p.inodes {
-		paths, err := k.where(ctx, p, r.Seen)
+		paths, err := k.pathsOfInode(ctx, p, r.Seen)
 		if err != nil {
 			return err
 		}
@@ -89,15 +89,15 @@ func (k *Salvager) arrange(ctx context.Context, w *incident, p *plan) error {
 			paths = paths[:1]
 		}
 		for _, path := range paths {
-			r.at = append(r.at, k.place(w, p.root, path, r))
+			r.at = append(r.at, k.addToTree(w, p.root, path, r))
 		}
 	}
 	return nil
 }
 
-// place adds an inode and the directories above it to the tree, and returns the path that the inode
-// got.
-func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
+// addToTree adds an inode and the directories above it to the tree, and returns the path that the
+// inode got.
+func (k *Salvager) addToTree(w *incident, at *node, path string, r *inode) string {
 	var way []string
 	parts := strings.Split(path, "/")
 	for i, part := range parts[:len(parts)-1] {
@@ -105,9 +105,9 @@ func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
 		if next == nil || !next.rec.IsDir() {
 			rec, known := w.Dirs[strings.Join(parts[:i+1], "/")]
 			if !known {
-				rec = k.cfg.mine(w, meta.TypeDir)
+				rec = k.cfg.privateRecord(w, meta.TypeDir)
 			}
-			next = at.add(part, rec, nil)
+			next = at.addChild(part, rec, nil)
 		}
 		at, way = next, append(way, next.name)
 	}
@@ -115,59 +115,59 @@ func (k *Salvager) place(w *incident, at *node, path string, r *inode) string {
 	if there := at.named[last]; there != nil && there.inode == nil && there.rec.IsDir() && r.Rec.IsDir() {
 		there.inode, there.rec = r, r.Rec
 	} else {
-		last = at.add(last, r.Rec, r).name
+		last = at.addChild(last, r.Rec, r).name
 	}
 	return strings.Join(append(way, last), "/")
 }
 
-// write carries out the plan. After an error, another call continues the work.
-func (k *Salvager) write(ctx context.Context, w *incident) error {
+// carryOutPlan carries out the plan. After an error, another call continues the work.
+func (k *Salvager) carryOutPlan(ctx context.Context, w *incident) error {
 	p := w.plan
 	if p.root.ino == 0 {
-		if err := k.begin(ctx, w); err != nil {
+		if err := k.createIncidentDir(ctx, w); err != nil {
 			return err
 		}
-		p.inodes = append(p.inodes, k.page(w, ListName, k.text(w)))
+		p.inodes = append(p.inodes, k.addTextFile(w, ListName, k.undoneText(w)))
 	}
-	if err := k.plant(ctx, p.root, p.root.below); err != nil {
+	if err := k.createNodes(ctx, p.root, p.root.below); err != nil {
 		return err
 	}
-	if err := k.fill(ctx, p.inodes); err != nil {
+	if err := k.fillInodes(ctx, p.inodes); err != nil {
 		return err
 	}
-	if text := p.missing(); len(text) > 0 {
+	if text := p.missingText(); len(text) > 0 {
 		if p.notes == nil {
-			p.notes = k.page(w, notesName, text)
+			p.notes = k.addTextFile(w, notesName, text)
 		}
-		if err := k.plant(ctx, p.root, p.root.below[len(p.root.below)-1:]); err != nil {
+		if err := k.createNodes(ctx, p.root, p.root.below[len(p.root.below)-1:]); err != nil {
 			return err
 		}
-		if err := k.fill(ctx, []*inode{p.notes}); err != nil {
+		if err := k.fillInodes(ctx, []*inode{p.notes}); err != nil {
 			return err
 		}
 	}
-	if err := k.date(ctx, p.root); err != nil {
+	if err := k.restoreDirTimes(ctx, p.root); err != nil {
 		return err
 	}
-	return k.finish(ctx, p)
+	return k.markFinished(ctx, p)
 }
 
-// page adds a text file for people to the plan.
-func (k *Salvager) page(w *incident, name string, text []byte) *inode {
-	r := &inode{Seen: metadata.Seen{Rec: k.cfg.mine(w, meta.TypeFile)}, text: text}
+// addTextFile adds a text file for people to the plan.
+func (k *Salvager) addTextFile(w *incident, name string, text []byte) *inode {
+	r := &inode{Seen: metadata.Seen{Rec: k.cfg.privateRecord(w, meta.TypeFile)}, text: text}
 	r.Rec.Mode &^= 0o100
-	w.plan.root.add(name, r.Rec, r)
+	w.plan.root.addChild(name, r.Rec, r)
 	return r
 }
 
-// begin creates the incident's directory, and lost+found if necessary.
-func (k *Salvager) begin(ctx context.Context, w *incident) error {
+// createIncidentDir creates the incident's directory, and lost+found if necessary.
+func (k *Salvager) createIncidentDir(ctx context.Context, w *incident) error {
 	p := w.plan
 	home := ""
 	for i := 1; home == ""; i++ {
 		home = HomeName(i)
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-			n, err := directory(tx, lcfs.RootIno, home, k.cfg.mine(w, meta.TypeDir))
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+			n, err := findOrCreateDir(tx, lcfs.RootIno, home, k.cfg.privateRecord(w, meta.TypeDir))
 			if err != nil {
 				return err
 			}
@@ -184,13 +184,13 @@ func (k *Salvager) begin(ctx context.Context, w *incident) error {
 			return err
 		}
 	}
-	name := fmt.Sprintf("%s-%s", plain(k.cfg.Host), w.at.Format("2006-01-02-150405"))
+	name := fmt.Sprintf("%s-%s", plainHostName(k.cfg.Host), w.at.Format("2006-01-02-150405"))
 	for i := 1; p.root.ino == 0; i++ {
 		if p.name = name; i > 1 {
 			p.name = fmt.Sprintf("%s-%d", name, i)
 		}
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
-			p.root.id, err = k.root(tx, w)
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
+			p.root.id, err = k.createDirIfFree(tx, w)
 			return err
 		})
 		if err != nil {
@@ -202,8 +202,8 @@ func (k *Salvager) begin(ctx context.Context, w *incident) error {
 	return nil
 }
 
-// root creates the incident's directory if its name is free.
-func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
+// createDirIfFree creates the incident's directory if its name is free.
+func (k *Salvager) createDirIfFree(tx *metadata.Tx, w *incident) (id, error) {
 	p := w.plan
 	_, done, err := tx.Resolve(p.home, p.name)
 	if err != nil {
@@ -219,7 +219,7 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 	if done != nil || old != nil {
 		return id{}, nil
 	}
-	n, err := directory(tx, p.home, p.name+Unfinished, k.cfg.mine(w, meta.TypeDir))
+	n, err := findOrCreateDir(tx, p.home, p.name+Unfinished, k.cfg.privateRecord(w, meta.TypeDir))
 	if err != nil {
 		return id{}, err
 	}
@@ -229,16 +229,16 @@ func (k *Salvager) root(tx *metadata.Tx, w *incident) (id, error) {
 
 // IsPlainName reports whether a name has only harmless characters, like the names that mounts
 // create in lost+found.
-func IsPlainName(name string) bool { return !strings.ContainsFunc(name, odd) }
+func IsPlainName(name string) bool { return !strings.ContainsFunc(name, isUnsafeRune) }
 
-func odd(r rune) bool {
+func isUnsafeRune(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '.' && r != '_'
 }
 
-// plain turns a host name into a Plain name.
-func plain(host string) string {
+// plainHostName turns a host name into a name that IsPlainName accepts.
+func plainHostName(host string) string {
 	host = strings.Map(func(r rune) rune {
-		if odd(r) {
+		if isUnsafeRune(r) {
 			return '_'
 		}
 		return r
@@ -246,8 +246,8 @@ func plain(host string) string {
 	return cmp.Or(strings.TrimLeft(host[:min(len(host), 64)], ".-"), "mount")
 }
 
-// directory finds or creates a directory. Kind NotDir if another inode has the name.
-func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*metadata.Node, error) {
+// findOrCreateDir finds or creates a directory. Kind NotDir if another inode has the name.
+func findOrCreateDir(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*metadata.Node, error) {
 	dir, n, err := tx.Resolve(parent, name)
 	if err != nil || n != nil && n.Rec.IsDir() {
 		return n, err
@@ -263,8 +263,8 @@ func directory(tx *metadata.Tx, parent lcfs.Ino, name string, rec meta.Inode) (*
 	return n, tx.Link(dir, name, n)
 }
 
-// plant creates the nodes of list in the existing directory at, and all nodes below them.
-func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
+// createNodes creates the nodes of list in the existing directory at, and all nodes below them.
+func (k *Salvager) createNodes(ctx context.Context, at *node, list []*node) error {
 	for rest := list; len(rest) > 0; {
 		n, cost := 0, 0
 		for n < len(rest) && cost < groupCost {
@@ -277,8 +277,8 @@ func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
 		group := rest[:n]
 		rest = rest[n:]
 		var made []id
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
-			made, err = plantGroup(tx, at, group)
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) (err error) {
+			made, err = createGroup(tx, at, group)
 			return err
 		})
 		if err != nil {
@@ -291,16 +291,16 @@ func (k *Salvager) plant(ctx context.Context, at *node, list []*node) error {
 		}
 	}
 	for _, c := range list {
-		if err := k.plant(ctx, c, c.below); gone(err) != nil { // otherwise a user has removed this directory
+		if err := k.createNodes(ctx, c, c.below); ignoreGone(err) != nil { // a user may have removed this directory
 			return err
 		}
 	}
 	return nil
 }
 
-// plantGroup creates some names in a directory. A name that exists comes from an earlier try. If an
-// inode of an earlier try is gone, a user has removed it, and it is not created again.
-func plantGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
+// createGroup creates some names in a directory. A name that exists comes from an earlier try. If
+// an inode of an earlier try is gone, a user has removed it, and it is not created again.
+func createGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
 	var dir *metadata.Node
 	var err error
 	there := make([]*metadata.Node, len(group))
@@ -332,9 +332,9 @@ func plantGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
 		n := there[i]
 		if n == nil {
 			if n = first[c.inode]; c.inode == nil || n == nil {
-				n = tx.New(dir, fresh(&c.rec))
+				n = tx.New(dir, newRecordLike(&c.rec))
 				first[c.inode] = n
-				if target, ok := xattr(c.inode, ""); ok {
+				if target, ok := xattrOf(c.inode, ""); ok {
 					if err := tx.SetXattr(n, "", seal.ValueSymlink, target); err != nil {
 						return nil, err
 					}
@@ -349,20 +349,20 @@ func plantGroup(tx *metadata.Tx, at *node, group []*node) ([]id, error) {
 	return made, nil
 }
 
-func xattr(r *inode, name string) (value []byte, ok bool) {
+func xattrOf(r *inode, name string) (value []byte, ok bool) {
 	if r != nil {
 		value, ok = r.Xattrs[name]
 	}
 	return value, ok
 }
 
-// fresh returns the record for a new inode that imitates an old one.
-func fresh(old *meta.Inode) meta.Inode {
+// newRecordLike returns the record for a new inode that imitates an old one.
+func newRecordLike(old *meta.Inode) meta.Inode {
 	n := meta.Inode{Mode: old.Mode, UID: old.UID, GID: old.GID, Rdev: old.Rdev, Atime: old.Atime, Mtime: old.Mtime,
 		Ctime: old.Ctime, Btime: old.Btime,
 		Flags: old.Flags & (metadata.FlagACL | metadata.FlagDefaultACL)}
 	if n.IsDir() {
-		n.Mtime++ // until date resets it, so that the kernel notices the new names
+		n.Mtime++ // until restoreDirTimes, so that the kernel notices the new names
 	} else {
 		n.Size = old.Size
 	}
@@ -372,16 +372,16 @@ func fresh(old *meta.Inode) meta.Inode {
 	return n
 }
 
-// date restores the original times of the directories below at.
-func (k *Salvager) date(ctx context.Context, at *node) error {
+// restoreDirTimes restores the original times of the directories below at.
+func (k *Salvager) restoreDirTimes(ctx context.Context, at *node) error {
 	for _, c := range at.below {
 		if !c.rec.IsDir() {
 			continue
 		}
-		if err := k.date(ctx, c); err != nil {
+		if err := k.restoreDirTimes(ctx, c); err != nil {
 			return err
 		}
-		err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+		err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 			n, err := tx.Inode(c.ino)
 			if err == nil {
 				rec := tx.Edit(n)
@@ -396,9 +396,9 @@ func (k *Salvager) date(ctx context.Context, at *node) error {
 	return nil
 }
 
-// finish removes the suffix ".unfinished".
-func (k *Salvager) finish(ctx context.Context, p *plan) error {
-	err := k.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+// markFinished removes the suffix ".unfinished".
+func (k *Salvager) markFinished(ctx context.Context, p *plan) error {
+	err := k.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
 		n, _, err := ops.Move(tx, p.home, p.name+Unfinished, p.home, p.name, ops.RenameNoReplace)
 		if kind := lcfs.KindOf(err); kind == lcfs.NotFound || kind == lcfs.Exist {
 			return nil // an earlier try has renamed the directory, or a user has changed the names
@@ -408,5 +408,5 @@ func (k *Salvager) finish(ctx context.Context, p *plan) error {
 		}
 		return err
 	})
-	return gone(err)
+	return ignoreGone(err)
 }

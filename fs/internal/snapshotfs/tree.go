@@ -164,7 +164,7 @@ func (t *Tree) GetAttr(ctx context.Context, node lcfs.Ino) (ops.Attr, error) {
 		}
 		return s.linkAttr(kind), nil
 	}
-	if dir := t.utcOf(node); dir != 0 {
+	if dir := t.dirOfUTCNode(node); dir != 0 {
 		return t.utcDirAttr(ctx, dir)
 	}
 	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (ops.Attr, error) {
@@ -206,7 +206,7 @@ func (t *Tree) Readlink(ctx context.Context, node lcfs.Ino) ([]byte, error) {
 	}
 	return inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) ([]byte, error) {
 		target, err := s.Readlink(ctx, ino)
-		if s.utc && !leadsDown(string(target)) {
+		if s.utc && !staysBelowDir(string(target)) {
 			return nil, lcfs.Errorf("read link", lcfs.AccessDenied, "the link may lead out of the snapshot")
 		}
 		return target, err
@@ -231,7 +231,7 @@ func (t *Tree) Next(ctx context.Context, node lcfs.Ino, w *metadata.DirCursor) e
 	if IsListNode(node) {
 		return t.listSnapshots(ctx, node, w)
 	}
-	if dir := t.utcOf(node); dir != 0 {
+	if dir := t.dirOfUTCNode(node); dir != 0 {
 		return t.listUTC(ctx, dir, w)
 	}
 	_, err := inView(ctx, t, node, func(s *viewedSnapshot, ino lcfs.Ino) (none struct{}, err error) {

@@ -35,10 +35,10 @@ func (s *snapshotList) utcNames() map[uint64]string {
 	return names
 }
 
-// leadsDown reports whether a link with this target stays below its directory. Only such links can
-// be read below UTC. Samba 4.17 looks for links in the present directories of a path, and then
+// staysBelowDir reports whether a link with this target stays below its directory. Only such links
+// can be read below UTC. Samba 4.17 looks for links in the present directories of a path, and then
 // opens the path in the snapshot: any other link there would let its users out of the share.
-func leadsDown(target string) bool {
+func staysBelowDir(target string) bool {
 	return !path.IsAbs(target) && !slices.Contains(strings.Split(target, "/"), "..")
 }
 
@@ -72,10 +72,10 @@ func (t *Tree) EnterUTC(ctx context.Context, list lcfs.Ino) (a ops.Attr, node lc
 }
 
 // IsUTC reports whether a node is a directory UTC.
-func (t *Tree) IsUTC(node lcfs.Ino) bool { return t.utcOf(node) != 0 }
+func (t *Tree) IsUTC(node lcfs.Ino) bool { return t.dirOfUTCNode(node) != 0 }
 
-// utcOf returns the directory whose UTC the node is, or 0.
-func (t *Tree) utcOf(node lcfs.Ino) lcfs.Ino {
+// dirOfUTCNode returns the directory whose UTC the node is, or 0.
+func (t *Tree) dirOfUTCNode(node lcfs.Ino) lcfs.Ino {
 	if id, _ := splitNode(node); isHiddenDir(node) {
 		if e := t.views.find(id); e.utc {
 			return e.dir
@@ -90,7 +90,7 @@ func (t *Tree) EnterTime(ctx context.Context, utc lcfs.Ino, name string) (ops.At
 	if err != nil {
 		return ops.Attr{}, 0, err
 	}
-	a, node, err := t.enterView(ctx, s, viewRoot{number: s.Number, dir: t.utcOf(utc), utc: true})
+	a, node, err := t.enterView(ctx, s, viewRoot{number: s.Number, dir: t.dirOfUTCNode(utc), utc: true})
 	a.Trust = min(a.Trust, listAge) // the name passes to another snapshot if this one is deleted
 	return a, node, err
 }

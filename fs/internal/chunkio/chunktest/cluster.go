@@ -98,7 +98,7 @@ func New(broken func(string, ...any)) *Cluster {
 // Keys is for chunkio.Config.
 func (c *Cluster) Keys(d, e uint32) (*seal.Keys, error) { return c.keys, nil }
 
-func (c *Cluster) fail(op Op, id lcfs.ChunkID) error {
+func (c *Cluster) injectedError(op Op, id lcfs.ChunkID) error {
 	if c.Fail == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (c *Cluster) fail(op Op, id lcfs.ChunkID) error {
 
 // Open is for chunkio.Master.
 func (c *Cluster) Open(_ context.Context, avoid []string, _ bool, replicas uint8) (*wire.ChunkRow, error) {
-	if err := c.fail(OpOpen, 0); err != nil {
+	if err := c.injectedError(OpOpen, 0); err != nil {
 		return nil, err
 	}
 	c.mu.Lock()
@@ -128,10 +128,10 @@ func (c *Cluster) Open(_ context.Context, avoid []string, _ bool, replicas uint8
 		}
 	}
 	c.chunks[c.last] = ch
-	return clone(ch.row), nil
+	return cloneRow(ch.row), nil
 }
 
-func clone(r *wire.ChunkRow) *wire.ChunkRow {
+func cloneRow(r *wire.ChunkRow) *wire.ChunkRow {
 	return &wire.ChunkRow{Id: r.Id, Header: r.Header, Length: r.Length, Synced: r.Synced, Root: r.Root,
 		State: r.State, Replicas: r.Replicas}
 }
@@ -139,12 +139,12 @@ func clone(r *wire.ChunkRow) *wire.ChunkRow {
 // CloseChunk is for chunkio.Master: the chunk ends at its committed length, with redo written to
 // the replicas.
 func (c *Cluster) CloseChunk(_ context.Context, id lcfs.ChunkID, _ []string) error {
-	if err := c.fail(OpClose, id); err != nil {
+	if err := c.injectedError(OpClose, id); err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.finalize(c.chunks[id])
+	c.finalizeChunk(c.chunks[id])
 	return nil
 }
 
@@ -153,11 +153,11 @@ func (c *Cluster) CloseAll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ch := range c.chunks {
-		c.finalize(ch)
+		c.finalizeChunk(ch)
 	}
 }
 
-func (c *Cluster) finalize(ch *chunk) {
+func (c *Cluster) finalizeChunk(ch *chunk) {
 	if ch.row.State != uint32(meta.ChunkOpen) || c.Discard {
 		return
 	}
@@ -204,7 +204,7 @@ type Data struct{ *Cluster }
 
 // Open is for chunkio.Servers.
 func (d Data) Open(_ context.Context, row *wire.ChunkRow) (chunkio.Chain, error) {
-	if err := d.fail(OpDial, lcfs.ChunkID(row.Id)); err != nil {
+	if err := d.injectedError(OpDial, lcfs.ChunkID(row.Id)); err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
@@ -221,8 +221,8 @@ type chain struct {
 
 var errChain = errors.New("the chain has failed or is closed")
 
-func (ch *chain) step(op Op) error {
-	err := ch.c.fail(op, ch.id)
+func (ch *chain) checkFailure(op Op) error {
+	err := ch.c.injectedError(op, ch.id)
 	ch.c.mu.Lock()
 	defer ch.c.mu.Unlock()
 	if ch.err == nil && err != nil {
@@ -232,7 +232,7 @@ func (ch *chain) step(op Op) error {
 }
 
 func (ch *chain) AppendHashed(off uint32, p []byte, root lcfs.Hash) error {
-	err := ch.step(OpAppend)
+	err := ch.checkFailure(OpAppend)
 	ch.c.mu.Lock()
 	defer ch.c.mu.Unlock()
 	if errors.Is(err, errChain) || ch.c.Discard {
@@ -267,7 +267,7 @@ func (ch *chain) AppendHashed(off uint32, p []byte, root lcfs.Hash) error {
 }
 
 func (ch *chain) Sync(_ context.Context, upTo uint32, root lcfs.Hash) ([][]byte, error) {
-	if err := ch.step(OpSync); err != nil {
+	if err := ch.checkFailure(OpSync); err != nil {
 		return nil, err
 	}
 	ch.c.mu.Lock()
@@ -301,7 +301,7 @@ func (ch *chain) Close() {
 
 // Read is for chunkio.Servers.
 func (d Data) Read(_ context.Context, row *wire.ChunkRow, off uint32, dst []byte, accept func([]byte) error) error {
-	if err := d.fail(OpRead, lcfs.ChunkID(row.Id)); err != nil {
+	if err := d.injectedError(OpRead, lcfs.ChunkID(row.Id)); err != nil {
 		return err
 	}
 	d.mu.Lock()

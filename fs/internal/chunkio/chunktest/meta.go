@@ -13,27 +13,27 @@ import (
 func (c *Cluster) Session() uint64 { return 0 }
 
 // Commit checks and applies what the masters would.
-func (c *Cluster) Commit(_ context.Context, cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
+func (c *Cluster) Commit(_ context.Context, updates []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
 	var id lcfs.ChunkID
 	if len(chunks) > 0 {
 		id = chunks[0].Chunk
 	}
-	if err := c.begin(chunks, true); err != nil {
+	if err := c.beginCommit(chunks, true); err != nil {
 		return err
 	}
-	err := c.fail(OpCommit, id)
+	err := c.injectedError(OpCommit, id)
 	if err == nil {
-		err = c.apply(cuts, chunks)
+		err = c.applyCommit(updates, chunks)
 	}
-	_ = c.begin(chunks, false)
+	_ = c.beginCommit(chunks, false)
 	if err != nil {
 		return err
 	}
-	return c.fail(OpDone, id)
+	return c.injectedError(OpDone, id)
 }
 
-// begin notes that a commit is under way: a chunk may have one at a time.
-func (c *Cluster) begin(chunks []meta.ChunkCommit, busy bool) error {
+// beginCommit notes that a commit is under way: a chunk may have one at a time.
+func (c *Cluster) beginCommit(chunks []meta.ChunkCommit, busy bool) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, cc := range chunks {
@@ -45,7 +45,7 @@ func (c *Cluster) begin(chunks []meta.ChunkCommit, busy bool) error {
 	return nil
 }
 
-func (c *Cluster) apply(cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
+func (c *Cluster) applyCommit(updates []chunkio.FileUpdate, chunks []meta.ChunkCommit) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i := range chunks {
@@ -54,16 +54,16 @@ func (c *Cluster) apply(cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) er
 		}
 	}
 	c.Stats.Commits++
-	command := meta.Commit{Chunks: chunks, Inodes: make([]meta.Inode, len(cuts))}
+	command := meta.Commit{Chunks: chunks, Inodes: make([]meta.Inode, len(updates))}
 	for i := range chunks {
-		c.grow(&chunks[i])
+		c.growChunk(&chunks[i])
 	}
-	for i := range cuts {
+	for i := range updates {
 		command.Inodes[i].Auth = make([]byte, 81)
-		for _, e := range cuts[i].Extents {
-			command.Extents = append(command.Extents, meta.FileExtent{Ino: cuts[i].Ino, Extent: e})
+		for _, e := range updates[i].Extents {
+			command.Extents = append(command.Extents, meta.FileExtent{Ino: updates[i].Ino, Extent: e})
 		}
-		c.put(&cuts[i])
+		c.applyUpdate(&updates[i])
 	}
 	if n := len(command.Append(nil)); n > lcfs.MaxCommand || command.Rows() > lcfs.MaxCommandRows {
 		c.Broken("a commit of %d bytes and %d rows", n, command.Rows())
@@ -71,8 +71,8 @@ func (c *Cluster) apply(cuts []chunkio.FileUpdate, chunks []meta.ChunkCommit) er
 	return nil
 }
 
-// grow moves a chunk's committed and synced length.
-func (c *Cluster) grow(cc *meta.ChunkCommit) {
+// growChunk moves a chunk's committed and synced length.
+func (c *Cluster) growChunk(cc *meta.ChunkCommit) {
 	ch := c.chunks[cc.Chunk]
 	row := ch.row
 	now := meta.Bytes{Length: row.Length, Synced: row.Synced}
@@ -104,21 +104,21 @@ func (c *Cluster) grow(cc *meta.ChunkCommit) {
 	row.Length, row.Synced, row.Root = next.Length, next.Synced, next.Root[:]
 }
 
-// put makes a cut part of its file.
-func (c *Cluster) put(cut *chunkio.FileUpdate) {
-	f := c.files[cut.Ino]
+// applyUpdate makes an update part of its file.
+func (c *Cluster) applyUpdate(update *chunkio.FileUpdate) {
+	f := c.files[update.Ino]
 	if f == nil {
 		f = &file{}
-		c.files[cut.Ino] = f
+		c.files[update.Ino] = f
 	}
-	extents, base := cut.Extents, int64(0)
-	if cut.Append {
+	extents, base := update.Extents, int64(0)
+	if update.Append {
 		base = f.size
 	}
 	end := int64(0)
 	for _, e := range extents {
 		if e.Off < end {
-			c.Broken("inode %d: extents overlap or are out of order", cut.Ino)
+			c.Broken("inode %d: extents overlap or are out of order", update.Ino)
 		}
 		end = e.Off + int64(e.Len)
 		blocks := (int64(e.Sealed) + lcfs.BlockSize - 1) / lcfs.BlockSize
@@ -136,10 +136,10 @@ func (c *Cluster) put(cut *chunkio.FileUpdate) {
 			}
 		}
 	}
-	if end != cut.Size {
-		c.Broken("inode %d: size %d, extents end at %d", cut.Ino, cut.Size, end)
+	if end != update.Size {
+		c.Broken("inode %d: size %d, extents end at %d", update.Ino, update.Size, end)
 	}
-	f.size, f.mtime = max(f.size, base+cut.Size), max(f.mtime, cut.Mtime)
+	f.size, f.mtime = max(f.size, base+update.Size), max(f.mtime, update.Mtime)
 }
 
 // Extents is for filedata.Meta.
@@ -159,7 +159,7 @@ func (c *Cluster) Extents(_ context.Context, ino lcfs.Ino, r lcfs.Range) (out []
 func (c *Cluster) Chunk(_ context.Context, id lcfs.ChunkID, _ bool) (*wire.ChunkRow, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return clone(c.chunks[id].row), nil
+	return cloneRow(c.chunks[id].row), nil
 }
 
 // Truncate cuts the committed part of a file.

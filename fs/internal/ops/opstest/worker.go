@@ -94,8 +94,8 @@ func (w *Worker) Step() error {
 	dir, name := w.pickName()
 	old := dir.children[name]
 	kinds := []func(*node, string, *node) (string, lcfs.Kind, error){
-		w.create, w.create, w.create, w.link, w.remove, w.remove, w.rename, w.rename, w.xattr, w.truncate, w.write,
-		w.write, w.copy, w.chmod, w.checkName}
+		w.create, w.create, w.create, w.link, w.remove, w.remove, w.rename, w.rename, w.changeXattr, w.truncate,
+		w.write, w.write, w.copy, w.chmod, w.checkName}
 	what, want, err := kinds[w.rnd.IntN(len(kinds))](dir, name, old)
 	if lcfs.KindOf(err) != want || (err == nil) != (want == 0) {
 		return fmt.Errorf("%s of %q in %d: %v, want %q", what, name, dir.ino, err, want)
@@ -144,7 +144,7 @@ func (w *Worker) link(dir *node, name string, old *node) (string, lcfs.Kind, err
 	return "link", 0, err
 }
 
-func (w *Worker) drop(n *node) {
+func (w *Worker) dropLink(n *node) {
 	n.links--
 	w.dirs = slices.DeleteFunc(w.dirs, func(d *node) bool { return d == n })
 }
@@ -161,7 +161,7 @@ func (w *Worker) remove(dir *node, name string, old *node) (string, lcfs.Kind, e
 			return "rmdir", lcfs.NotEmpty, err
 		}
 		delete(dir.children, name)
-		w.drop(old)
+		w.dropLink(old)
 		return "rmdir", 0, err
 	}
 	err := w.at.Unlink(context.Background(), dir.ino, name)
@@ -172,7 +172,7 @@ func (w *Worker) remove(dir *node, name string, old *node) (string, lcfs.Kind, e
 		return "unlink", lcfs.IsDir, err
 	}
 	delete(dir.children, name)
-	w.drop(old)
+	w.dropLink(old)
 	return "unlink", 0, err
 }
 
@@ -210,7 +210,7 @@ func (w *Worker) rename(dst *node, newName string, old *node) (string, lcfs.Kind
 			old.parent = src
 		}
 	} else if old != nil {
-		w.drop(old)
+		w.dropLink(old)
 	}
 	if flags == ops.RenameWhiteout && err == nil {
 		var a ops.Attr
@@ -221,7 +221,7 @@ func (w *Worker) rename(dst *node, newName string, old *node) (string, lcfs.Kind
 	return what, 0, err
 }
 
-func (w *Worker) xattr(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
+func (w *Worker) changeXattr(_ *node, _ string, n *node) (string, lcfs.Kind, error) {
 	if n == nil {
 		return "", 0, nil
 	}
@@ -308,12 +308,12 @@ func (w *Worker) checkName(dir *node, name string, n *node) (string, lcfs.Kind, 
 		return "lookup", lcfs.NotFound, err
 	}
 	if err == nil {
-		err = n.compare(a)
+		err = n.compareAttr(a)
 	}
 	return "lookup", 0, err
 }
 
-func (n *node) compare(a ops.Attr) error {
+func (n *node) compareAttr(a ops.Attr) error {
 	if a.Ino != n.ino || a.Mode != n.mode || !n.isDir() && (a.Size != n.size || int(a.Nlink) != n.links) {
 		return fmt.Errorf("inode %d, mode %o, size %d, %d links; want %d, %o, %d, %d",
 			a.Ino, a.Mode, a.Size, a.Nlink, n.ino, n.mode, n.size, n.links)
@@ -337,7 +337,7 @@ func (w *Worker) Check(v *ops.Volume) error {
 			if n == nil || n.ino != e.Ino || uint32(e.Type) != n.mode>>12 {
 				return fmt.Errorf("directory %d has %+v", d.ino, e)
 			}
-			if err := n.check(v, d, e.Name); err != nil {
+			if err := n.checkAgainst(v, d, e.Name); err != nil {
 				return fmt.Errorf("%q in %d: %w", e.Name, d.ino, err)
 			}
 		}
@@ -345,10 +345,10 @@ func (w *Worker) Check(v *ops.Volume) error {
 	return nil
 }
 
-func (n *node) check(v *ops.Volume, dir *node, name string) error {
+func (n *node) checkAgainst(v *ops.Volume, dir *node, name string) error {
 	a, err := v.Lookup(context.Background(), dir.ino, name)
 	if err == nil {
-		err = n.compare(a)
+		err = n.compareAttr(a)
 	}
 	if err != nil {
 		return err
