@@ -47,6 +47,7 @@ var soleImporters = map[string][]string{
 	"filippo.io/age":            {"pkg/keys"},
 	"google.golang.org/grpc": {"pkg/wire", "pkg/inside", "pkg/client", "master", "chunkserver", "fs/internal/session",
 		"cmd/lcfs/internal/csi"},
+	"lcfs/master/internal/consensus/logstore":     {"master/internal/consensus"}, // its methods are raft's
 	"github.com/container-storage-interface/spec": {"cmd/lcfs/internal/csi"},
 }
 
@@ -97,6 +98,11 @@ func TestCheckImports(t *testing.T) {
 			"lcfs/fs must not import github.com/hanwen/go-fuse/v2/fuse"},
 		{"allowed importer", []pkg{{ImportPath: "lcfs/master/internal/state/boltstore",
 			Imports: []string{"go.etcd.io/bbolt"}}}, ""},
+		{"the log and raft", []pkg{{ImportPath: "lcfs/master/internal/consensus/logstore",
+			Imports: []string{"github.com/hashicorp/raft"}}}, ""},
+		{"the log past consensus", []pkg{{ImportPath: "lcfs/master",
+			Imports: []string{"lcfs/master/internal/consensus/logstore"}}},
+			"lcfs/master must not import lcfs/master/internal/consensus/logstore"},
 		{"unknown folder", []pkg{{ImportPath: "lcfs/pkg/util"}}, "lcfs/pkg/util belongs to no layer"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -51,15 +52,15 @@ type arrival struct {
 	absent map[string]bool // peers that refused the connection
 	term   uint64          // the greatest term that the peers know
 	votes  uint64          // the node gives no vote in a term up to this one
-	must   entryID
+	must   logstore.EntryID
 	holder string // the peer that reported must; "" if it came from the vote file
-	should entryID
+	should logstore.EntryID
 	until  time.Time // should applies until this time
 }
 
 // said holds a peer's report about itself.
 type said struct {
-	committed, last entryID
+	committed, last logstore.EntryID
 	// the two logs were compared; a peer's question may name an entry that this node lacks
 	compared bool
 	parted   bool // the two logs differ in a committed entry
@@ -90,10 +91,10 @@ func (a *arrival) hear(peer string, p promises) {
 		return
 	}
 	s := a.heard[peer]
-	s.committed, s.last = newest(s.committed, p.committed), newest(s.last, p.last)
-	if p.state.index == 0 { // the peer has no state, or is of an older version
+	s.committed, s.last = logstore.Newest(s.committed, p.committed), logstore.Newest(s.last, p.last)
+	if p.state.Index == 0 { // the peer has no state, or is of an older version
 		s.compared = true
-	} else if own := a.n.states.mark(p.state.index); own.index == p.state.index {
+	} else if own := a.n.states.mark(p.state.Index); own.Index == p.state.Index {
 		s.compared, s.parted = true, s.parted || own.parted(p.state)
 	}
 	a.heard[peer] = s
@@ -107,8 +108,8 @@ func (a *arrival) count() {
 		if s.parted {
 			continue
 		}
-		a.should = newest(a.should, s.last)
-		if a.must.less(s.committed) {
+		a.should = logstore.Newest(a.should, s.last)
+		if a.must.Less(s.committed) {
 			a.must, a.holder = s.committed, peer
 		}
 	}
@@ -259,16 +260,16 @@ func (a *arrival) takePart(missing bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.count()
-	last, err := n.log.end()
+	last, err := n.log.LastID()
 	if err != nil {
 		return err
 	}
-	if last.less(a.must) {
+	if last.Less(a.must) {
 		if err := n.vote.require(a.must); err != nil {
 			return err
 		}
 		n.cfg.Log.Info("this master lacks changes that others have: it votes for none that lacks them",
-			"entry", a.must.index, "last", last.index, "holder", a.holder)
+			"entry", a.must.Index, "last", last.Index, "holder", a.holder)
 	}
 	a.votes = a.term
 	if missing {
@@ -282,8 +283,8 @@ func (a *arrival) takePart(missing bool) error {
 
 // mayLead reports whether the arrival's rules let a master whose log ends with last lead in term.
 // The arrival must be over.
-func (a *arrival) mayLead(term uint64, last entryID) bool {
-	return term > a.votes && !last.less(a.must) && (!last.less(a.should) || time.Now().After(a.until))
+func (a *arrival) mayLead(term uint64, last logstore.EntryID) bool {
+	return term > a.votes && !last.Less(a.must) && (!last.Less(a.should) || time.Now().After(a.until))
 }
 
 // LacksEntries reports whether the node still lacks committed entries that it learned of on
@@ -293,9 +294,9 @@ func (n *Node) LacksEntries() (holder lcfs.ServerID, yes bool) {
 	a := n.arrival
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	last, err := n.log.end()
+	last, err := n.log.LastID()
 	name, _, _ := strings.Cut(a.holder, ".")
-	return lcfs.ServerID(name), err == nil && last.less(a.must)
+	return lcfs.ServerID(name), err == nil && last.Less(a.must)
 }
 
 var errBehind = lcfs.Errorf("take the lead over", lcfs.Unavailable, "this master lacks changes that other masters have")
@@ -318,17 +319,17 @@ func (a *arrival) refuse(rpc raft.RPC) bool {
 			answer = &raft.InstallSnapshotResponse{Term: term}
 		}
 	case *raft.RequestVoteRequest:
-		if !over || !a.mayLead(m.Term, entryID{m.LastLogTerm, m.LastLogIndex}) {
+		if !over || !a.mayLead(m.Term, logstore.EntryID{Term: m.LastLogTerm, Index: m.LastLogIndex}) {
 			answer = &raft.RequestVoteResponse{Term: votes}
 		}
 	case *raft.RequestPreVoteRequest:
-		if !over || !a.mayLead(m.Term, entryID{m.LastLogTerm, m.LastLogIndex}) {
+		if !over || !a.mayLead(m.Term, logstore.EntryID{Term: m.LastLogTerm, Index: m.LastLogIndex}) {
 			// raft adopts a term only if it is later than the term that raft asked for
 			answer = &raft.RequestPreVoteResponse{Term: votes + 1}
 		}
 	case *raft.TimeoutNowRequest: // raft would stand for election without a pre-vote
-		last, lost := a.n.log.end()
-		if !over || lost != nil || last.less(a.must) {
+		last, lost := a.n.log.LastID()
+		if !over || lost != nil || last.Less(a.must) {
 			answer, err = &raft.TimeoutNowResponse{}, errBehind
 		}
 	}

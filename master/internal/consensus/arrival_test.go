@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 )
 
@@ -16,7 +17,8 @@ func TestArrivalRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	a := newArrival(&Node{vote: v})
-	a.hear("other", promises{term: 7, committed: entryID{5, 100}, last: entryID{5, 110}})
+	a.hear("other", promises{term: 7, committed: logstore.EntryID{Term: 5, Index: 100},
+		last: logstore.EntryID{Term: 5, Index: 110}})
 	vote := func(term, lastTerm, last uint64) any {
 		return &raft.RequestVoteRequest{Term: term, LastLogTerm: lastTerm, LastLogIndex: last}
 	}
@@ -59,7 +61,7 @@ func TestArrivalRefuses(t *testing.T) {
 
 // TestRequiredEntryIsKept opens a file of votes again.
 func TestRequiredEntryIsKept(t *testing.T) {
-	d, want := new(disk.Mem), entryID{5, 100}
+	d, want := new(disk.Mem), logstore.EntryID{Term: 5, Index: 100}
 	v, err := openTestVote(t, d, true)
 	if err == nil {
 		err = v.require(want)

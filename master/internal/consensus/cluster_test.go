@@ -184,11 +184,11 @@ func TestSnapshotReplacesLongerLog(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		_, tail = old.bounds()
+		_, tail = old.log.Bounds()
 	}
 	next := c.leader(t)
 	c.fill(t)
-	if first, last := next.bounds(); first < 10 || last >= tail {
+	if first, last := next.log.Bounds(); first < 10 || last >= tail {
 		t.Fatalf("the log goes from %d to %d, the old leader's to %d", first, last, tail)
 	}
 	c.lan.cut("")

@@ -9,7 +9,7 @@ func (n *Node) AppliedIndex() uint64 { return n.applier.applied.Load() }
 // command. known is false if the log no longer reaches back that far. The bytes are shared with the
 // log and must not be changed.
 func (n *Node) ReadCommand(index uint64) (command []byte, known bool) {
-	first, last := n.bounds()
+	first, last := n.log.Bounds()
 	if index > last {
 		snapshot, _, _ := n.snapshots.newest(0)
 		return nil, index > snapshot

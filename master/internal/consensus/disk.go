@@ -30,7 +30,7 @@ func (n *Node) watchDisk() {
 		case <-tick.C:
 		}
 		before := hangs
-		hangs = n.log.waiting() >= n.cfg.DiskPatience
+		hangs = n.log.CurrentWriteAge() >= n.cfg.DiskPatience
 		switch {
 		case hangs && !before:
 			n.cfg.Log.Error("the disk of the masters' log does not answer", "dir", n.cfg.Dir)

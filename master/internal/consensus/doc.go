@@ -1,14 +1,14 @@
 // Package consensus keeps the masters' log of commands and applies it to a Machine, in the same
 // order on each master.
 //
-// The package owns one directory with the log, the votes and the snapshots; frame.go, vote.go and
-// docs/FORMATS.md describe the bytes. It is the only importer of hashicorp/raft, and it does not
-// know the meaning of commands.
+// The package owns one directory with the log, the votes and the snapshots; vote.go and
+// docs/FORMATS.md describe the bytes. Package logstore keeps the log's files. These two packages
+// are the only importers of hashicorp/raft, and they do not know the meaning of commands.
 //
-// The path of a command: Node.Propose → raft's main loop → logStore.StoreLogs (one write and one
-// sync for all waiting commands) → a majority has it → applier → Machine.Apply → the answer goes
-// back to Propose. While the node is the only member, the goroutine that waits in Propose does all
-// that itself (lone.go).
+// The path of a command: Node.Propose → raft's main loop → logstore.Store.StoreLogs (one write and
+// one sync for all waiting commands) → a majority has it → applier → Machine.Apply → the answer
+// goes back to Propose. While the node is the only member, the goroutine that waits in Propose does
+// all that itself (lone.go).
 //
 // # Invariants
 //
@@ -21,13 +21,11 @@
 //     different entry than the log.
 //   - No leader can take back an entry that this node knows to be committed. A node whose state
 //     differs from the other masters' leads for a few seconds at most (parted.go).
-//   - After a crash, every synced entry is there or the log refuses to open. The one exception is a
-//     damaged last write, which looks like a write that the crash has torn. The log refuses that,
-//     too, if the state has already applied it.
+//   - After a crash, every synced entry is there or the node refuses to open. The one exception is
+//     a damaged last write, which looks like a write that the crash has torn. The node refuses
+//     that, too, if the state has already applied it.
 //   - A failed write or sync is never repeated: the node calls Config.Fatal and takes no more
-//     commands. A full disk is no such failure: the last quarter of the last segment is reserved
-//     for commands that free space. room.go handles filesystems that need new blocks even for
-//     those.
+//     commands. A full disk is no such failure: the log has a reserve for commands that free space.
 //   - A leader gives up the lead if a write to its log hangs for 5 s (disk.go), or if the other
 //     masters cannot connect to it (reach.go).
 //   - A candidate asks for each vote on a new connection (transport.votes).
@@ -38,11 +36,8 @@
 //
 // Raft remembers which entries it has put into the log, and never checks. These cases need care:
 //
-//   - A snapshot from the leader replaces the log, but raft still believes in the entries after the
-//     snapshot. The log answers for them with entries that no leader has (logStore.missing), until
-//     the leader's next entry replaces them.
-//   - The disk has no room for entries that replace older ones. The old entries stay, as raft
-//     believes, until all new ones are on the disk.
+//   - A snapshot from the leader replaces the log, or the disk has no room for entries that replace
+//     older ones. Package logstore handles both.
 //   - A follower takes all its entries up to the leader's commit index as committed. So a leader
 //     never sends a commit index beyond the entries that the same message compares or carries
 //     (transport.AppendEntries).
@@ -63,12 +58,11 @@
 //
 // Close ends all goroutines: raft's own; arrival.run and transport.admit; watch (follows the
 // leadership), watchDisk, watchReach, states.watch, compact (snapshots), lone.run; streams.run and
-// one for each connection that greets; one that makes a spare segment; and verify while a caller
-// waits in Verify.
+// one for each connection that greets; that of the log; and verify while a caller waits in Verify.
 //
 // Node.changing comes first in the lock order. It is held until a majority has a membership change,
-// or the lead is lost. Then come lone.switching → lone.way → lone.turn → lone.applying, or
-// logStore.write → logStore.mu → spares.mu. The locks before logStore.mu are held over syncs.
+// or the lead is lost. Then come lone.switching → lone.way → lone.turn → lone.applying, and last
+// the locks of the log. The node's locks are held over syncs.
 //
 // Sources: Ongaro and Ousterhout, In Search of an Understandable Consensus Algorithm, section 7 for
 // snapshots; docs/adr/0001 for the log store.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -58,7 +59,7 @@ func (n *Node) lead(gained bool) {
 		err := n.ask("lead", func() error {
 			return n.lone.withRaft(func() error {
 				last, err := n.barrier()
-				term = last.term
+				term = last.Term
 				return err
 			})
 		})
@@ -76,14 +77,14 @@ func (n *Node) lead(gained bool) {
 
 // barrier has raft append an entry, and returns that entry once all earlier ones are applied. The
 // entry gives the term even if the lead is lost again by then.
-func (n *Node) barrier() (entryID, error) {
+func (n *Node) barrier() (logstore.EntryID, error) {
 	f := n.raft.Barrier(0)
 	if err := f.Error(); err != nil {
-		return entryID{}, err
+		return logstore.EntryID{}, err
 	}
 	var e raft.Log
 	err := n.log.GetLog(f.(raft.IndexFuture).Index(), &e)
-	return entryID{e.Term, e.Index}, err
+	return logstore.EntryID{Term: e.Term, Index: e.Index}, err
 }
 
 func (n *Node) changed() {
@@ -153,7 +154,7 @@ func (n *Node) compact() {
 	defer tick.Stop()
 	var index uint64 // of the newest snapshot that is known here
 	var size int64
-	grown := func() bool { return n.log.size(index) >= max(n.cfg.SnapshotBytes, size/2) }
+	grown := func() bool { return n.log.SizeAfter(index) >= max(n.cfg.SnapshotBytes, size/2) }
 	for pause := 0; ; pause-- {
 		select {
 		case <-n.ctx.Done():

@@ -38,8 +38,8 @@ type lone struct {
 	pauses    int        // guarded by switching
 	known     uint64     // raft's last entry; guarded by switching
 
-	// way is held shared while a command is queued, here or in raft. logStore.bypassed changes only
-	// under both way and switching.
+	// way is held shared while a command is queued, here or in raft. logstore.Store.SetBypassed is
+	// called only under both way and switching.
 	way sync.RWMutex
 
 	mu     sync.Mutex
@@ -64,7 +64,7 @@ func newLone(n *Node) *lone {
 }
 
 // on reports whether commands take the fast path.
-func (l *lone) on() bool { return l.n.log.bypassed.Load() }
+func (l *lone) on() bool { return l.n.log.IsBypassed() }
 
 // submit queues a command after all earlier ones, here or in raft.
 func (l *lone) submit(cmd []byte) (wait func() (any, error)) {
@@ -141,7 +141,7 @@ func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 		c.Index, c.Term = l.last+1+uint64(i), l.term
 		entries[i] = &c.Log
 	}
-	if err = l.n.log.storeEntries(entries); err != nil {
+	if err = l.n.log.StoreEntries(entries); err != nil {
 		// Unknown even on a full disk: part of the write may be on disk and count after a crash
 		err = lcfs.E("propose", lcfs.Unknown, err)
 		l.failed.Store(l.term)
@@ -149,7 +149,7 @@ func (l *lone) store(batch []*loneCommand) (stored int, err error) {
 		l.n.changed()
 		l.poke()
 	}
-	_, last := l.n.bounds()
+	_, last := l.n.log.Bounds()
 	stored, l.last = int(last-l.last), last
 	return stored, err
 }
@@ -190,7 +190,8 @@ func (l *lone) run() {
 // barrier. The caller holds switching.
 func (l *lone) mayBegin() bool {
 	n := l.n
-	return l.pauses == 0 && n.leads() != 0 && len(n.Members()) == 1 && n.alone() && !n.log.low() && !n.log.cramped()
+	return l.pauses == 0 && n.leads() != 0 && len(n.Members()) == 1 && n.alone() &&
+		!n.log.IsInReserve() && !n.log.LacksRoom()
 }
 
 // begin turns the fast path on, once raft has applied all its entries. The caller holds switching.
@@ -198,11 +199,11 @@ func (l *lone) begin() error {
 	l.way.Lock()
 	defer l.way.Unlock()
 	last, err := l.n.barrier()
-	if err != nil || last.term != l.n.leads() || last.term != l.n.raft.CurrentTerm() {
+	if err != nil || last.Term != l.n.leads() || last.Term != l.n.raft.CurrentTerm() {
 		return err
 	}
-	l.known, l.last, l.term = last.index, last.index, last.term
-	l.n.log.bypassed.Store(true)
+	l.known, l.last, l.term = last.Index, last.Index, last.Term
+	l.n.log.SetBypassed(true)
 	return l.n.cfg.Fault.At("consensus.lone.begin")
 }
 
@@ -222,7 +223,7 @@ func (l *lone) catchUp() error {
 			}
 			if err != nil || f.Index() != last {
 				err := lcfs.Errorf("catch up", lcfs.IO, "raft does not follow the log to entry %d: %v", last, err)
-				n.log.fail(err) // the next process finds all entries in the log
+				n.log.MarkBroken(err) // the next process finds all entries in the log
 				return err
 			}
 			l.known = last
@@ -247,7 +248,7 @@ func (l *lone) pause() error {
 		if err := l.n.cfg.Fault.At("consensus.lone.end"); err != nil {
 			return err
 		}
-		l.n.log.bypassed.Store(false)
+		l.n.log.SetBypassed(false)
 	}
 	l.pauses++
 	return nil

@@ -116,7 +116,7 @@ func (n *Node) awaitCatchUp(ctx context.Context, peers []string, wanted func() b
 	defer cancel()
 	tick := time.NewTicker(min(n.cfg.CatchUpTime/10, time.Second))
 	defer tick.Stop()
-	_, before := n.bounds()
+	_, before := n.log.Bounds()
 	since, slow := time.Now(), peers[0]
 	for time.Since(since) < n.cfg.CatchUpTime {
 		select {
@@ -132,7 +132,7 @@ func (n *Node) awaitCatchUp(ctx context.Context, peers []string, wanted func() b
 		if !wanted() {
 			return errUnwanted
 		}
-		_, last := n.bounds()
+		_, last := n.log.Bounds()
 		for _, peer := range peers {
 			if at, _, err := n.streams.ask(ctx, peer); err != nil || at < before {
 				since, slow = time.Now(), peer

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -21,7 +22,7 @@ type Node struct {
 	raft      *raft.Raft
 	transport *transport
 	streams   *streams
-	log       *logStore
+	log       *logstore.Store
 	vote      *vote
 	snapshots *snapshots
 	applier   *applier
@@ -74,9 +75,9 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 	if n.log, err = n.openLog(); err != nil {
 		return nil, err
 	}
-	_, last := n.bounds()
+	_, last := n.log.Bounds()
 	snapshot, _, _ := n.snapshots.newest(0)
-	fresh := last == 0 && snapshot == 0 && len(n.log.segments) == 0
+	fresh := last == 0 && snapshot == 0 && !n.log.HasSegments()
 	if n.vote, err = openVote(disk.OS{}, cfg.Dir, fresh, cfg.Fatal); err != nil {
 		return nil, errors.Join(err, n.log.Close())
 	}
@@ -91,8 +92,8 @@ func Open(cfg Config, machine Machine) (_ *Node, err error) {
 	return n, nil
 }
 
-func (n *Node) openLog() (*logStore, error) {
-	return openLog(logConfig{
+func (n *Node) openLog() (*logstore.Store, error) {
+	return logstore.Open(logstore.Config{
 		FS: disk.Direct{}, Dir: filepath.Join(n.cfg.Dir, "log"), FirstSize: n.cfg.SegmentSize / 8,
 		SegmentSize: n.cfg.SegmentSize,
 		SyncTimeout: n.cfg.SyncTimeout, Fault: n.cfg.Fault, Fatal: n.cfg.Fatal,
@@ -109,31 +110,25 @@ func (n *Node) awaitRoom() bool {
 	select {
 	case <-n.ctx.Done():
 		return false
-	case <-time.After(roomPause):
+	case <-time.After(logstore.RoomPause):
 		return true
 	}
-}
-
-func (n *Node) bounds() (first, last uint64) {
-	n.log.mu.RLock()
-	defer n.log.mu.RUnlock()
-	return n.log.bounds()
 }
 
 // recover makes snapshots, log and state agree. If the log still has the entry that the state has
 // reached, raft goes on from there and reads nothing before it; otherwise the state is restored
 // from a snapshot.
 func (n *Node) recover() error {
-	if err := n.log.matchSnapshot(); err != nil {
+	if err := n.log.MatchSnapshot(); err != nil {
 		return err
 	}
-	first, last := n.bounds()
+	first, last := n.log.Bounds()
 	applied := n.applier.applied.Load()
 	snapshot, _, _ := n.snapshots.newest(0)
 	switch {
 	case applied > max(last, snapshot):
 		return lcfs.Errorf("open log", lcfs.Corrupt,
-			"the state has entry %d but the log in %s ends at %d: entries were lost; "+startAnew,
+			"the state has entry %d but the log in %s ends at %d: entries were lost; "+logstore.RejoinRemedy,
 			applied, n.cfg.Dir, max(last, snapshot))
 	case applied == snapshot:
 		return nil
@@ -145,7 +140,7 @@ func (n *Node) recover() error {
 	if err := n.snapshots.restore(); err != nil {
 		return err
 	}
-	return n.log.matchSnapshot() // the restored snapshot may be the older one
+	return n.log.MatchSnapshot() // the restored snapshot may be the older one
 }
 
 // startAt makes raft start after the given entry of the log. found is false if the members at that
@@ -166,7 +161,7 @@ func (n *Node) startAt(index uint64) (found bool, err error) {
 			meta.Configuration, meta.ConfigurationIndex = s.Configuration, s.ConfigurationIndex
 		}
 	}
-	for _, i := range n.log.configs {
+	for _, i := range n.log.ConfigIndexes() {
 		if i <= index && i > meta.ConfigurationIndex {
 			if err := n.log.GetLog(i, &e); err != nil {
 				return false, err
@@ -183,7 +178,7 @@ func (n *Node) startAt(index uint64) (found bool, err error) {
 
 func (n *Node) start() error {
 	n.streams = newStreams(n.ctx, n.cfg.Stream, n.peer, func() (uint64, uint64) {
-		_, last := n.bounds()
+		_, last := n.log.Bounds()
 		return last, n.applier.applied.Load()
 	}, n.answerPromises)
 	log := newLogger(n.cfg.Log)
@@ -236,7 +231,7 @@ func (n *Node) start() error {
 // Bootstrap makes the node of a new directory the first and only member; it leads soon after. Kind
 // Exist if the directory belongs to a cluster already.
 func (n *Node) Bootstrap() error {
-	if _, last := n.bounds(); last == 0 {
+	if _, last := n.log.Bounds(); last == 0 {
 		// an earlier attempt may have been cut off between saving the term and the first entry
 		if err := n.vote.begin(); err != nil {
 			return err

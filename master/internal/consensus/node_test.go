@@ -328,10 +328,10 @@ func TestLogStaysShort(t *testing.T) {
 	eventually(t, "leading", leads(n))
 	big := make([]byte, lcfs.MaxCommand)
 	eventually(t, "the first entries gone", func() bool {
-		if snapshot, _, _ := n.snapshots.newest(0); n.log.size(snapshot) < cfg.SnapshotBytes {
+		if snapshot, _, _ := n.snapshots.newest(0); n.log.SizeAfter(snapshot) < cfg.SnapshotBytes {
 			propose(t, n, string(big))
 		}
-		first, _ := n.bounds()
+		first, _ := n.log.Bounds()
 		return first > 1
 	})
 	restarts(t, &l, dir, n, m)
@@ -427,7 +427,7 @@ func TestLeadBehindSnapshots(t *testing.T) {
 			}
 		}
 	}
-	first, _ := n.bounds()
+	first, _ := n.log.Bounds()
 	older, _, _ := n.snapshots.newest(1)
 	if first <= 2 || first+1 >= older {
 		t.Fatalf("the log begins at %d, the older snapshot ends at %d: no state lies between", first, older)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -175,7 +176,7 @@ func (s *states) mark(index uint64) mark {
 	}
 	at = min(at, index)
 	_, sum := s.n.applier.machine.Sum(at)
-	last, err := s.n.log.entry(at)
+	last, err := s.n.log.IDAt(at)
 	if err != nil { // the log has called Fatal
 		return mark{}
 	}
@@ -185,9 +186,9 @@ func (s *states) mark(index uint64) mark {
 // compare reports whether two marks can be compared, and whether they show the same history. They
 // can be compared if they have the same index, and both know the sum or both know the term.
 func (m mark) compare(other mark) (comparable, same bool) {
-	sums, terms := m.sum != 0 && other.sum != 0, m.term != 0 && other.term != 0
-	return m.index == other.index && m.index != 0 && (sums || terms),
-		(!sums || m.sum == other.sum) && (!terms || m.term == other.term)
+	sums, terms := m.sum != 0 && other.sum != 0, m.Term != 0 && other.Term != 0
+	return m.Index == other.Index && m.Index != 0 && (sums || terms),
+		(!sums || m.sum == other.sum) && (!terms || m.Term == other.Term)
 }
 
 // parted reports whether two marks come from logs that have diverged. If both terms are known and
@@ -195,14 +196,14 @@ func (m mark) compare(other mark) (comparable, same bool) {
 // entry.
 func (m mark) parted(other mark) bool {
 	comparable, same := m.compare(other)
-	return comparable && !same && (m.term == 0 || m.term != other.term)
+	return comparable && !same && (m.Term == 0 || m.Term != other.Term)
 }
 
 // compare asks the other voters for their states and returns this node's standing. For Parted, last
 // is the newest entry that any master of the majority has; this node's log counts, too, unless it
 // has diverged from theirs. Kind Unavailable: no peer could be compared, as each is away, of an
 // older version, or far behind.
-func (s *states) compare(ctx context.Context) (now Standing, last entryID, err error) {
+func (s *states) compare(ctx context.Context) (now Standing, last logstore.EntryID, err error) {
 	at, all := s.differing(s.askStates(ctx, math.MaxUint64))
 	if all == math.MaxUint64 {
 		return now, last, lcfs.Errorf("compare states", lcfs.Unavailable, "no other master's state can be compared")
@@ -221,12 +222,12 @@ func (s *states) compare(ctx context.Context) (now Standing, last entryID, err e
 		return Agrees, last, nil
 	}
 	for _, p := range answers {
-		if last, agree := agreeing(p.state, answers); p.state.index == at && agree > half {
+		if last, agree := agreeing(p.state, answers); p.state.Index == at && agree > half {
 			if s.mark(at).parted(p.state) {
 				return Parted, last, nil
 			}
-			own, err := s.n.log.end()
-			return Parted, newest(last, own), err
+			own, err := s.n.log.LastID()
+			return Parted, logstore.Newest(last, own), err
 		}
 	}
 	return Differs, last, nil
@@ -237,12 +238,12 @@ func (s *states) compare(ctx context.Context) (now Standing, last entryID, err e
 func (s *states) differing(answers []promises) (at, compared uint64) {
 	at, compared = math.MaxUint64, math.MaxUint64
 	for _, p := range answers {
-		comparable, same := s.mark(p.state.index).compare(p.state)
+		comparable, same := s.mark(p.state.Index).compare(p.state)
 		if comparable {
-			compared = min(compared, p.state.index)
+			compared = min(compared, p.state.Index)
 		}
 		if comparable && !same {
-			at = min(at, p.state.index)
+			at = min(at, p.state.Index)
 		}
 	}
 	return at, compared
@@ -250,10 +251,10 @@ func (s *states) differing(answers []promises) (at, compared uint64) {
 
 // agreeing counts the answers whose state matches a mark. last is the newest entry that any of
 // these peers has.
-func agreeing(state mark, answers []promises) (last entryID, count int) {
+func agreeing(state mark, answers []promises) (last logstore.EntryID, count int) {
 	for _, p := range answers {
 		if comparable, same := state.compare(p.state); comparable && same {
-			last, count = newest(last, newest(p.last, p.committed)), count+1
+			last, count = logstore.Newest(last, logstore.Newest(p.last, p.committed)), count+1
 		}
 	}
 	return last, count
@@ -294,7 +295,7 @@ func (s *states) fits(ctx context.Context, peer string) error {
 	if err != nil {
 		return err
 	}
-	if comparable, same := s.mark(theirs.state.index).compare(theirs.state); comparable && !same {
+	if comparable, same := s.mark(theirs.state.Index).compare(theirs.state); comparable && !same {
 		return lcfs.Errorf("compare states", lcfs.Conflict, "%s has another state", peer)
 	}
 	return nil

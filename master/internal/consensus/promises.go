@@ -1,7 +1,6 @@
 package consensus
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -10,27 +9,14 @@ import (
 	"net"
 	"os"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
-
-// entryID names an entry of the log. Of two logs, the one whose last entry is greater is newer.
-type entryID struct{ term, index uint64 }
-
-func (e entryID) less(than entryID) bool {
-	return cmp.Or(cmp.Compare(e.term, than.term), cmp.Compare(e.index, than.index)) < 0
-}
-
-func newest(a, b entryID) entryID {
-	if a.less(b) {
-		return b
-	}
-	return a
-}
 
 // mark tells one history from another, by a log entry and by the Machine's checksum after that
 // entry. The term and the sum are 0 if they are no longer known.
 type mark struct {
-	entryID
+	logstore.EntryID
 	sum uint64
 }
 
@@ -38,10 +24,10 @@ type mark struct {
 type promises struct {
 	arriving uint64 // 1 if the master has just started and does not take part yet
 	term     uint64 // the greatest term that it knows
-	last     entryID
+	last     logstore.EntryID
 	// the newest entry that the master has applied, or that the peer has acknowledged to it as
 	// leader
-	committed entryID
+	committed logstore.EntryID
 	// A question has the state as of any entry. The answer has it as of the same entry, or as of
 	// the last applied entry if that is earlier.
 	state mark
@@ -50,8 +36,8 @@ type promises struct {
 const promisesSize = 9 * 8
 
 func (p *promises) fields() [9]*uint64 {
-	return [...]*uint64{&p.arriving, &p.term, &p.last.term, &p.last.index, &p.committed.term, &p.committed.index,
-		&p.state.term, &p.state.index, &p.state.sum}
+	return [...]*uint64{&p.arriving, &p.term, &p.last.Term, &p.last.Index, &p.committed.Term, &p.committed.Index,
+		&p.state.Term, &p.state.Index, &p.state.sum}
 }
 
 func (p *promises) encode() (b []byte) {
@@ -133,11 +119,11 @@ func (n *Node) answerPromises(peer string, theirs promises) (promises, error) {
 	}
 	n.arrival.hear(peer, theirs)
 	mine, err := n.makePromises(peer)
-	mine.state = n.states.mark(theirs.state.index)
-	if err == nil && theirs.arriving != 0 && theirs.last.less(n.transport.acknowledged(peer, mine.term)) {
+	mine.state = n.states.mark(theirs.state.Index)
+	if err == nil && theirs.arriving != 0 && theirs.last.Less(n.transport.acknowledged(peer, mine.term)) {
 		n.cfg.Log.Error("a master has come back without changes that it had acknowledged: its directory is an "+
 			"old copy, or its disk loses what was synced; it gets them again", "server", peer,
-			"last", theirs.last.index, "acknowledged", n.transport.acknowledged(peer, mine.term).index)
+			"last", theirs.last.Index, "acknowledged", n.transport.acknowledged(peer, mine.term).Index)
 	}
 	return mine, err
 }
@@ -151,12 +137,12 @@ func (n *Node) makePromises(peer string) (p promises, err error) {
 	if p.state = n.states.mark(math.MaxUint64); n.Standing() == Parted {
 		return p, nil
 	}
-	if p.last, err = n.log.end(); err != nil {
+	if p.last, err = n.log.LastID(); err != nil {
 		return p, err
 	}
-	if p.committed, err = n.log.entry(n.applier.applied.Load()); err != nil {
+	if p.committed, err = n.log.IDAt(n.applier.applied.Load()); err != nil {
 		return p, err
 	}
-	p.committed = newest(p.committed, n.transport.acknowledged(peer, p.term))
+	p.committed = logstore.Newest(p.committed, n.transport.acknowledged(peer, p.term))
 	return p, nil
 }

@@ -44,7 +44,7 @@ func (n *Node) propose(ctx context.Context, cmd []byte, freeing bool) (any, erro
 func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 	refuse := func(err error) func() (any, error) { return func() (any, error) { return nil, err } }
 	switch {
-	case n.log.cramped() || !freeing && n.log.low():
+	case n.log.LacksRoom() || !freeing && n.log.IsInReserve():
 		return refuse(lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' log is full"))
 	case len(cmd) > lcfs.MaxCommand+slack:
 		return refuse(lcfs.Errorf("propose", lcfs.Limit, "a command of %d bytes; at most %d", len(cmd),
@@ -64,6 +64,10 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 		return outcome()
 	}
 }
+
+// MayWaitForRoom reports whether a command that the node has just taken may have to wait
+// indefinitely for room on the disk.
+func (n *Node) MayWaitForRoom() bool { return n.log.MayWaitForRoom() }
 
 // replicateCommand gives a command to raft.
 func (n *Node) replicateCommand(cmd []byte) (wait func() (any, error)) {

@@ -59,8 +59,8 @@ func TestHandOverIsRepeated(t *testing.T) {
 	c.lan.set(func() {
 		c.lan.refuses = func(from, to lcfs.ServerID) bool {
 			stands := from != old.cfg.ID && c.nodes[from].raft.State() == raft.Candidate
-			last, _ := old.log.end() // an error is fatal
-			return to == old.cfg.ID || stands && last.term == first
+			last, _ := old.log.LastID() // an error is fatal
+			return to == old.cfg.ID || stands && last.Term == first
 		}
 	})
 	eventually(t, "another leader", func() bool { return c.leader(t) != old })

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/lcfs"
 )
@@ -134,7 +135,7 @@ func (s *snapshots) restore() error {
 			return lcfs.E("restore state", lcfs.IO, err)
 		}
 		if len(list) == 0 {
-			return lcfs.Errorf("restore state", lcfs.Corrupt, "no snapshot in %s can be read; "+startAnew, s.dir)
+			return lcfs.Errorf("restore state", lcfs.Corrupt, "no snapshot in %s can be read; "+logstore.RejoinRemedy, s.dir)
 		}
 		_, r, err := s.Open(list[0].ID) // checks the whole file
 		if err != nil {

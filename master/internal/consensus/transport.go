@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/lcfs"
 )
 
@@ -31,7 +32,7 @@ type transport struct {
 	mu       sync.Mutex
 	rejected map[raft.ServerID]bool      // the peer lacked the preceding entry last time; guarded by mu
 	term     uint64                      // of acked; guarded by mu
-	acked    map[string]entryID          // the newest entry that each peer has acknowledged; guarded by mu
+	acked    map[string]logstore.EntryID // the newest entry that each peer has acknowledged; guarded by mu
 	answered map[lcfs.ServerID]time.Time // when each peer last answered a heartbeat; guarded by mu
 }
 
@@ -93,7 +94,7 @@ func (t *transport) pass(rpc raft.RPC, give func(raft.RPC)) {
 // RequestPreVote implements raft.WithPreVote.
 func (t *transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, args *raft.RequestPreVoteRequest,
 	resp *raft.RequestPreVoteResponse) error {
-	if ok, term := t.mayStand(args.Term, entryID{args.LastLogTerm, args.LastLogIndex}); !ok {
+	if ok, term := t.mayStand(args.Term, logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}); !ok {
 		*resp = raft.RequestPreVoteResponse{Term: term + 1}
 		return nil
 	}
@@ -103,7 +104,7 @@ func (t *transport) RequestPreVote(id raft.ServerID, address raft.ServerAddress,
 // RequestVote implements raft.Transport.
 func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, args *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse) error {
-	if ok, term := t.mayStand(args.Term, entryID{args.LastLogTerm, args.LastLogIndex}); !ok {
+	if ok, term := t.mayStand(args.Term, logstore.EntryID{Term: args.LastLogTerm, Index: args.LastLogIndex}); !ok {
 		*resp = raft.RequestVoteResponse{Term: term}
 		return nil
 	}
@@ -112,7 +113,7 @@ func (t *transport) RequestVote(id raft.ServerID, address raft.ServerAddress, ar
 
 // mayStand reports whether this node may ask for votes. If not, known is the newest term in which
 // it must not vote.
-func (t *transport) mayStand(term uint64, last entryID) (yes bool, known uint64) {
+func (t *transport) mayStand(term uint64, last logstore.EntryID) (yes bool, known uint64) {
 	// a parted node's log may be the longer one, and would win
 	if !t.arrival.isOver() || t.arrival.n.Standing() == Parted {
 		return false, 0
@@ -166,10 +167,10 @@ func (t *transport) AppendEntries(id raft.ServerID, address raft.ServerAddress, 
 	t.rejected[id] = err == nil && !resp.Success
 	if err == nil && resp.Success && args.Term >= t.term {
 		if args.Term > t.term {
-			t.term, t.acked = args.Term, map[string]entryID{}
+			t.term, t.acked = args.Term, map[string]logstore.EntryID{}
 		}
 		last := args.Entries[len(args.Entries)-1]
-		t.acked[string(id)] = newest(t.acked[string(id)], entryID{last.Term, last.Index})
+		t.acked[string(id)] = logstore.Newest(t.acked[string(id)], logstore.EntryID{Term: last.Term, Index: last.Index})
 	}
 	return err
 }
@@ -201,11 +202,11 @@ func (t *transport) heed(from raft.ServerID, laterTerm bool, err error) error {
 
 // acknowledged returns the newest entry that a peer has acknowledged to this node as the leader of
 // term; the zero value if it has not, or if the node has led in no such term.
-func (t *transport) acknowledged(peer string, term uint64) entryID {
+func (t *transport) acknowledged(peer string, term uint64) logstore.EntryID {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.term != term {
-		return entryID{}
+		return logstore.EntryID{}
 	}
 	return t.acked[peer]
 }

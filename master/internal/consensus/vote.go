@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"lcfs/master/internal/consensus/logstore"
 	"lcfs/pkg/disk"
 	"lcfs/pkg/fault"
 	"lcfs/pkg/lcfs"
@@ -38,12 +39,14 @@ const (
 	voteCopyGap  = 4096
 )
 
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
 // vote implements raft.StableStore for the three keys that raft uses.
 type vote struct {
 	file  disk.File
 	fatal func(error)
 	fault *fault.Set  // fault point: consensus.vote
-	await func() bool // see untilRoom: raft panics if it cannot save its term
+	await func() bool // see logstore.RetryUntilRoom: raft panics if it cannot save its term
 
 	mu sync.Mutex // held over writes and syncs: one change after the other
 	// the error of a failed change: the disk's content is unknown, and the node no longer votes
@@ -54,7 +57,7 @@ type vote struct {
 	term      uint64
 	votedTerm uint64
 	candidate []byte
-	must      entryID
+	must      logstore.EntryID
 }
 
 // openVote opens the vote file. If fresh says that the directory is unused, it creates the file.
@@ -79,7 +82,7 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 		found = v.decode(p) || found
 	}
 	if !found {
-		return nil, errors.Join(lcfs.Errorf("open log", lcfs.Corrupt, "both copies in %s are damaged; "+startAnew,
+		return nil, errors.Join(lcfs.Errorf("open log", lcfs.Corrupt, "both copies in %s are damaged; "+logstore.RejoinRemedy,
 			path), f.Close())
 	}
 	err = v.save() // makes both copies alike again
@@ -125,8 +128,8 @@ func (v *vote) encode() []byte {
 	binary.BigEndian.PutUint64(p[40:], v.votedTerm)
 	p[48] = byte(len(v.candidate))
 	copy(p[49:], v.candidate)
-	binary.BigEndian.PutUint64(p[304:], v.must.term)
-	binary.BigEndian.PutUint64(p[312:], v.must.index)
+	binary.BigEndian.PutUint64(p[304:], v.must.Term)
+	binary.BigEndian.PutUint64(p[312:], v.must.Index)
 	binary.BigEndian.PutUint32(p[508:], crc32.Checksum(p[:508], castagnoli))
 	return p
 }
@@ -144,7 +147,7 @@ func (v *vote) decode(p []byte) bool {
 		v.votedTerm = binary.BigEndian.Uint64(p[40:])
 		v.candidate = bytes.Clone(p[49 : 49+int(p[48])])
 		v.next = v.votedTerm
-		v.must = entryID{binary.BigEndian.Uint64(p[304:]), binary.BigEndian.Uint64(p[312:])}
+		v.must = logstore.EntryID{Term: binary.BigEndian.Uint64(p[304:]), Index: binary.BigEndian.Uint64(p[312:])}
 	}
 	return true
 }
@@ -154,7 +157,7 @@ func (v *vote) save() error {
 	v.serial++
 	p := v.encode()
 	for copyNumber := range int64(2) {
-		if err := untilRoom(v.await, func() error {
+		if err := logstore.RetryUntilRoom(v.await, func() error {
 			_, err := v.file.WriteAt(p, copyNumber*voteCopyGap)
 			return err
 		}); err != nil {
@@ -204,7 +207,7 @@ func (v *vote) begin() error {
 }
 
 // require records the entry that a candidate must have to get this node's vote.
-func (v *vote) require(e entryID) error {
+func (v *vote) require(e logstore.EntryID) error {
 	v.mu.Lock()
 	known := v.must == e && v.broken == nil
 	v.mu.Unlock()

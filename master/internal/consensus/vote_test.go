@@ -114,3 +114,13 @@ func FuzzVote(f *testing.F) {
 		}
 	})
 }
+
+func flip(t *testing.T, f disk.File, off int64) {
+	t.Helper()
+	var p [1]byte
+	_, err := f.ReadAt(p[:], off)
+	p[0] ^= 1 << (off % 8)
+	if _, err2 := f.WriteAt(p[:], off); err != nil || err2 != nil {
+		t.Fatal(err, err2)
+	}
+}

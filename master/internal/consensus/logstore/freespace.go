@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"os"
@@ -14,11 +14,13 @@ import (
 // The log overwrites allocated blocks, so it can be written on a full disk. Btrfs, ZFS, bcachefs,
 // and all filesystems with snapshots may need new blocks even for that. There the node takes no
 // command while little room is left (copyRoom), as raft cannot take a command back. If other
-// programs fill the disk while commands are under way, these commands wait (untilRoom).
+// programs fill the disk while commands are under way, these commands wait (RetryUntilRoom).
+
+// RoomPause is the time between two checks of a full disk.
+const RoomPause = 100 * time.Millisecond
 
 const (
 	leastRoom = 4 << 20 // bytes; chunkservers leave twice as much
-	roomPause = 100 * time.Millisecond
 	fastest   = 1 << 30 // bytes that other programs may write in a second
 	roomCount = time.Second
 )
@@ -34,9 +36,9 @@ type copyRoom struct {
 	count time.Time // time of the last recount; guarded by mu
 }
 
-// cramped reports whether the disk has too little room for the next write. It is called for each
+// LacksRoom reports whether the disk has too little room for the next write. It is called for each
 // command, and checks the disk only now and then.
-func (l *logStore) cramped() bool {
+func (l *Store) LacksRoom() bool {
 	r := &l.room
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,9 +50,9 @@ func (l *logStore) cramped() bool {
 	left := int64(st.Bavail)*st.Bsize - leastRoom
 	r.tight = st.Blocks > 0 && left < fastest && l.copies()
 	r.short = r.tight && left < 0
-	r.until = now.Add(roomPause)
-	// other programs may use it up before roomPause is over
-	if left > 0 && left < fastest/int64(time.Second/roomPause) {
+	r.until = now.Add(RoomPause)
+	// other programs may use it up before RoomPause is over
+	if left > 0 && left < fastest/int64(time.Second/RoomPause) {
 		r.until = now.Add(time.Duration(left) * time.Second / fastest)
 	}
 	if r.short && time.Since(r.count) > roomCount {
@@ -60,10 +62,10 @@ func (l *logStore) cramped() bool {
 	return r.short
 }
 
-// MayWaitForRoom reports whether a command that the node has just taken may have to wait
-// indefinitely for room on the disk.
-func (n *Node) MayWaitForRoom() bool {
-	r := &n.log.room
+// MayWaitForRoom reports whether other programs could fill the disk before the next write, which
+// would then wait indefinitely for room. The answer is as of the last call of LacksRoom.
+func (l *Store) MayWaitForRoom() bool {
+	r := &l.room
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.tight
@@ -81,16 +83,16 @@ func recount(dir string) {
 }
 
 // copies reports whether overwriting the end of the log makes the filesystem allocate new blocks.
-func (l *logStore) copies() bool {
+func (l *Store) copies() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	n := len(l.segments)
 	return n > 0 && disk.Copies(l.segments[n-1].file, l.segments[n-1].end, maxBatch)
 }
 
-// untilRoom repeats a change that needs no new blocks on most filesystems. After each NoSpace
+// RetryUntilRoom repeats a change that needs no new blocks on most filesystems. After each NoSpace
 // error, await decides whether to try again; nil means never.
-func untilRoom(await func() bool, change func() error) error {
+func RetryUntilRoom(await func() bool, change func() error) error {
 	for {
 		err := change()
 		if lcfs.KindOf(err) != lcfs.NoSpace || await == nil || !await() {

@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"errors"
@@ -27,7 +27,7 @@ type spares struct {
 	fs    disk.FS
 	dir   string
 	fault *fault.Set  // point: consensus.log.extend
-	await func() bool // logConfig.AwaitRoom
+	await func() bool // Config.AwaitRoom
 
 	mu    sync.Mutex
 	ready *spare // guarded by mu
@@ -123,7 +123,7 @@ func (s *spares) use(size int64, path string, head []byte) (*spare, error) {
 		return nil, err
 	}
 	defer s.release()
-	err = untilRoom(s.await, func() error {
+	err = RetryUntilRoom(s.await, func() error {
 		if _, err := got.file.WriteAt(head, 0); err != nil {
 			return err
 		}

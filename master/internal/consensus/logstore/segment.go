@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"encoding/binary"
@@ -20,7 +20,7 @@ import (
 
 const segmentSuffix = ".log"
 
-// segment is one file of the log. logStore.mu guards its fields. file needs no lock, as only
+// segment is one file of the log. Store.mu guards its fields. file needs no lock, as only
 // detached segments are closed.
 type segment struct {
 	header
@@ -76,11 +76,11 @@ func (s *segment) read(index uint64, e *raft.Log) error {
 
 func damaged(path string, off int64, index uint64, why string) error {
 	return lcfs.Errorf("open log", lcfs.Corrupt,
-		"%s is damaged at offset %d, where entry %d should be (%s); "+startAnew, path, off, index, why)
+		"%s is damaged at offset %d, where entry %d should be (%s); "+RejoinRemedy, path, off, index, why)
 }
 
-// startAnew is the remedy for a master that has lost part of its log or votes.
-const startAnew = "take this master out with 'lcfs drain' on another one and let it join anew in an empty directory, under another name; if there is " +
+// RejoinRemedy is the remedy for a master that has lost part of its log or votes.
+const RejoinRemedy = "take this master out with 'lcfs drain' on another one and let it join anew in an empty directory, under another name; if there is " +
 	"no other, restore a backup"
 
 // openSegment reads a segment and checks every frame of it. configs are the indexes of the

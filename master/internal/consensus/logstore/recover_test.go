@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"errors"
@@ -58,7 +58,7 @@ func TestLogSurvivesFailures(t *testing.T) {
 }
 
 // take has everything count that the log has.
-func (m *model) take(l *logStore) error {
+func (m *model) take(l *Store) error {
 	got, err := contents(l)
 	if err != nil {
 		return err
@@ -92,7 +92,7 @@ func TestLogAfterGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.cfg.Snapshot = func() (uint64, uint64) { return 60, 2 }
-	if err := l.DeleteRange(l.bounds()); err != nil {
+	if err := l.DeleteRange(l.Bounds()); err != nil {
 		t.Fatal(err)
 	}
 	for i := uint64(61); i <= 110; i++ {

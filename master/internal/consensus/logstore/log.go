@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"crypto/rand"
@@ -23,8 +23,8 @@ const (
 	recentBytes = 8 << 20 // data of the newest entries that is kept in memory
 )
 
-// logConfig configures a logStore.
-type logConfig struct {
+// Config configures a Store.
+type Config struct {
 	FS          disk.FS
 	Dir         string
 	FirstSize   int64         // of the first segment, which is made while a caller waits
@@ -42,9 +42,9 @@ type logConfig struct {
 	Replace  func(from uint64) error       // fails if an entry from this index on must stay; may be nil
 }
 
-// logStore is raft's log in segment files. It implements raft.LogStore and raft.MonotonicLogStore.
-type logStore struct {
-	cfg    logConfig
+// Store is raft's log in segment files. It implements raft.LogStore and raft.MonotonicLogStore.
+type Store struct {
+	cfg    Config
 	spares *spares
 	room   copyRoom
 
@@ -54,9 +54,8 @@ type logStore struct {
 	buf   []byte // guarded by write
 
 	since atomic.Pointer[time.Time] // when the current write began; nil if there is none
-	// bypassed says that lone writes the log. Raft's commands are then placeholders for entries
-	// that are already stored.
-	bypassed atomic.Bool
+
+	bypassed atomic.Bool // see SetBypassed
 
 	// mu guards the rest. Readers hold it over a read from a segment, so that the file is not
 	// closed under them; nothing is written or synced under it.
@@ -72,9 +71,9 @@ type logStore struct {
 	believed uint64
 }
 
-// openLog reads and checks the whole log.
-func openLog(cfg logConfig) (*logStore, error) {
-	l := &logStore{cfg: cfg, spares: &spares{fs: cfg.FS, dir: cfg.Dir, fault: cfg.Fault, await: cfg.AwaitRoom}}
+// Open reads and checks the whole log.
+func Open(cfg Config) (*Store, error) {
+	l := &Store{cfg: cfg, spares: &spares{fs: cfg.FS, dir: cfg.Dir, fault: cfg.Fault, await: cfg.AwaitRoom}}
 	if err := cfg.FS.MkdirAll(cfg.Dir); err != nil {
 		return nil, lcfs.E("open log", lcfs.IO, err)
 	}
@@ -118,7 +117,7 @@ func openLog(cfg logConfig) (*logStore, error) {
 
 // join adds the next segment while the log is opened. gone collects the segments that later ones
 // have replaced, and that a crash kept from being removed.
-func (l *logStore) join(s *segment, configs []uint64, gone []*segment) ([]*segment, error) {
+func (l *Store) join(s *segment, configs []uint64, gone []*segment) ([]*segment, error) {
 	if n := len(l.segments); n > 0 {
 		before := l.segments[n-1]
 		if s.first > before.last()+1 {
@@ -136,26 +135,40 @@ func (l *logStore) join(s *segment, configs []uint64, gone []*segment) ([]*segme
 }
 
 // IsMonotonic reports to raft that the log has no gaps.
-func (l *logStore) IsMonotonic() bool { return true }
+func (l *Store) IsMonotonic() bool { return true }
 
 // FirstIndex returns the index of the first entry, 0 if the log is empty.
-func (l *logStore) FirstIndex() (uint64, error) {
+func (l *Store) FirstIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	first, _ := l.bounds()
+	first, _ := l.boundsLocked()
 	return first, nil
 }
 
 // LastIndex returns the index of the last entry, 0 if the log is empty.
-func (l *logStore) LastIndex() (uint64, error) {
+func (l *Store) LastIndex() (uint64, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	_, last := l.bounds()
+	_, last := l.boundsLocked()
 	return last, nil
 }
 
-// bounds returns the first and the last index, or zeros if the log is empty. The caller holds mu.
-func (l *logStore) bounds() (first, last uint64) {
+// Bounds returns the first and the last index, or zeros if the log is empty.
+func (l *Store) Bounds() (first, last uint64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.boundsLocked()
+}
+
+// HasSegments reports whether the log has a file for entries, even an empty one.
+func (l *Store) HasSegments() bool { return l.head() != nil }
+
+// ConfigIndexes returns the indexes of the membership entries that Open has found. The caller must
+// not change them.
+func (l *Store) ConfigIndexes() []uint64 { return l.configs }
+
+// boundsLocked is Bounds for a caller that holds mu.
+func (l *Store) boundsLocked() (first, last uint64) {
 	if len(l.segments) == 0 {
 		return 0, 0
 	}
@@ -166,37 +179,37 @@ func (l *logStore) bounds() (first, last uint64) {
 	return first, last
 }
 
-// end returns the last entry of the log, or of the snapshot that has replaced it.
-func (l *logStore) end() (entryID, error) {
+// LastID returns the last entry of the log, or of the snapshot that has replaced it.
+func (l *Store) LastID() (EntryID, error) {
 	index, term := l.cfg.Snapshot()
 	last, _ := l.LastIndex()
-	e, err := l.entry(last)
-	return newest(entryID{term, index}, e), err
+	e, err := l.IDAt(last)
+	return Newest(EntryID{term, index}, e), err
 }
 
-// entry returns the id of the entry at index. Its term is 0 if that is no longer known.
-func (l *logStore) entry(index uint64) (entryID, error) {
+// IDAt returns the id of the entry at index. Its term is 0 if that is no longer known.
+func (l *Store) IDAt(index uint64) (EntryID, error) {
 	var e raft.Log
 	if index == 0 {
-		return entryID{}, nil
+		return EntryID{}, nil
 	}
 	if err := l.GetLog(index, &e); errors.Is(err, raft.ErrLogNotFound) {
 		e.Term = l.droppedTerm(index)
 	} else if err != nil {
-		return entryID{}, err
+		return EntryID{}, err
 	}
-	return entryID{e.Term, index}, nil
+	return EntryID{e.Term, index}, nil
 }
 
 // GetLog reads the entry at index. The entry's data is shared with the log and must not be changed.
-func (l *logStore) GetLog(index uint64, e *raft.Log) error {
+func (l *Store) GetLog(index uint64, e *raft.Log) error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if n := len(l.recent); n > 0 && index >= l.recent[0].Index && index <= l.recent[n-1].Index {
 		*e = l.recent[index-l.recent[0].Index]
 		return nil
 	}
-	first, last := l.bounds()
+	first, last := l.boundsLocked()
 	if index < first || index > last {
 		return l.missing(index, first, last, e)
 	}
@@ -204,7 +217,7 @@ func (l *logStore) GetLog(index uint64, e *raft.Log) error {
 		if index >= s.first && index <= s.last() {
 			err := s.read(index, e)
 			if err != nil {
-				go l.fail(err) // in a goroutine: fail takes mu
+				go l.MarkBroken(err) // in a goroutine: fail takes mu
 			}
 			return err
 		}
@@ -216,8 +229,9 @@ func (l *logStore) GetLog(index uint64, e *raft.Log) error {
 // them with the leader's. The snapshot's own entry gets the snapshot's term. Raft still remembers
 // the later entries that the log had before (hashicorp/raft issue 697), and without an answer for
 // them it would refuse the leader's entries for ever. They get term 0, which no leader has, so raft
-// replaces them. Raft never applies them: see transport.AppendEntries. The caller holds mu.
-func (l *logStore) missing(index, first, last uint64, e *raft.Log) error {
+// replaces them. Raft never applies them: see transport.AppendEntries in package consensus. The
+// caller holds mu.
+func (l *Store) missing(index, first, last uint64, e *raft.Log) error {
 	snapshot, term := uint64(0), uint64(0)
 	if first == 0 || index+1 == first {
 		snapshot, term = l.cfg.Snapshot()
@@ -234,15 +248,15 @@ func (l *logStore) missing(index, first, last uint64, e *raft.Log) error {
 }
 
 // StoreLog is StoreLogs for one entry.
-func (l *logStore) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
+func (l *Store) StoreLog(e *raft.Log) error { return l.StoreLogs([]*raft.Log{e}) }
 
 // StoreLogs appends entries and returns when they are synced. They replace the log's entries from
 // the first one's index on. The log keeps using their data, which must not change. On a full disk
 // the error's kind is lcfs.NoSpace and the log stays usable; it may then hold some of the first
 // entries, unless they were to replace older ones.
-func (l *logStore) StoreLogs(entries []*raft.Log) error {
+func (l *Store) StoreLogs(entries []*raft.Log) error {
 	if !l.bypassed.Load() {
-		return l.storeEntries(entries)
+		return l.StoreEntries(entries)
 	}
 	if slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand }) {
 		return lcfs.Errorf("append to log", lcfs.Conflict, "raft has not caught up with the log")
@@ -250,8 +264,15 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	return nil
 }
 
-// storeEntries does the work of StoreLogs. lone calls it directly.
-func (l *logStore) storeEntries(entries []*raft.Log) error {
+// SetBypassed says whether the node writes its commands with StoreEntries, past raft. Meanwhile
+// StoreLogs takes raft's commands for placeholders and skips them, and refuses other entries.
+func (l *Store) SetBypassed(on bool) { l.bypassed.Store(on) }
+
+// IsBypassed reports what SetBypassed has set.
+func (l *Store) IsBypassed() bool { return l.bypassed.Load() }
+
+// StoreEntries does the work of StoreLogs, also while raft is bypassed.
+func (l *Store) StoreEntries(entries []*raft.Log) error {
 	l.begin()
 	defer l.since.Store(nil)
 	l.write.Lock()
@@ -266,7 +287,7 @@ func (l *logStore) storeEntries(entries []*raft.Log) error {
 	}
 	if err != nil {
 		if k := lcfs.KindOf(err); k != lcfs.NoSpace && k != lcfs.Conflict {
-			l.fail(err)
+			l.MarkBroken(err)
 		}
 		return err
 	}
@@ -276,13 +297,13 @@ func (l *logStore) storeEntries(entries []*raft.Log) error {
 	return nil
 }
 
-func (l *logStore) begin() {
+func (l *Store) begin() {
 	now := time.Now()
 	l.since.Store(&now)
 }
 
-// waiting returns how long the current write has been under way, or 0.
-func (l *logStore) waiting() time.Duration {
+// CurrentWriteAge returns how long the current write has been under way, or 0.
+func (l *Store) CurrentWriteAge() time.Duration {
 	if since := l.since.Load(); since != nil {
 		return time.Since(*since)
 	}
@@ -291,9 +312,9 @@ func (l *logStore) waiting() time.Duration {
 
 // check reports whether an entry with that index would replace an existing one. It refuses a gap,
 // the replacing of a committed entry, and every entry once the log is broken.
-func (l *logStore) check(index uint64) (replaces bool, err error) {
+func (l *Store) check(index uint64) (replaces bool, err error) {
 	l.mu.RLock()
-	_, last := l.bounds()
+	_, last := l.boundsLocked()
 	err = l.broken
 	l.mu.RUnlock()
 	before := last
@@ -310,7 +331,7 @@ func (l *logStore) check(index uint64) (replaces bool, err error) {
 }
 
 // append writes entries after the last one.
-func (l *logStore) append(entries []*raft.Log) error {
+func (l *Store) append(entries []*raft.Log) error {
 	for len(entries) > 0 {
 		need := int64(frameSize(len(entries[0].Data)))
 		head := l.head()
@@ -340,7 +361,7 @@ func (l *logStore) append(entries []*raft.Log) error {
 // replace writes entries to a new segment, which voids the log's entries from the first one's index
 // on. The log stays unchanged until the segment has them all: if there is no space, raft keeps
 // believing in the old entries, and may be right.
-func (l *logStore) replace(entries []*raft.Log) error {
+func (l *Store) replace(entries []*raft.Log) error {
 	need := int64(0)
 	for _, e := range entries {
 		need += int64(frameSize(len(e.Data)))
@@ -369,7 +390,7 @@ func (l *logStore) replace(entries []*raft.Log) error {
 	return nil
 }
 
-func (l *logStore) head() *segment {
+func (l *Store) head() *segment {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	if len(l.segments) == 0 {
@@ -379,7 +400,7 @@ func (l *logStore) head() *segment {
 }
 
 // add writes and syncs as many entries as fit into s, at least one, and returns their number.
-func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
+func (l *Store) add(s *segment, entries []*raft.Log) (n int, err error) {
 	l.buf = l.buf[:0]
 	offsets := make([]uint32, 0, len(entries))
 	for _, e := range entries {
@@ -413,7 +434,7 @@ func (l *logStore) add(s *segment, entries []*raft.Log) (n int, err error) {
 
 // put writes buf to the end of head and syncs it. After an error, nothing may be written after the
 // bytes that may have reached the file.
-func (l *logStore) put(head *segment) error {
+func (l *Store) put(head *segment) error {
 	late := time.AfterFunc(l.cfg.SyncTimeout, func() {
 		l.cfg.Fatal(lcfs.Errorf("sync log", lcfs.IO, "%s: the disk has not answered for %v", head.path,
 			l.cfg.SyncTimeout))
@@ -421,7 +442,7 @@ func (l *logStore) put(head *segment) error {
 	defer late.Stop()
 	err := l.cfg.Fault.At("consensus.log.write")
 	if err == nil {
-		err = untilRoom(l.cfg.AwaitRoom, func() error {
+		err = RetryUntilRoom(l.cfg.AwaitRoom, func() error {
 			late.Reset(l.cfg.SyncTimeout) // a write may include the sync; a wait for room does not count
 			defer late.Stop()
 			_, err := head.file.WriteAt(l.buf, head.end)
@@ -445,7 +466,7 @@ func (l *logStore) put(head *segment) error {
 }
 
 // remember keeps the newest entries in memory.
-func (l *logStore) remember(entries []*raft.Log) {
+func (l *Store) remember(entries []*raft.Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if n := len(l.recent); n > 0 && l.recent[n-1].Index+1 != entries[0].Index {
@@ -465,7 +486,7 @@ func (l *logStore) remember(entries []*raft.Log) {
 
 // extend makes the next segment, which begins with entry first. The very first segment is small, so
 // that the caller does not wait long for it.
-func (l *logStore) extend(first uint64, need int64) (*segment, error) {
+func (l *Store) extend(first uint64, need int64) (*segment, error) {
 	var random [8]byte
 	rand.Read(random[:])
 	h := header{number: 1, generation: binary.BigEndian.Uint64(random[:]), first: first}
@@ -482,7 +503,7 @@ func (l *logStore) extend(first uint64, need int64) (*segment, error) {
 }
 
 // attach makes s the last segment. It replaces the log's entries from s.first on.
-func (l *logStore) attach(s *segment) error {
+func (l *Store) attach(s *segment) error {
 	l.mu.Lock()
 	gone := l.cut(s.first)
 	if n := len(l.segments); n > 0 {
@@ -493,8 +514,8 @@ func (l *logStore) attach(s *segment) error {
 	return l.discard(gone)
 }
 
-// fail marks the log as broken and reports the first error to Fatal.
-func (l *logStore) fail(err error) {
+// MarkBroken marks the log as broken and reports the first error to Fatal.
+func (l *Store) MarkBroken(err error) {
 	l.mu.Lock()
 	first := l.broken == nil
 	if first {
@@ -507,7 +528,7 @@ func (l *logStore) fail(err error) {
 }
 
 // Close waits for a spare that is being made and closes the files.
-func (l *logStore) Close() error {
+func (l *Store) Close() error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	err := l.spares.close()

@@ -30,9 +30,9 @@ func TestFullCopyingDisk(t *testing.T) {
 	}
 
 	disktest.Run(t, "btrfs", "subvolume", "snapshot", dir, dir+"/snapshot")
-	eventually(t, "a warning", func() bool { return !n.log.cramped() && n.MayWaitForRoom() })
+	eventually(t, "a warning", func() bool { return !n.log.LacksRoom() && n.MayWaitForRoom() })
 	free = disktest.Fill(t, dir)
-	eventually(t, "no room", n.log.cramped)
+	eventually(t, "no room", n.log.LacksRoom)
 	if _, err := n.ProposeFreeing(t.Context(), []byte("refused")); !errors.Is(err, lcfs.NoSpace) {
 		t.Errorf("a command on a full disk: %v", err)
 	}
@@ -42,11 +42,11 @@ func TestFullCopyingDisk(t *testing.T) {
 		_, err := wait()
 		late <- err
 	}()
-	eventually(t, "a write that waits", func() bool { return n.log.waiting() > 0 })
+	eventually(t, "a write that waits", func() bool { return n.log.CurrentWriteAge() > 0 })
 	free()
 	if err := <-late; err != nil || n.raft.CurrentTerm() != term {
 		t.Errorf("the command that had to wait: %v, in term %d after %d", err, n.raft.CurrentTerm(), term)
 	}
-	eventually(t, "room", func() bool { return !n.log.cramped() })
+	eventually(t, "room", func() bool { return !n.log.LacksRoom() })
 	propose(t, n, "with room again")
 }

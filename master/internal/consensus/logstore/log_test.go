@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -18,9 +19,9 @@ import (
 )
 
 // testLog returns a log on a memory disk with tiny segments.
-func testLog(t testing.TB, m *disk.Mem) (*logStore, error) {
-	return openLog(logConfig{
-		FS: m, Dir: "log", FirstSize: 2 << 10, SegmentSize: 4 << 10, SyncTimeout: patience,
+func testLog(t testing.TB, m *disk.Mem) (*Store, error) {
+	return Open(Config{
+		FS: m, Dir: "log", FirstSize: 2 << 10, SegmentSize: 4 << 10, SyncTimeout: time.Minute,
 		Fatal:    func(err error) { t.Errorf("fatal: %v", err) },
 		Snapshot: func() (uint64, uint64) { return 0, 0 },
 		Keep:     func() uint64 { return 1 << 62 },
@@ -35,7 +36,7 @@ func same(a, b *raft.Log) bool {
 	return a.Index == b.Index && a.Term == b.Term && a.Type == b.Type && bytes.Equal(a.Data, b.Data)
 }
 
-func mustStore(t testing.TB, l *logStore, entries ...*raft.Log) {
+func mustStore(t testing.TB, l *Store, entries ...*raft.Log) {
 	t.Helper()
 	if err := l.StoreLogs(entries); err != nil {
 		t.Fatal(err)
@@ -43,7 +44,7 @@ func mustStore(t testing.TB, l *logStore, entries ...*raft.Log) {
 }
 
 // contents reads the whole log.
-func contents(l *logStore) ([]*raft.Log, error) {
+func contents(l *Store) ([]*raft.Log, error) {
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
 	var out []*raft.Log
@@ -125,7 +126,7 @@ func TestLogSurvivesPowerCuts(t *testing.T) {
 }
 
 // run appends, replaces and drops at random.
-func run(t *testing.T, l *logStore, m *model, rnd *rand.Rand) {
+func run(t *testing.T, l *Store, m *model, rnd *rand.Rand) {
 	for range 40 {
 		if err := m.step(l, rnd); err != nil {
 			t.Fatal(err)
@@ -139,7 +140,7 @@ func run(t *testing.T, l *logStore, m *model, rnd *rand.Rand) {
 	}
 }
 
-func (m *model) step(l *logStore, rnd *rand.Rand) error {
+func (m *model) step(l *Store, rnd *rand.Rand) error {
 	first, _ := l.FirstIndex()
 	switch what := rnd.IntN(10); {
 	case what == 0 && m.last > first: // the leader has other entries
@@ -403,8 +404,8 @@ func TestLogOnFullDisk(t *testing.T) {
 		last++
 		err = l.StoreLog(entry(last, 1, 500))
 	}
-	if !errors.Is(err, lcfs.NoSpace) || !l.low() || last < 12 {
-		t.Fatalf("entry %d: %v, low %v", last, err, l.low())
+	if !errors.Is(err, lcfs.NoSpace) || !l.IsInReserve() || last < 12 {
+		t.Fatalf("entry %d: %v, low %v", last, err, l.IsInReserve())
 	}
 	if err := l.StoreLog(entry(last, 1, 500)); !errors.Is(err, lcfs.NoSpace) {
 		t.Fatal(err)
@@ -416,7 +417,7 @@ func TestLogOnFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustStore(t, l, entry(last, 2, 500))
-	if l.low() {
+	if l.IsInReserve() {
 		t.Error("still low")
 	}
 	if err := l.Close(); err != nil {
@@ -486,7 +487,7 @@ func TestLogSettlesWithSnapshot(t *testing.T) {
 			mustStore(t, l, entry(i+1, 1, 300))
 		}
 		l.cfg.Snapshot = func() (uint64, uint64) { return c.index, c.term }
-		if err := l.matchSnapshot(); err != nil {
+		if err := l.MatchSnapshot(); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := contents(l); err != nil || len(got) != c.left {
@@ -567,16 +568,16 @@ func TestTermsOfDroppedEntries(t *testing.T) {
 	}
 	fill(1)
 	l.cfg.Snapshot = func() (uint64, uint64) { return 100, 50 }
-	if err := l.DeleteRange(l.bounds()); err != nil {
+	if err := l.DeleteRange(l.Bounds()); err != nil {
 		t.Fatal(err)
 	}
 	fill(101)
 	for range 2 {
-		first, last := l.bounds()
+		first, last := l.Bounds()
 		for index := uint64(1); index <= last; index++ {
 			want := term(index)
-			if e, err := l.entry(index); err != nil || e.term != want && (e.term != 0 || index < 35 || index > 100) {
-				t.Fatalf("entry %d is of term %d, want %d, %v; the log begins with %d", index, e.term, want, err, first)
+			if e, err := l.IDAt(index); err != nil || e.Term != want && (e.Term != 0 || index < 35 || index > 100) {
+				t.Fatalf("entry %d is of term %d, want %d, %v; the log begins with %d", index, e.Term, want, err, first)
 			}
 		}
 		if err := l.Close(); err != nil {

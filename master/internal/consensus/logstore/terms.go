@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"encoding/binary"
@@ -35,28 +35,28 @@ const (
 type termRange struct{ term, first, last uint64 }
 
 // keepTerms records the terms of entries that the log is about to drop. The caller holds write.
-func (l *logStore) keepTerms(first, last uint64) error {
+func (l *Store) keepTerms(first, last uint64) error {
 	terms := slices.Clone(l.dropped)
 	for first <= last {
-		e, err := l.entry(first)
-		if err != nil || e.term == 0 {
+		e, err := l.IDAt(first)
+		if err != nil || e.Term == 0 {
 			return err
 		}
 		same := sort.Search(int(last-first), func(i int) bool {
-			var next entryID
+			var next EntryID
 			if err == nil {
-				next, err = l.entry(first + 1 + uint64(i))
+				next, err = l.IDAt(first + 1 + uint64(i))
 			}
-			return next.term != e.term
+			return next.Term != e.Term
 		})
 		if err != nil {
 			return err
 		}
 		end := first + uint64(same)
-		if n := len(terms); n > 0 && terms[n-1].term == e.term && terms[n-1].last+1 == first {
+		if n := len(terms); n > 0 && terms[n-1].term == e.Term && terms[n-1].last+1 == first {
 			terms[n-1].last = end
 		} else {
-			terms = append(terms, termRange{e.term, first, end})
+			terms = append(terms, termRange{e.Term, first, end})
 		}
 		first = end + 1
 	}
@@ -72,7 +72,7 @@ func (l *logStore) keepTerms(first, last uint64) error {
 }
 
 // droppedTerm returns the term of an entry that the log has dropped, or 0 if it is unknown.
-func (l *logStore) droppedTerm(index uint64) uint64 {
+func (l *Store) droppedTerm(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	i := sort.Search(len(l.dropped), func(i int) bool { return l.dropped[i].last >= index })
@@ -82,7 +82,7 @@ func (l *logStore) droppedTerm(index uint64) uint64 {
 	return l.dropped[i].term
 }
 
-func (l *logStore) saveTerms(terms []termRange) error {
+func (l *Store) saveTerms(terms []termRange) error {
 	b := []byte(termsHead)
 	for _, t := range terms {
 		b = binary.BigEndian.AppendUint64(b, t.term)
@@ -108,7 +108,7 @@ func (l *logStore) saveTerms(terms []termRange) error {
 }
 
 // loadTerms reads the file. A damaged file counts as empty: no entry depends on it.
-func (l *logStore) loadTerms() error {
+func (l *Store) loadTerms() error {
 	f, err := l.cfg.FS.OpenFile(filepath.Join(l.cfg.Dir, termsName), os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

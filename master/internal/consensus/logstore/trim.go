@@ -1,4 +1,4 @@
-package consensus
+package logstore
 
 import (
 	"slices"
@@ -11,26 +11,26 @@ import (
 // DeleteRange shortens the log for raft: at the front after a snapshot, at the end where the leader
 // has different entries, or entirely once a snapshot from the leader is installed. Kind Conflict:
 // it would drop committed entries that no snapshot has.
-func (l *logStore) DeleteRange(from, to uint64) error {
+func (l *Store) DeleteRange(from, to uint64) error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	err := l.deleteRange(from, to)
 	if err != nil && lcfs.KindOf(err) != lcfs.Conflict {
-		l.fail(err)
+		l.MarkBroken(err)
 	}
 	return err
 }
 
-func (l *logStore) mayReplace(from uint64) error {
+func (l *Store) mayReplace(from uint64) error {
 	if l.cfg.Replace == nil {
 		return nil
 	}
 	return l.cfg.Replace(from)
 }
 
-func (l *logStore) deleteRange(from, to uint64) error {
+func (l *Store) deleteRange(from, to uint64) error {
 	l.mu.RLock()
-	first, last := l.bounds()
+	first, last := l.boundsLocked()
 	l.mu.RUnlock()
 	snapshot, _ := l.cfg.Snapshot()
 	switch {
@@ -53,7 +53,7 @@ func (l *logStore) deleteRange(from, to uint64) error {
 }
 
 // void drops all entries. The caller holds write.
-func (l *logStore) void() error {
+func (l *Store) void() error {
 	l.mu.Lock()
 	gone := l.cut(0)
 	l.mu.Unlock()
@@ -62,7 +62,7 @@ func (l *logStore) void() error {
 
 // cut drops the entries from index on, and returns the segments that had no other entries, newest
 // first. After a crash these segments may be back. The caller holds mu.
-func (l *logStore) cut(index uint64) (gone []*segment) {
+func (l *Store) cut(index uint64) (gone []*segment) {
 	for len(l.segments) > 0 && l.segments[len(l.segments)-1].first >= index {
 		n := len(l.segments) - 1
 		gone, l.segments = append(gone, l.segments[n]), l.segments[:n]
@@ -78,7 +78,7 @@ func (l *logStore) cut(index uint64) (gone []*segment) {
 }
 
 // dropTo removes the segments that have no entry after index. The caller holds write.
-func (l *logStore) dropTo(index uint64) error {
+func (l *Store) dropTo(index uint64) error {
 	n := 0
 	for n < len(l.segments)-1 && l.segments[n].last() <= index { // segments changes only under write
 		n++
@@ -98,7 +98,7 @@ func (l *logStore) dropTo(index uint64) error {
 
 // discard removes detached segments, or keeps one for re-use. It goes in the given order, so that a
 // crash leaves no gap.
-func (l *logStore) discard(gone []*segment) error {
+func (l *Store) discard(gone []*segment) error {
 	for _, s := range gone {
 		kept := false
 		err := l.cfg.Fault.At("consensus.log.trim")
@@ -120,10 +120,10 @@ func (l *logStore) discard(gone []*segment) error {
 	return nil
 }
 
-// matchSnapshot makes the log agree with the newest snapshot when it is opened. A crash between the
+// MatchSnapshot makes the log agree with the newest snapshot when it is opened. A crash between the
 // installation of a snapshot and the trimming of the log leaves entries that end below the
 // snapshot, or differ from it; both are void.
-func (l *logStore) matchSnapshot() error {
+func (l *Store) MatchSnapshot() error {
 	index, term := l.cfg.Snapshot()
 	first, _ := l.FirstIndex()
 	last, _ := l.LastIndex()
@@ -150,8 +150,8 @@ func (l *logStore) matchSnapshot() error {
 	return l.void()
 }
 
-// size returns the bytes of the entries after index.
-func (l *logStore) size(index uint64) (sum int64) {
+// SizeAfter returns the bytes of the entries after index.
+func (l *Store) SizeAfter(index uint64) (sum int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	for _, s := range l.segments {
@@ -162,9 +162,9 @@ func (l *logStore) size(index uint64) (sum int64) {
 	return sum
 }
 
-// low reports whether the disk is full and the log has reached the last quarter of its last
+// IsInReserve reports whether the disk is full and the log has reached the last quarter of its last
 // segment. That quarter is reserved for commands that free space and for raft's own entries.
-func (l *logStore) low() bool {
+func (l *Store) IsInReserve() bool {
 	if !l.spares.missing() {
 		return false
 	}
