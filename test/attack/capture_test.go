@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// capture keeps all packets from and to an IPv4 address of the loopback interface, up to the one
-// that has last in it. The function that it returns waits for that and gives them.
-func capture(t *testing.T, address, last string) func() []byte {
+// capturePackets keeps all packets from and to an IPv4 address of the loopback interface, up to the
+// one that has last in it. The function that it returns waits for that and gives them.
+func capturePackets(t *testing.T, address, last string) func() []byte {
 	t.Helper()
 	const room, patience = 64 << 20, time.Minute
 	all := unix.ETH_P_ALL<<8&0xff00 | unix.ETH_P_ALL>>8 // in the order of the network
@@ -26,7 +26,7 @@ func capture(t *testing.T, address, last string) func() []byte {
 	socket := os.NewFile(uintptr(fd), "loopback")
 	t.Cleanup(func() { socket.Close() })
 	must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, room))
-	only(t, fd, address)
+	filterByAddress(t, fd, address)
 	must(t, unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: uint16(all), Ifindex: lo.Index}))
 	kept := make(chan []byte, 1)
 	go func() {
@@ -47,8 +47,9 @@ func capture(t *testing.T, address, last string) func() []byte {
 	}
 }
 
-// only has the kernel drop packets of other addresses: the machine may be busy with much else.
-func only(t *testing.T, fd int, address string) {
+// filterByAddress has the kernel drop packets of other addresses: the machine may be busy with much
+// else.
+func filterByAddress(t *testing.T, fd int, address string) {
 	t.Helper()
 	const load, equal, end = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K,
 		unix.BPF_RET | unix.BPF_K

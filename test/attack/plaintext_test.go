@@ -26,15 +26,15 @@ func TestNoPlaintext(t *testing.T) {
 	const secret, control = "attack-at-dawn-by-the-river", "this-went-in-the-clear-over-the-network"
 	address, _, err := net.SplitHostPort(masterAddr(t, c))
 	must(t, err)
-	network := capture(t, address, control)
-	work(t, c, secret)
+	network := capturePackets(t, address, control)
+	useBothMounts(t, c, secret)
 	sendPlainly(t, address, control)
 	packets := network()
 	t.Logf("%d bytes captured", len(packets))
-	if found := find(packets, control); !slices.Contains(found, "plain") || len(packets) < 1<<20 {
+	if found := findEncodings(packets, control); !slices.Contains(found, "plain") || len(packets) < 1<<20 {
 		t.Fatal("the capture has not seen what was sent in the clear: it proves nothing")
 	}
-	if found := find(packets, secret); found != nil {
+	if found := findEncodings(packets, secret); found != nil {
 		t.Errorf("the network shows %v", found)
 	}
 
@@ -48,18 +48,18 @@ func TestNoPlaintext(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if found := find(everything(t, plain), secret); len(found) != 3 {
+	if found := findEncodings(dumpTree(t, plain), secret); len(found) != 3 {
 		t.Fatalf("only %v found in a copy that is not encrypted: the search proves nothing", found)
 	}
 	for _, dir := range []string{"data", "log"} {
-		if found := find(everything(t, filepath.Join(c.Dir, dir)), secret); found != nil {
+		if found := findEncodings(dumpTree(t, filepath.Join(c.Dir, dir)), secret); found != nil {
 			t.Errorf("the servers' %s shows %v", dir, found)
 		}
 	}
 }
 
-// work uses one mount and reads through the other.
-func work(t *testing.T, c *cluster.Cluster, secret string) {
+// useBothMounts uses one mount and reads through the other.
+func useBothMounts(t *testing.T, c *cluster.Cluster, secret string) {
 	t.Helper()
 	at := func(mount int, name string) string { return filepath.Join(c.Mounts[mount], secret+"-dir", secret+name) }
 	content := bytes.Repeat([]byte(secret+"\n"), 1<<16)
@@ -84,8 +84,8 @@ func work(t *testing.T, c *cluster.Cluster, secret string) {
 	must(t, err)
 }
 
-// find names the forms in which secret is in b.
-func find(b []byte, secret string) (found []string) {
+// findEncodings names the forms in which secret is in b.
+func findEncodings(b []byte, secret string) (found []string) {
 	if bytes.Contains(b, []byte(secret)) {
 		found = append(found, "plain")
 	}
@@ -104,8 +104,8 @@ func find(b []byte, secret string) (found []string) {
 	return found
 }
 
-// everything is the names and the content of all files below dir, one behind the other.
-func everything(t *testing.T, dir string) []byte {
+// dumpTree is the names and the content of all files below dir, one behind the other.
+func dumpTree(t *testing.T, dir string) []byte {
 	t.Helper()
 	var all bytes.Buffer
 	err := filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {

@@ -26,7 +26,7 @@ type rawMount struct {
 	id     uint64
 }
 
-func run(t *testing.T, c *cluster.Cluster, args ...string) []byte {
+func runLcfs(t *testing.T, c *cluster.Cluster, args ...string) []byte {
 	t.Helper()
 	var said strings.Builder
 	cmd := c.Command(args...)
@@ -40,7 +40,7 @@ func run(t *testing.T, c *cluster.Cluster, args ...string) []byte {
 
 func addKey(t *testing.T, c *cluster.Cluster, id *keys.Identity, flags ...string) {
 	t.Helper()
-	run(t, c, append([]string{"key", "add", "--mount", c.Mounts[0], id.Recipient(), id.MemberKey()}, flags...)...)
+	runLcfs(t, c, append([]string{"key", "add", "--mount", c.Mounts[0], id.Recipient(), id.MemberKey()}, flags...)...)
 }
 
 func newMember(t *testing.T, c *cluster.Cluster) *keys.Identity {
@@ -53,7 +53,7 @@ func newMember(t *testing.T, c *cluster.Cluster) *keys.Identity {
 
 func newRawMount(t *testing.T, c *cluster.Cluster, id *keys.Identity) *rawMount {
 	t.Helper()
-	machine, sid := identity(t, c), lcfs.NewSessionID()
+	machine, sid := memberIdentity(t, c), lcfs.NewSessionID()
 	conn, err := client.Network{}.DialMaster(masterAddr(t, c), machine)
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
@@ -136,16 +136,16 @@ func TestProjectRight(t *testing.T) {
 	m := newRawMount(t, c, id)
 	defer m.end()
 	var foreign fs.Project
-	must(t, json.Unmarshal(run(t, c, "project", "create", "--json", filepath.Join(c.Mounts[0], "foreign")), &foreign))
+	must(t, json.Unmarshal(runLcfs(t, c, "project", "create", "--json", filepath.Join(c.Mounts[0], "foreign")), &foreign))
 	for _, flag := range []string{"", "--projects", "--projects=own", "--projects=false", "--projects=own",
 		"--projects=true", "--projects=0"} {
 		if flag != "" {
 			addKey(t, c, id, flag)
 		}
 		var slots []fs.Slot
-		must(t, json.Unmarshal(run(t, c, "key", "list", "--json", "--mount", c.Mounts[0]), &slots))
+		must(t, json.Unmarshal(runLcfs(t, c, "key", "list", "--json", "--mount", c.Mounts[0]), &slots))
 		all, own := flag == "--projects" || flag == "--projects=true", flag == "--projects=own"
-		list := string(run(t, c, "key", "list", "--mount", c.Mounts[0]))
+		list := string(runLcfs(t, c, "key", "list", "--mount", c.Mounts[0]))
 		if len(slots) != 2 || !slots[0].Projects || slots[1].Projects != all || slots[1].OwnProjects != own ||
 			strings.Contains(list, "(manages its own projects)") != own {
 			t.Errorf("after %q the members are %+v\n%s", flag, slots, list)
@@ -182,7 +182,7 @@ func TestTemporaryDropsNoHistory(t *testing.T) {
 	defer m.end()
 	defer other.end()
 	const tag = 7
-	run(t, c, "snapshot", "create", "history")
+	runLcfs(t, c, "snapshot", "create", "history")
 	name := other.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}}).GetTemporary()
 	seen := m.ask(&wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}}).GetSnapshots()
 	if len(seen.GetSnapshots()) != 1 || len(seen.Temporary) > 0 || name == "" {
@@ -197,7 +197,7 @@ func TestTemporaryDropsNoHistory(t *testing.T) {
 	if d := m.ask(&wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}}); d.Kind != 0 {
 		t.Error(d)
 	}
-	if list := string(run(t, c, "snapshot", "list")); !strings.Contains(list, "history") || !strings.Contains(list, name) {
+	if list := string(runLcfs(t, c, "snapshot", "list")); !strings.Contains(list, "history") || !strings.Contains(list, name) {
 		t.Errorf("the snapshots are\n%s", list)
 	}
 }
@@ -207,9 +207,9 @@ func TestTemporaryDropsNoHistory(t *testing.T) {
 func TestHostileMountInProject(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
 	path := filepath.Join(c.Mounts[0], "project")
-	run(t, c, "project", "create", path, "--quota", "3K", "--files", "4")
+	runLcfs(t, c, "project", "create", path, "--quota", "3K", "--files", "4")
 	must(t, os.WriteFile(c.Mounts[0]+"/outside", make([]byte, 1024), 0o644))
-	run(t, c, "sync", c.Mounts[0])
+	runLcfs(t, c, "sync", c.Mounts[0])
 	top, outside := inodeOf(t, path), inodeOf(t, c.Mounts[0]+"/outside")
 	id := newMember(t, c)
 	m, honest := newRawMount(t, c, id), newRawMount(t, c, id)

@@ -30,14 +30,14 @@ import (
 // ticket that no master has made.
 func TestStrangers(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1})
-	member := identity(t, c)
+	member := memberIdentity(t, c)
 	status, err := c.Status()
 	must(t, err)
 	master, data := masterAddr(t, c), status.Chunkservers[0].Addr
 
 	known := []string{master, data}
 	for _, first := range []string{master, data} {
-		gossip, web := next(t, first, 1), next(t, first, 2)
+		gossip, web := addrPlusPorts(t, first, 1), addrPlusPorts(t, first, 2)
 		known = append(known, gossip, web)
 		gossipIsSilent(t, gossip)
 		if resp, err := http.Get("http://" + web + "/metrics"); err != nil {
@@ -46,22 +46,22 @@ func TestStrangers(t *testing.T) {
 			resp.Body.Close()
 		}
 	}
-	for _, addr := range listeners(t, master) {
+	for _, addr := range listListeners(t, master) {
 		if !slices.Contains(known, addr) {
 			t.Errorf("somebody listens at %s, which this test does not know", addr)
 		}
 	}
 
 	calls := controlCalls()
-	for who, cfg := range strangers(t, member) {
+	for who, cfg := range foreignTLSConfigs(t, member) {
 		for name, call := range calls {
-			if err := try(t, master, cfg, call); err == nil {
+			if err := callWithTLS(t, master, cfg, call); err == nil {
 				t.Errorf("a master has answered %s to somebody %s", name, who)
 			}
 		}
 	}
 	for name, call := range calls {
-		err := try(t, master, member.ClientTLS(lcfs.RoleMaster, ""), call)
+		err := callWithTLS(t, master, member.ClientTLS(lcfs.RoleMaster, ""), call)
 		if allowed := name == "Status" || name == "Session"; (err == nil) != allowed {
 			t.Errorf("a client asks for %s: %v; that it may is %v", name, err, allowed)
 		}
@@ -123,7 +123,7 @@ func controlCalls() map[string]func(context.Context, *grpc.ClientConn) error {
 	}
 }
 
-func try(t *testing.T, addr string, cfg *tls.Config, call func(context.Context, *grpc.ClientConn) error) error {
+func callWithTLS(t *testing.T, addr string, cfg *tls.Config, call func(context.Context, *grpc.ClientConn) error) error {
 	t.Helper()
 	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(credentials.NewTLS(cfg)))
 	must(t, err)
@@ -133,8 +133,8 @@ func try(t *testing.T, addr string, cfg *tls.Config, call func(context.Context, 
 	return call(ctx, conn)
 }
 
-// strangers are ways to come without credentials of this cluster.
-func strangers(t *testing.T, member *pki.Identity) map[string]*tls.Config {
+// foreignTLSConfigs returns ways to come without credentials of this cluster.
+func foreignTLSConfigs(t *testing.T, member *pki.Identity) map[string]*tls.Config {
 	t.Helper()
 	all := map[string]*tls.Config{"without a certificate": pki.EnrolTLS(pki.Fingerprint(member.CA))}
 	ca, err := pki.NewCA(member.CID) // the same name, another key
@@ -191,7 +191,7 @@ func gossipIsSilent(t *testing.T, addr string) {
 	}
 }
 
-func identity(t *testing.T, c *cluster.Cluster) *pki.Identity {
+func memberIdentity(t *testing.T, c *cluster.Cluster) *pki.Identity {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(c.Dir, "state", "*", pki.IdentityFile))
 	if err != nil || len(found) != 1 {
@@ -210,8 +210,8 @@ func masterAddr(t *testing.T, c *cluster.Cluster) string {
 	return strings.Fields(rest)[0]
 }
 
-// next is the address some ports further.
-func next(t *testing.T, addr string, n int) string {
+// addrPlusPorts is the address some ports further.
+func addrPlusPorts(t *testing.T, addr string, n int) string {
 	t.Helper()
 	host, port, err := net.SplitHostPort(addr)
 	must(t, err)
@@ -220,9 +220,9 @@ func next(t *testing.T, addr string, n int) string {
 	return net.JoinHostPort(host, strconv.Itoa(p+n))
 }
 
-// listeners lists where anything listens by TCP at the host of addr: state 0A in /proc/net/tcp,
+// listListeners lists where anything listens by TCP at the host of addr: state 0A in /proc/net/tcp,
 // proc(5).
-func listeners(t *testing.T, addr string) (found []string) {
+func listListeners(t *testing.T, addr string) (found []string) {
 	t.Helper()
 	host, _, err := net.SplitHostPort(addr)
 	must(t, err)

@@ -65,7 +65,7 @@ func TestRatios(t *testing.T) {
 		{Runs: map[string][]float64{"good": {20, 40, 30}, "bad": {10, 10, 15}, "free": {0}}},
 		{Less: true, Runs: map[string][]float64{"good": {10, 10, 15}, "bad": {20, 40, 30}, "free": {0}}},
 	} {
-		f.compare(places)
+		f.computeRatios(places)
 		if want := (ratio{Median: 3, Least: 2, Most: 4}); len(f.Ratios) != 1 || f.Ratios["bad"] != want {
 			t.Errorf("less is better: %v; %v, want %v of bad alone", f.Less, f.Ratios, want)
 		}
@@ -84,7 +84,7 @@ func TestHangingServer(t *testing.T) {
 	if !r.hasServers() {
 		t.Fatal("no server found")
 	}
-	if err := r.group(group{run: stopped}); err != nil {
+	if err := r.measureGroup(group{run: measureHangingServer}); err != nil {
 		t.Fatal(err)
 	}
 	if len(r.all.Rates) != 6 {

@@ -42,16 +42,16 @@ type canvas struct {
 	x    float64 // left edge of the next column
 }
 
-// chart draws the report as SVG. Each set-up has a column with its figures, and for each peer a
+// drawChart draws the report as SVG. Each set-up has a column with its figures, and for each peer a
 // column of bars. The null filesystem appears only beside a set-up that has no other peer.
-func (r *report) chart() string {
+func (r *report) drawChart() string {
 	c := &canvas{rows: r.rows, x: margin}
 	for i, row := range r.rows {
-		c.text("", "start", c.x, rowTop(i), row)
+		c.drawText("", "start", c.x, rowTop(i), row)
 	}
 	c.x += textWidth(r.rows...) + gap
 	for _, s := range r.setups {
-		c.text("title", "start", c.x, firstRow-2*rowHeight-4, "lcfs, "+s.title)
+		c.drawText("title", "start", c.x, firstRow-2*rowHeight-4, "lcfs, "+s.title)
 		c.drawFigures(s)
 		for _, peer := range s.peers {
 			if peer != nullLabel || len(s.peers) == 1 {
@@ -60,9 +60,9 @@ func (r *report) chart() string {
 		}
 	}
 	width, y := max(c.x-gap+margin, minWidth), rowTop(len(r.rows))+rowHeight/2
-	for _, note := range append([]string{chartLegend}, r.methods()...) {
+	for _, note := range append([]string{chartLegend}, r.describeMethods()...) {
 		for _, line := range wrapText(note, width-2*margin) {
-			c.text("note", "start", margin, y, line)
+			c.drawText("note", "start", margin, y, line)
 			y += rowHeight
 		}
 	}
@@ -71,9 +71,9 @@ func (r *report) chart() string {
 	svg := &canvas{}
 	fmt.Fprintf(svg, `<svg xmlns="http://www.w3.org/2000/svg" width="%.0f" height="%.0f" viewBox="0 0 %.0[1]f %.0[2]f" role="img">`+
 		"\n<title>The speed of lcfs beside its peers</title>\n%s", width, height, chartStyle)
-	svg.rect("page", 0, 0, width, height)
+	svg.drawRect("page", 0, 0, width, height)
 	for i := 0; i < len(r.rows); i += 2 {
-		svg.rect("stripe", margin/2, rowTop(i), width-margin, rowHeight)
+		svg.drawRect("stripe", margin/2, rowTop(i), width-margin, rowHeight)
 	}
 	return svg.String() + c.String() + "</svg>\n"
 }
@@ -82,11 +82,11 @@ func (r *report) chart() string {
 func (c *canvas) drawFigures(s *setup) {
 	var figures []string
 	for _, row := range c.rows {
-		figures = append(figures, s.figure(row))
+		figures = append(figures, s.formatMedian(row))
 	}
 	c.x += textWidth(append(slices.Clone(figures), "lcfs, "+s.title)...)
 	for i, figure := range figures {
-		c.text("", "end", c.x, rowTop(i), figure)
+		c.drawText("", "end", c.x, rowTop(i), figure)
 	}
 	c.x += gap
 }
@@ -97,28 +97,28 @@ func (c *canvas) drawBars(s *setup, peer label) {
 	title := "vs " + peer.title
 	left, right := ratioWidth, ratioWidth
 	for _, row := range c.rows {
-		if r, ok := s.ratio(row, peer); ok {
+		if r, ok := s.ratioToPeer(row, peer); ok {
 			left, right = max(left, -barLength(r)), max(right, barLength(r))
 		}
 	}
 	axis := c.x + left
-	c.text("note", "middle", axis, firstRow-rowHeight-4, title)
+	c.drawText("note", "middle", axis, firstRow-rowHeight-4, title)
 	for i, row := range c.rows {
-		r, ok := s.ratio(row, peer)
+		r, ok := s.ratioToPeer(row, peer)
 		if !ok {
 			continue
 		}
 		text := fmt.Sprintf("%.2f×", r.Median)
 		length, y := barLength(r), rowTop(i)+(rowHeight-barHeight)/2
 		if length >= 0 {
-			c.rect("ahead", axis, y, length, barHeight)
-			c.text("", "end", axis-4, rowTop(i), text)
+			c.drawRect("ahead", axis, y, length, barHeight)
+			c.drawText("", "end", axis-4, rowTop(i), text)
 		} else {
-			c.rect("behind", axis+length, y, -length, barHeight)
-			c.text("", "start", axis+4, rowTop(i), text)
+			c.drawRect("behind", axis+length, y, -length, barHeight)
+			c.drawText("", "start", axis+4, rowTop(i), text)
 		}
 	}
-	c.rect("axis", axis-0.5, firstRow, 1, rowTop(len(c.rows))-firstRow)
+	c.drawRect("axis", axis-0.5, firstRow, 1, rowTop(len(c.rows))-firstRow)
 	c.x = axis + right + gap
 }
 
@@ -127,12 +127,12 @@ func barLength(r ratio) float64 { return math.Log2(r.Median) * perDoubling }
 
 func rowTop(i int) float64 { return firstRow + float64(i)*rowHeight }
 
-func (c *canvas) rect(class string, x, y, width, height float64) {
+func (c *canvas) drawRect(class string, x, y, width, height float64) {
 	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%.1f" width="%.1f" height="%.1f"/>`+"\n", class, x, y, width, height)
 }
 
-// text writes a text into the row whose top edge is top.
-func (c *canvas) text(class, anchor string, x, top float64, text string) {
+// drawText writes a text into the row whose top edge is top.
+func (c *canvas) drawText(class, anchor string, x, top float64, text string) {
 	if text == "" {
 		return
 	}

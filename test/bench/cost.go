@@ -12,8 +12,8 @@ import (
 // machine must do nothing else.
 type cost struct{ seconds, switches float64 }
 
-// spent reads /proc/stat, which counts hundredths of a second.
-func spent() (c cost, err error) {
+// machineCost reads /proc/stat, which counts hundredths of a second.
+func machineCost() (c cost, err error) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
 		return c, err
@@ -50,8 +50,8 @@ func (r *run) noteCost(row, unit string, amount float64, before, after cost) {
 		each, seconds, per = "s/run", 1, 60
 	}
 	_, thing, _ := strings.Cut(each, "/")
-	note(&r.all.Processor, figures{Row: row, Unit: each, Less: true}, r.place.name,
+	addFigure(&r.all.Processor, figures{Row: row, Unit: each, Less: true}, r.place.name,
 		(after.seconds-before.seconds)*seconds*per/amount)
-	note(&r.all.Switches, figures{Row: row, Unit: "/" + thing, Less: true}, r.place.name,
+	addFigure(&r.all.Switches, figures{Row: row, Unit: "/" + thing, Less: true}, r.place.name,
 		(after.switches-before.switches)*per/amount)
 }

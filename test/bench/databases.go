@@ -24,8 +24,8 @@ func findSQLite() error {
 	return err
 }
 
-// sqlite commits transactions that change one row each.
-func sqlite(r *run) error {
+// measureSQLite commits transactions that change one row each.
+func measureSQLite(r *run) error {
 	const rows, transactions = 10000, 1000
 	for _, mode := range []struct{ journal, name string }{
 		{"wal", "SQLite, WAL"}, {"delete", "SQLite, rollback journal"},
@@ -33,7 +33,7 @@ func sqlite(r *run) error {
 		do := func(statements string) error {
 			cmd := exec.Command("sqlite3", "-bail", filepath.Join(r.dir, mode.journal))
 			cmd.Stdin = strings.NewReader("PRAGMA journal_mode=" + mode.journal + "; PRAGMA synchronous=full;\n" + statements)
-			return output(cmd)
+			return runWithOutputInError(cmd)
 		}
 		if err := do(fmt.Sprintf(`CREATE TABLE t (id INTEGER PRIMARY KEY, n INTEGER, text TEXT);
 			WITH RECURSIVE i(n) AS (SELECT 1 UNION ALL SELECT n+1 FROM i WHERE n < %d)
@@ -44,7 +44,7 @@ func sqlite(r *run) error {
 		for range transactions {
 			fmt.Fprintf(&updates, "UPDATE t SET n = n+1 WHERE id = %d;\n", rand.IntN(rows)+1)
 		}
-		if err := r.row(mode.name, "op/s", func() (float64, error) {
+		if err := r.measureRow(mode.name, "op/s", func() (float64, error) {
 			return transactions, do(updates.String())
 		}); err != nil {
 			return err
@@ -75,9 +75,9 @@ func postgresDir() (string, error) {
 	return filepath.Dir(path), nil
 }
 
-// postgres has pgbench commit transactions, each of which changes a row and adds one. The server
-// listens on a Unix socket alone.
-func postgres(r *run) (err error) {
+// measurePostgres has pgbench commit transactions, each of which changes a row and adds one. The
+// server listens on a Unix socket alone.
+func measurePostgres(r *run) (err error) {
 	bin, err := postgresDir()
 	if err != nil {
 		return err
@@ -93,22 +93,22 @@ func postgres(r *run) (err error) {
 		return cmd
 	}
 	data := filepath.Join(r.dir, "data")
-	if err := output(asNobody(program("initdb", "-D", data, "-U", "bench", "-A", "trust", "--locale=C"))); err != nil {
+	if err := runWithOutputInError(asNobody(program("initdb", "-D", data, "-U", "bench", "-A", "trust", "--locale=C"))); err != nil {
 		return err
 	}
-	stop, err := serve(asNobody(program("postgres", "-D", data, "-k", socket, "-h", "")),
-		func() error { return output(program("pg_isready")) })
+	stop, err := startServer(asNobody(program("postgres", "-D", data, "-k", socket, "-h", "")),
+		func() error { return runWithOutputInError(program("pg_isready")) })
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	if err := output(program("pgbench", "-i", "-q")); err != nil {
+	if err := runWithOutputInError(program("pgbench", "-i", "-q")); err != nil {
 		return err
 	}
 	for _, clients := range []int{1, 8} {
 		seconds := int(atMost.Seconds())
 		pgbench := program("pgbench", "-n", "-N", "-c", fmt.Sprint(clients), "-T", fmt.Sprint(seconds))
-		if err := r.row(fmt.Sprintf("PostgreSQL, pgbench -N -c %d", clients), "op/s", func() (float64, error) {
+		if err := r.measureRow(fmt.Sprintf("PostgreSQL, pgbench -N -c %d", clients), "op/s", func() (float64, error) {
 			out, err := pgbench.Output()
 			if err != nil {
 				return 0, err
@@ -133,8 +133,8 @@ func asNobody(cmd *exec.Cmd) *exec.Cmd {
 	return cmd
 }
 
-// serve starts a server and returns once ready succeeds. Its data are of no use after stop.
-func serve(server *exec.Cmd, ready func() error) (stop func() error, err error) {
+// startServer starts a server and returns once ready succeeds. Its data are of no use after stop.
+func startServer(server *exec.Cmd, ready func() error) (stop func() error, err error) {
 	var said bytes.Buffer
 	server.Stderr = &said
 	if err := server.Start(); err != nil {
@@ -163,8 +163,8 @@ func serve(server *exec.Cmd, ready func() error) (stop func() error, err error) 
 	}
 }
 
-// output runs cmd and has its error say what it printed.
-func output(cmd *exec.Cmd) error {
+// runWithOutputInError runs cmd and has its error say what it printed.
+func runWithOutputInError(cmd *exec.Cmd) error {
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s: %w: %s", filepath.Base(cmd.Path), err, out)

@@ -34,9 +34,9 @@ func (r ratio) String() string {
 	return fmt.Sprintf("%.2f (%.2f–%.2f)", r.Median, r.Least, r.Most)
 }
 
-// compare fills the ratios of the first place to the other places. A zero value gives no ratio: a
-// short row may take no processor time that the kernel counts.
-func (f *figures) compare(places []place) {
+// computeRatios fills the ratios of the first place to the other places. A zero value gives no
+// ratio: a short row may take no processor time that the kernel counts.
+func (f *figures) computeRatios(places []place) {
 	f.Ratios = map[string]ratio{}
 	for _, p := range places[1:] {
 		a, b := f.Runs[places[0].name], f.Runs[p.name]
@@ -62,8 +62,8 @@ type results struct {
 	Versions  *versions  `json:"versions,omitempty"`
 }
 
-// note adds a figure of one run.
-func note(to *[]*figures, f figures, place string, value float64) {
+// addFigure adds a figure of one run.
+func addFigure(to *[]*figures, f figures, place string, value float64) {
 	i := slices.IndexFunc(*to, func(known *figures) bool { return known.Row == f.Row })
 	if i < 0 {
 		i = len(*to)
@@ -73,9 +73,9 @@ func note(to *[]*figures, f figures, place string, value float64) {
 	(*to)[i].Runs[place] = append((*to)[i].Runs[place], value)
 }
 
-func (r *results) compare(places []place) {
+func (r *results) computeRatios(places []place) {
 	for _, f := range slices.Concat(r.Rates, r.Processor, r.Switches) {
-		f.compare(places)
+		f.computeRatios(places)
 	}
 }
 
@@ -96,7 +96,7 @@ func (r *results) print(to io.Writer, places []place) error {
 		for _, p := range places[1:] {
 			fmt.Fprintf(w, "vs %s\t", p.name)
 		}
-		if judged(table.rows) {
+		if hasVerdict(table.rows) {
 			fmt.Fprint(w, "verdict\t")
 		}
 		fmt.Fprintln(w)
@@ -120,7 +120,7 @@ func (f *figures) print(w io.Writer, places []place) {
 	fmt.Fprintf(w, "%s\t%s\t", f.Row, f.Unit)
 	for _, p := range places {
 		if runs := f.Runs[p.name]; len(runs) > 0 {
-			fmt.Fprintf(w, "%.*f", digits(median(runs)), median(runs))
+			fmt.Fprintf(w, "%.*f", significantDecimals(median(runs)), median(runs))
 		}
 		fmt.Fprint(w, "\t")
 	}
@@ -136,8 +136,8 @@ func (f *figures) print(w io.Writer, places []place) {
 	fmt.Fprintln(w)
 }
 
-// digits returns how many digits after the point are significant.
-func digits(v float64) int {
+// significantDecimals returns how many digits after the point are significant.
+func significantDecimals(v float64) int {
 	if v < 100 {
 		return 2
 	}

@@ -86,15 +86,15 @@ func (c config) measure(places []place) error {
 				if g.needs != nil && !g.needs(r) {
 					continue
 				}
-				progress("\r%-20s run %d of %d %-10s", g.name, n+1, c.runs, p.name)
-				if err := r.group(g); err != nil {
+				showProgress("\r%-20s run %d of %d %-10s", g.name, n+1, c.runs, p.name)
+				if err := r.measureGroup(g); err != nil {
 					return fmt.Errorf("%s in %s: %w", g.name, p.dir, err)
 				}
 			}
 		}
 	}
-	progress("\r\033[K")
-	all.compare(places)
+	showProgress("\r\033[K")
+	all.computeRatios(places)
 	if c.versions {
 		all.compareVersions(places)
 	}
@@ -104,8 +104,8 @@ func (c config) measure(places []place) error {
 	return all.write(c.file)
 }
 
-// progress tells a person at a terminal how far it is.
-func progress(format string, args ...any) {
+// showProgress tells a person at a terminal how far it is.
+func showProgress(format string, args ...any) {
 	if term.IsTerminal(int(os.Stderr.Fd())) {
 		fmt.Fprintf(os.Stderr, format, args...)
 	}

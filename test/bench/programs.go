@@ -10,17 +10,17 @@ import (
 	"sync/atomic"
 )
 
-// eight has as many programs work at once, each in a directory of its own.
-func eight(r *run) error {
+// measureEightAtOnce has as many programs work at once, each in a directory of its own.
+func measureEightAtOnce(r *run) error {
 	const programs = 8
-	b := block()[:4096]
+	b := randomMiB()[:4096]
 	all := func(do func(path string) error) func() (float64, error) {
 		return func() (float64, error) {
 			var done atomic.Int64
 			errs := make(chan error, programs)
 			for i := range programs {
 				go func() {
-					_, err := times(files/programs, func(n int) error {
+					_, err := repeatWithinLimit(files/programs, func(n int) error {
 						done.Add(1)
 						return do(filepath.Join(r.dir, fmt.Sprint("program", i), fmt.Sprint("file", n)))
 					})
@@ -39,11 +39,11 @@ func eight(r *run) error {
 			return err
 		}
 	}
-	if err := r.row("write files of 4 KiB, 8 at once", "files/s",
+	if err := r.measureRow("write files of 4 KiB, 8 at once", "files/s",
 		all(func(path string) error { return os.WriteFile(path, b, 0o644) })); err != nil {
 		return err
 	}
-	return r.row("stat, 8 at once", "op/s", all(func(path string) error {
+	return r.measureRow("stat, 8 at once", "op/s", all(func(path string) error {
 		if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) { // a slow filesystem has fewer
 			return err
 		}
@@ -51,8 +51,9 @@ func eight(r *run) error {
 	}))
 }
 
-// programs are what developers wait for. The repository is that of the filesystem itself.
-func programs(r *run) error {
+// measurePrograms times the programs that developers wait for. The repository is that of the
+// filesystem itself.
+func measurePrograms(r *run) error {
 	repo, hello := filepath.Join(r.dir, "repository"), filepath.Join(r.dir, "hello")
 	if err := os.Mkdir(hello, 0o755); err != nil {
 		return err
@@ -79,8 +80,8 @@ func programs(r *run) error {
 		if step.name == "git clone" {
 			cmd.Dir = "" // the source tree
 		}
-		if err := r.row(step.name, "a minute", func() (float64, error) {
-			return 60, output(cmd)
+		if err := r.measureRow(step.name, "a minute", func() (float64, error) {
+			return 60, runWithOutputInError(cmd)
 		}); err != nil {
 			return err
 		}
@@ -88,8 +89,8 @@ func programs(r *run) error {
 	return nil
 }
 
-// source unpacks Go's own source, some 11,000 files, and removes it.
-func source(r *run) error {
+// measureSourceTree unpacks Go's own source, some 11,000 files, and removes it.
+func measureSourceTree(r *run) error {
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		return err
@@ -107,7 +108,7 @@ func source(r *run) error {
 	count := float64(strings.Count(string(list), "\n"))
 	for _, step := range [][]string{{"untar Go's source", "tar", "-xf", archive, "-C", r.dir},
 		{"rm -rf Go's source", "rm", "-rf", filepath.Join(r.dir, "src")}} {
-		if err := r.row(step[0], "files/s", func() (float64, error) {
+		if err := r.measureRow(step[0], "files/s", func() (float64, error) {
 			return count,
 				exec.Command(step[1], step[2:]...).Run()
 		}); err != nil {

@@ -59,11 +59,11 @@ func writeReport(to io.Writer, files []string, only, chart string) error {
 			strings.Join(files, ", "), only)
 	}
 	if chart != "" {
-		if err := os.WriteFile(chart, []byte(r.chart()), 0o644); err != nil {
+		if err := os.WriteFile(chart, []byte(r.drawChart()), 0o644); err != nil {
 			return err
 		}
 	}
-	_, err = io.WriteString(to, r.markdown())
+	_, err = io.WriteString(to, r.formatMarkdown())
 	return err
 }
 
@@ -84,25 +84,27 @@ func (r *report) add(record *record, wanted *regexp.Regexp) {
 			continue
 		}
 		for _, peer := range peerLabels {
-			if slices.ContainsFunc(r.rows, func(row string) bool { _, ok := s.ratio(row, peer); return ok }) {
+			if slices.ContainsFunc(r.rows, func(row string) bool { _, ok := s.ratioToPeer(row, peer); return ok }) {
 				s.peers = append(s.peers, peer)
 			}
 		}
-		s.method = record.method(runs)
+		s.method = record.describeMethod(runs)
 		r.setups = append(r.setups, s)
 	}
 }
 
-// ratio returns how many times as good as a peer the set-up is in a row, if both were measured.
-func (s *setup) ratio(row string, peer label) (r ratio, ok bool) {
+// ratioToPeer returns how many times as good as a peer the set-up is in a row, if both were
+// measured.
+func (s *setup) ratioToPeer(row string, peer label) (r ratio, ok bool) {
 	if f := s.rows[row]; f != nil {
 		r = f.Ratios[peer.place]
 	}
 	return r, r.Median > 0
 }
 
-// figure returns the set-up's median in a row with its unit, or "" if the row was not measured.
-func (s *setup) figure(row string) string {
+// formatMedian returns the set-up's median in a row with its unit, or "" if the row was not
+// measured.
+func (s *setup) formatMedian(row string) string {
 	f := s.rows[row]
 	if f == nil {
 		return ""
@@ -117,15 +119,15 @@ func (s *setup) figure(row string) string {
 		unit = " " + unit
 	}
 	v := median(f.Runs[s.place])
-	number := fmt.Sprintf("%.*f", digits(v), v)
-	for i := len(number) - 3; i > 0 && digits(v) == 0; i -= 3 {
+	number := fmt.Sprintf("%.*f", significantDecimals(v), v)
+	for i := len(number) - 3; i > 0 && significantDecimals(v) == 0; i -= 3 {
 		number = number[:i] + "," + number[i:]
 	}
 	return number + unit
 }
 
-// method says how a record was measured, as far as the record knows.
-func (r *record) method(runs int) string {
+// describeMethod says how a record was measured, as far as the record knows.
+func (r *record) describeMethod(runs int) string {
 	text := fmt.Sprintf("Medians of %d alternating runs", runs)
 	if runs == 1 {
 		text = "One run"
@@ -151,8 +153,9 @@ func (r *record) method(runs int) string {
 	return text + "."
 }
 
-// methods returns one sentence if all set-ups were measured alike, and otherwise one for each.
-func (r *report) methods() (lines []string) {
+// describeMethods returns one sentence if all set-ups were measured alike, and otherwise one for
+// each.
+func (r *report) describeMethods() (lines []string) {
 	if !slices.ContainsFunc(r.setups, func(s *setup) bool { return s.method != r.setups[0].method }) {
 		return []string{r.setups[0].method}
 	}
@@ -162,8 +165,8 @@ func (r *report) methods() (lines []string) {
 	return lines
 }
 
-// markdown returns the table, followed by the method.
-func (r *report) markdown() string {
+// formatMarkdown returns the table, followed by the method.
+func (r *report) formatMarkdown() string {
 	var out strings.Builder
 	line := func(cells []string) {
 		for _, cell := range cells {
@@ -183,9 +186,9 @@ func (r *report) markdown() string {
 	for _, row := range r.rows {
 		cells := []string{row}
 		for _, s := range r.setups {
-			cells = append(cells, cmp.Or(s.figure(row), "–"))
+			cells = append(cells, cmp.Or(s.formatMedian(row), "–"))
 			for _, peer := range s.peers {
-				if ratio, ok := s.ratio(row, peer); ok {
+				if ratio, ok := s.ratioToPeer(row, peer); ok {
 					cells = append(cells, ratio.String())
 				} else {
 					cells = append(cells, "–")
@@ -194,5 +197,5 @@ func (r *report) markdown() string {
 		}
 		line(cells)
 	}
-	return out.String() + "\n" + strings.Join(r.methods(), "\n\n") + "\n"
+	return out.String() + "\n" + strings.Join(r.describeMethods(), "\n\n") + "\n"
 }

@@ -129,7 +129,7 @@ func TestReportRefuses(t *testing.T) {
 func TestRecord(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "figures.json")
 	written := &results{}
-	note(&written.Rates, figures{Row: "stat", Unit: "op/s"}, "alone", 5000)
+	addFigure(&written.Rates, figures{Row: "stat", Unit: "op/s"}, "alone", 5000)
 	if err := written.write(file); err != nil {
 		t.Fatal(err)
 	}

@@ -19,21 +19,21 @@ const (
 	files   = 10000
 )
 
-// block is a MiB that no compression shrinks.
-func block() []byte {
+// randomMiB is a MiB that no compression shrinks.
+func randomMiB() []byte {
 	b := make([]byte, mib)
 	_, _ = rand.Read(b) // never fails
 	return b
 }
 
-// fill writes a file of size bytes and syncs it.
-func fill(path string, size int) error {
+// writeAndSyncFile writes a file of size bytes and syncs it.
+func writeAndSyncFile(path string, size int) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	b := block()
+	b := randomMiB()
 	for range size / mib {
 		if _, err := f.Write(b); err != nil {
 			return err
@@ -42,7 +42,7 @@ func fill(path string, size int) error {
 	return f.Sync()
 }
 
-func drain(path string) error {
+func readWholeFile(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -58,26 +58,26 @@ func drain(path string) error {
 	return err
 }
 
-func sequential(r *run) error {
+func measureSequentialIO(r *run) error {
 	path := filepath.Join(r.dir, "file")
-	if err := r.row("write 1 GiB, fsync", "MiB/s", func() (float64, error) {
+	if err := r.measureRow("write 1 GiB, fsync", "MiB/s", func() (float64, error) {
 		return seqSize / mib,
-			fill(path, seqSize)
+			writeAndSyncFile(path, seqSize)
 	}); err != nil {
 		return err
 	}
-	if err := r.forget(); err != nil {
+	if err := r.dropCaches(); err != nil {
 		return err
 	}
-	return r.row("read 1 GiB, cold", "MiB/s", func() (float64, error) { return seqSize / mib, drain(path) })
+	return r.measureRow("read 1 GiB, cold", "MiB/s", func() (float64, error) { return seqSize / mib, readWholeFile(path) })
 }
 
-func random(r *run) error {
+func measureRandomIO(r *run) error {
 	path := filepath.Join(r.dir, "file")
-	if err := fill(path, rndSize); err != nil {
+	if err := writeAndSyncFile(path, rndSize); err != nil {
 		return err
 	}
-	if err := r.forget(); err != nil {
+	if err := r.dropCaches(); err != nil {
 		return err
 	}
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -85,15 +85,15 @@ func random(r *run) error {
 		return err
 	}
 	defer f.Close()
-	b := block()[:4096]
+	b := randomMiB()[:4096]
 	somewhere := func() int64 { return mrand.Int64N(rndSize/4096) * 4096 }
-	if err := r.row("random read of 4 KiB, cold", "op/s", func() (float64, error) {
-		return times(20000, func(int) error { _, err := f.ReadAt(b, somewhere()); return err })
+	if err := r.measureRow("random read of 4 KiB, cold", "op/s", func() (float64, error) {
+		return repeatWithinLimit(20000, func(int) error { _, err := f.ReadAt(b, somewhere()); return err })
 	}); err != nil {
 		return err
 	}
-	if err := r.row("random write of 4 KiB, one fdatasync", "op/s", func() (float64, error) {
-		n, err := times(20000, func(int) error { _, err := f.WriteAt(b, somewhere()); return err })
+	if err := r.measureRow("random write of 4 KiB, one fdatasync", "op/s", func() (float64, error) {
+		n, err := repeatWithinLimit(20000, func(int) error { _, err := f.WriteAt(b, somewhere()); return err })
 		if err == nil {
 			err = unix.Fdatasync(int(f.Fd()))
 		}
@@ -101,8 +101,8 @@ func random(r *run) error {
 	}); err != nil {
 		return err
 	}
-	return r.row("random write of 4 KiB, fdatasync each", "op/s", func() (float64, error) {
-		return times(2000, func(int) error {
+	return r.measureRow("random write of 4 KiB, fdatasync each", "op/s", func() (float64, error) {
+		return repeatWithinLimit(2000, func(int) error {
 			if _, err := f.WriteAt(b, somewhere()); err != nil {
 				return err
 			}
@@ -111,10 +111,10 @@ func random(r *run) error {
 	})
 }
 
-// appendSync begins with empty caches in the kernel, as other work leaves them: a filesystem that
-// has just allocated its log would have it in memory.
-func appendSync(r *run) error {
-	if _, err := r.shell(dropCaches); err != nil {
+// measureAppendSync begins with empty caches in the kernel, as other work leaves them: a filesystem
+// that has just allocated its log would have it in memory.
+func measureAppendSync(r *run) error {
+	if _, err := r.runShell(dropCaches); err != nil {
 		return fmt.Errorf("emptying caches: %w", err)
 	}
 	f, err := os.Create(filepath.Join(r.dir, "log"))
@@ -122,8 +122,8 @@ func appendSync(r *run) error {
 		return err
 	}
 	defer f.Close()
-	b := block()[:4096]
-	return r.each("append 4 KiB, fsync", 2000, func(int) error {
+	b := randomMiB()[:4096]
+	return r.measureLatencies("append 4 KiB, fsync", 2000, func(int) error {
 		if _, err := f.Write(b); err != nil {
 			return err
 		}
@@ -131,14 +131,15 @@ func appendSync(r *run) error {
 	})
 }
 
-// stopped reads while one of several servers hangs: each block once, as caches would hide it.
-func stopped(r *run) error {
+// measureHangingServer reads while one of several servers hangs: each block once, as caches would
+// hide it.
+func measureHangingServer(r *run) error {
 	const step, reads = 64 << 10, seqSize / (64 << 10) / 2
 	path := filepath.Join(r.dir, "file")
-	if err := fill(path, seqSize); err != nil {
+	if err := writeAndSyncFile(path, seqSize); err != nil {
 		return err
 	}
-	if err := r.forget(); err != nil {
+	if err := r.dropCaches(); err != nil {
 		return err
 	}
 	f, err := os.Open(path)
@@ -148,17 +149,17 @@ func stopped(r *run) error {
 	defer f.Close()
 	b, blocks := make([]byte, 4096), mrand.Perm(seqSize/step)
 	read := func(i int) error { _, err := f.ReadAt(b, int64(blocks[i])*step); return err }
-	if err := r.each("read 4 KiB, all servers there", reads, read); err != nil {
+	if err := r.measureLatencies("read 4 KiB, all servers there", reads, read); err != nil {
 		return err
 	}
 	if err := unix.Kill(r.server, unix.SIGSTOP); err != nil {
 		return err
 	}
 	defer unix.Kill(r.server, unix.SIGCONT)
-	return r.each("read 4 KiB, one server hangs", reads, func(i int) error { return read(reads + i) })
+	return r.measureLatencies("read 4 KiB, one server hangs", reads, func(i int) error { return read(reads + i) })
 }
 
-func names(r *run) error {
+func measureNames(r *run) error {
 	path := func(i int) string { return filepath.Join(r.dir, fmt.Sprint("file", i)) }
 	made := 0
 	for _, step := range []struct {
@@ -181,9 +182,9 @@ func names(r *run) error {
 		if made > 0 {
 			count = made
 		}
-		if err := r.row(step.name, "op/s", func() (float64, error) {
+		if err := r.measureRow(step.name, "op/s", func() (float64, error) {
 			if step.name == "create" {
-				return times(count, step.do)
+				return repeatWithinLimit(count, step.do)
 			}
 			for i := range count { // all of them, since the next step needs them
 				if err := step.do(i); err != nil {
@@ -198,11 +199,12 @@ func names(r *run) error {
 	return nil
 }
 
-// dirs makes directories, and lists as many with all their attributes as a person would.
-func dirs(r *run) error {
+// measureDirectories makes directories, and lists as many with all their attributes as a person
+// would.
+func measureDirectories(r *run) error {
 	made := 0
-	if err := r.row("mkdir", "op/s", func() (float64, error) {
-		return times(files, func(i int) error {
+	if err := r.measureRow("mkdir", "op/s", func() (float64, error) {
+		return repeatWithinLimit(files, func(i int) error {
 			made = i + 1
 			return unix.Mkdir(filepath.Join(r.dir,
 				fmt.Sprint("dir", i)), 0o755)
@@ -210,25 +212,25 @@ func dirs(r *run) error {
 	}); err != nil {
 		return err
 	}
-	return r.row("ls -l", "names/s", func() (float64, error) {
+	return r.measureRow("ls -l", "names/s", func() (float64, error) {
 		return float64(made),
 			exec.Command("ls", "-l", r.dir).Run()
 	})
 }
 
-func small(r *run) error {
-	b := block()[:4096]
+func measureSmallFiles(r *run) error {
+	b := randomMiB()[:4096]
 	path := func(i int) string { return filepath.Join(r.dir, fmt.Sprint("file", i)) }
 	made := 0
-	if err := r.row("write files of 4 KiB", "files/s", func() (float64, error) {
-		return times(files, func(i int) error { made = i + 1; return os.WriteFile(path(i), b, 0o644) })
+	if err := r.measureRow("write files of 4 KiB", "files/s", func() (float64, error) {
+		return repeatWithinLimit(files, func(i int) error { made = i + 1; return os.WriteFile(path(i), b, 0o644) })
 	}); err != nil {
 		return err
 	}
-	if err := r.forget(); err != nil {
+	if err := r.dropCaches(); err != nil {
 		return err
 	}
-	return r.row("read files of 4 KiB, cold", "files/s", func() (float64, error) {
-		return times(made, func(i int) error { _, err := os.ReadFile(path(i)); return err })
+	return r.measureRow("read files of 4 KiB, cold", "files/s", func() (float64, error) {
+		return repeatWithinLimit(made, func(i int) error { _, err := os.ReadFile(path(i)); return err })
 	})
 }

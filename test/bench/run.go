@@ -23,13 +23,13 @@ type group struct {
 }
 
 var groups = []group{
-	{name: "sequential", run: sequential}, {name: "random", run: random}, {name: "append", run: appendSync},
-	{name: "names", run: names}, {name: "directories", run: dirs}, {name: "small files", run: small},
-	{name: "eight at once", run: eight}, {name: "source tree", run: source},
-	{name: "programs", run: programs, needs: (*run).keeps},
-	{name: "SQLite", run: sqlite, needs: (*run).keeps, find: findSQLite},
-	{name: "PostgreSQL", run: postgres, needs: (*run).keeps, find: findPostgres},
-	{name: "hanging server", run: stopped, needs: (*run).hasServers},
+	{name: "sequential", run: measureSequentialIO}, {name: "random", run: measureRandomIO}, {name: "append", run: measureAppendSync},
+	{name: "names", run: measureNames}, {name: "directories", run: measureDirectories}, {name: "small files", run: measureSmallFiles},
+	{name: "eight at once", run: measureEightAtOnce}, {name: "source tree", run: measureSourceTree},
+	{name: "programs", run: measurePrograms, needs: (*run).keepsData},
+	{name: "SQLite", run: measureSQLite, needs: (*run).keepsData, find: findSQLite},
+	{name: "PostgreSQL", run: measurePostgres, needs: (*run).keepsData, find: findPostgres},
+	{name: "hanging server", run: measureHangingServer, needs: (*run).hasServers},
 }
 
 // run is one run of a group in one place.
@@ -41,8 +41,8 @@ type run struct {
 	all *results
 }
 
-// keeps reports whether the filesystem has afterwards what was written to it.
-func (r *run) keeps() bool {
+// keepsData reports whether the filesystem has afterwards what was written to it.
+func (r *run) keepsData() bool {
 	path := filepath.Join(r.place.dir, "keeps")
 	defer os.Remove(path)
 	want := "this"
@@ -52,7 +52,7 @@ func (r *run) keeps() bool {
 }
 
 func (r *run) hasServers() bool {
-	out, err := r.shell(r.serverCommand)
+	out, err := r.runShell(r.serverCommand)
 	if err != nil {
 		return false
 	}
@@ -60,7 +60,7 @@ func (r *run) hasServers() bool {
 	return err == nil
 }
 
-func (r *run) group(g group) (err error) {
+func (r *run) measureGroup(g group) (err error) {
 	if r.dir, err = os.MkdirTemp(r.place.dir, "bench"); err != nil {
 		return err
 	}
@@ -70,10 +70,10 @@ func (r *run) group(g group) (err error) {
 	return os.RemoveAll(r.dir)
 }
 
-// row times do, which returns how much it did, and notes how much that is in a second, and what it
-// cost.
-func (r *run) row(name, unit string, do func() (float64, error)) error {
-	before, err := spent()
+// measureRow times do, which returns how much it did, and notes how much that is in a second, and
+// what it cost.
+func (r *run) measureRow(name, unit string, do func() (float64, error)) error {
+	before, err := machineCost()
 	if err != nil {
 		return err
 	}
@@ -83,21 +83,21 @@ func (r *run) row(name, unit string, do func() (float64, error)) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	took := time.Since(start)
-	after, err := spent()
+	after, err := machineCost()
 	if err != nil {
 		return err
 	}
-	note(&r.all.Rates, figures{Row: name, Unit: unit}, r.place.name, amount/took.Seconds())
+	addFigure(&r.all.Rates, figures{Row: name, Unit: unit}, r.place.name, amount/took.Seconds())
 	r.noteCost(name, unit, amount, before, after)
 	return nil
 }
 
-// each is a row that repeats do, and notes also how long it took half of the times, and 99 times in
-// 100.
-func (r *run) each(name string, n int, do func(i int) error) error {
+// measureLatencies is a row that repeats do, and notes also how long it took half of the times, and
+// 99 times in 100.
+func (r *run) measureLatencies(name string, n int, do func(i int) error) error {
 	var took []float64
-	if err := r.row(name, "op/s", func() (float64, error) {
-		return times(n, func(i int) error {
+	if err := r.measureRow(name, "op/s", func() (float64, error) {
+		return repeatWithinLimit(n, func(i int) error {
 			start := time.Now()
 			err := do(i)
 			took = append(took, float64(time.Since(start).Nanoseconds())/1000)
@@ -108,14 +108,14 @@ func (r *run) each(name string, n int, do func(i int) error) error {
 	}
 	slices.Sort(took)
 	for _, p := range []int{50, 99} {
-		note(&r.all.Rates, figures{Row: fmt.Sprintf("%s: p%d", name, p), Unit: "µs, less is better", Less: true}, r.place.name,
+		addFigure(&r.all.Rates, figures{Row: fmt.Sprintf("%s: p%d", name, p), Unit: "µs, less is better", Less: true}, r.place.name,
 			took[(len(took)-1)*p/100])
 	}
 	return nil
 }
 
-// times repeats do up to n times and for a limited time, and returns how often.
-func times(n int, do func(i int) error) (float64, error) {
+// repeatWithinLimit repeats do up to n times and for a limited time, and returns how often.
+func repeatWithinLimit(n int, do func(i int) error) (float64, error) {
 	start := time.Now()
 	for i := range n {
 		if err := do(i); err != nil || time.Since(start) > atMost {
@@ -127,16 +127,16 @@ func times(n int, do func(i int) error) (float64, error) {
 
 const dropCaches = "sync; echo 3 > /proc/sys/vm/drop_caches"
 
-// forget empties the caches of the kernel, and of the filesystem if the command does that.
-func (r *run) forget() error {
-	if _, err := r.shell(r.cold); err != nil {
+// dropCaches empties the caches of the kernel, and of the filesystem if the command does that.
+func (r *run) dropCaches() error {
+	if _, err := r.runShell(r.cold); err != nil {
 		return fmt.Errorf("emptying caches: %w", err)
 	}
 	return nil
 }
 
-// shell runs a command that finds the place's name in $1.
-func (r *run) shell(command string) ([]byte, error) {
+// runShell runs a command that finds the place's name in $1.
+func (r *run) runShell(command string) ([]byte, error) {
 	var said strings.Builder
 	cmd := exec.Command("bash", "-c", "set -e; "+command, "bash", r.place.name)
 	cmd.Stderr = &said

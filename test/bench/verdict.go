@@ -24,21 +24,21 @@ func (r *results) compareVersions(places []place) {
 	earlier, _, _ := strings.Cut(places[2].name, "/") // COMMIT/alone or COMMIT/lcfs
 	r.Versions = &versions{Earlier: earlier, Slower: []string{}}
 	for _, f := range r.Rates {
-		f.Verdict = verdict(f.Runs[places[0].name], f.Runs[places[1].name], f.Runs[places[2].name], f.Less)
+		f.Verdict = judgeRuns(f.Runs[places[0].name], f.Runs[places[1].name], f.Runs[places[2].name], f.Less)
 		if f.Verdict == "slower" {
 			r.Versions.Slower = append(r.Versions.Slower, f.Row)
 		}
 	}
 }
 
-// verdict compares the runs of a filesystem and of its twin with those of its earlier version. It
+// judgeRuns compares the runs of a filesystem and of its twin with those of its earlier version. It
 // returns nothing if there are too few runs: each place needs four.
 //
 // The machine may be slower in some rounds than in others, so each run counts as a multiple of its
 // round's median. A difference counts if chance seldom puts the runs into such an order (the test
 // of Mann and Whitney), and if both twins differ more from the earlier version than from one
 // another: all runs of an instance may be a little faster or slower than those of another one.
-func verdict(first, twin, earlier []float64, less bool) string {
+func judgeRuns(first, twin, earlier []float64, less bool) string {
 	var places [3][]float64
 	for i := range min(len(first), len(twin), len(earlier)) {
 		round := []float64{first[i], twin[i], earlier[i]}
@@ -47,7 +47,7 @@ func verdict(first, twin, earlier []float64, less bool) string {
 		}
 	}
 	both, earlier := slices.Concat(places[0], places[1]), places[2]
-	if chance(len(both), len(earlier), 0) > falseAlarm {
+	if mannWhitneyP(len(both), len(earlier), 0) > falseAlarm {
 		return ""
 	}
 	won, lost := 0, 0
@@ -69,17 +69,17 @@ func verdict(first, twin, earlier []float64, less bool) string {
 	}
 	pairs := len(both) * len(earlier)
 	switch {
-	case chance(len(both), len(earlier), pairs-lost) <= falseAlarm:
+	case mannWhitneyP(len(both), len(earlier), pairs-lost) <= falseAlarm:
 		return "slower"
-	case chance(len(both), len(earlier), pairs-won) <= falseAlarm:
+	case mannWhitneyP(len(both), len(earlier), pairs-won) <= falseAlarm:
 		return "faster"
 	}
 	return "same"
 }
 
-// chance returns the share of all orders of n and m different values in which the n are the greater
-// ones in no more than that many of the n·m pairs.
-func chance(n, m, pairs int) float64 {
+// mannWhitneyP returns the share of all orders of n and m different values in which the n are the
+// greater ones in no more than that many of the n·m pairs.
+func mannWhitneyP(n, m, pairs int) float64 {
 	orders := make([]float64, pairs+1) // by the number of pairs: the coefficients of a Gaussian binomial
 	orders[0] = 1
 	all := 1.0
@@ -99,14 +99,14 @@ func chance(n, m, pairs int) float64 {
 	return sum / all
 }
 
-func judged(rows []*figures) bool {
+func hasVerdict(rows []*figures) bool {
 	return slices.ContainsFunc(rows, func(f *figures) bool { return f.Verdict != "" })
 }
 
 func (v *versions) print(to io.Writer, rows []*figures) error {
 	text := "No row is slower than at " + v.Earlier + "."
 	switch {
-	case !judged(rows):
+	case !hasVerdict(rows):
 		text = "No verdict on " + v.Earlier + ": that takes --runs 4 or more."
 	case len(v.Slower) > 0:
 		text = "Slower than at " + v.Earlier + ": " + strings.Join(v.Slower, "; ") + "."

@@ -34,14 +34,14 @@ func TestVerdict(t *testing.T) {
 				twin = append(twin, round*run(c.speed))
 				earlier = append(earlier, round*run(1))
 			}
-			got := verdict(first, twin, earlier, false)
+			got := judgeRuns(first, twin, earlier, false)
 			count[got]++
 			for _, runs := range [][]float64{first, twin, earlier} {
 				for i := range runs {
 					runs[i] = 1 / runs[i]
 				}
 			}
-			if less := verdict(first, twin, earlier, true); less != got {
+			if less := judgeRuns(first, twin, earlier, true); less != got {
 				t.Fatalf("rates are %s, times %s", got, less)
 			}
 		}
@@ -55,16 +55,16 @@ func TestVerdict(t *testing.T) {
 func TestVerdictNeedsFourRuns(t *testing.T) {
 	runs := []float64{1, 1.1, 1.2, 1.3}
 	twice := []float64{2, 2.1, 2.2, 2.3}
-	if got := verdict(runs[:3], runs[:3], twice[:3], false); got != "" {
+	if got := judgeRuns(runs[:3], runs[:3], twice[:3], false); got != "" {
 		t.Errorf("three runs: %q", got)
 	}
-	if got := verdict(runs, runs, twice, false); got != "slower" {
+	if got := judgeRuns(runs, runs, twice, false); got != "slower" {
 		t.Errorf("four runs: %q", got)
 	}
-	if got := verdict(runs, twice, []float64{5, 5, 5, 5}, false); got != "slower" {
+	if got := judgeRuns(runs, twice, []float64{5, 5, 5, 5}, false); got != "slower" {
 		t.Errorf("slower than both twins by more than they differ: %q", got)
 	}
-	if got := verdict(runs, twice, []float64{2.4, 2.4, 2.4, 2.4}, false); got != "same" {
+	if got := judgeRuns(runs, twice, []float64{2.4, 2.4, 2.4, 2.4}, false); got != "same" {
 		t.Errorf("the twins differ by more: %q", got)
 	}
 }
@@ -89,7 +89,7 @@ func TestChance(t *testing.T) {
 	sum := 0.0
 	for pairs, count := range orders {
 		sum += count
-		if got := chance(n, m, pairs); math.Abs(got-sum/all) > 1e-12 {
+		if got := mannWhitneyP(n, m, pairs); math.Abs(got-sum/all) > 1e-12 {
 			t.Errorf("%d pairs: %v, want %v", pairs, got, sum/all)
 		}
 	}

@@ -42,8 +42,8 @@ func (s *shelf) check() {
 	}
 }
 
-// identities returns what each server and the machine that mounts keep now, by directory.
-func identities(t *testing.T, c *Cluster) map[string]*pki.Identity {
+// storedIdentities returns what each server and the machine that mounts keep now, by directory.
+func storedIdentities(t *testing.T, c *Cluster) map[string]*pki.Identity {
 	t.Helper()
 	all := map[string]*pki.Identity{}
 	for _, pattern := range []string{"data/*", "state/*"} {
@@ -69,14 +69,14 @@ func TestCertificates(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 2, Replicas: 2, Mounts: 1, Set: []string{"certificate-life=2m"}})
 	files := &shelf{T: t, dir: c.Mounts[0]}
 	for _, victim := range []string{"", "chunkserver-1", "master-1"} {
-		before := identities(t, c)
+		before := storedIdentities(t, c)
 		if victim != "" {
 			c.Kill(t, victim)
 			c.Up(t)
 		}
 		Wait(t, "all certificates to be renewed", func() error {
 			files.write()
-			for dir, now := range identities(t, c) {
+			for dir, now := range storedIdentities(t, c) {
 				if now.Cert.Leaf.Equal(before[dir].Cert.Leaf) {
 					return fmt.Errorf("%s has its old one", dir)
 				}
@@ -87,8 +87,8 @@ func TestCertificates(t *testing.T) {
 	files.check()
 }
 
-// answer is what a master says to somebody who shows a certificate.
-func answer(t *testing.T, addr string, i *pki.Identity) string {
+// masterAnswerTo is what a master says to somebody who shows a certificate.
+func masterAnswerTo(t *testing.T, addr string, i *pki.Identity) string {
 	t.Helper()
 	conn, err := client.Network{}.DialMaster(addr, i)
 	if err != nil {
@@ -116,7 +116,7 @@ func TestAuthority(t *testing.T) {
 		}
 		return err
 	})
-	stolen := identities(t, c)
+	stolen := storedIdentities(t, c)
 	replace := func() (done chan error, said *strings.Builder) {
 		done, said = make(chan error, 1), &strings.Builder{}
 		cmd := c.Command("authority", "replace")
@@ -153,10 +153,11 @@ func TestAuthority(t *testing.T) {
 		t.Fatal(err)
 	}
 	Wait(t, "all masters to have heard of it", func() error {
-		for dir, now := range identities(t, c) {
+		for dir, now := range storedIdentities(t, c) {
 			for _, m := range status.Masters {
 				const out = "authority was replaced"
-				if before, after := answer(t, m.Addr, stolen[dir]), answer(t, m.Addr, now); !strings.Contains(before,
+				before, after := masterAnswerTo(t, m.Addr, stolen[dir]), masterAnswerTo(t, m.Addr, now)
+				if !strings.Contains(before,
 					out) || strings.Contains(after, out) {
 					return fmt.Errorf("%s says to %s: %s, and with what it had before: %s", m.ID, dir, after, before)
 				}

@@ -54,10 +54,10 @@ exit $status`
 // cluster.
 func New(t testing.TB, config Config) *Cluster {
 	t.Helper()
-	return forTest(t, func() (*Cluster, error) { return Start(config) })
+	return startForTest(t, func() (*Cluster, error) { return Start(config) })
 }
 
-func forTest(t testing.TB, start func() (*Cluster, error)) *Cluster {
+func startForTest(t testing.TB, start func() (*Cluster, error)) *Cluster {
 	t.Helper()
 	if why := Unavailable(); why != "" {
 		t.Skip(why)
@@ -122,7 +122,7 @@ func Unavailable() string {
 // Start starts a cluster. The caller must close a returned cluster even if Start also returns an
 // error.
 func Start(config Config) (*Cluster, error) {
-	c, err := prepare()
+	c, err := prepareCluster()
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func Start(config Config) (*Cluster, error) {
 		}
 	}
 	if config.Faults {
-		if err := os.Mkdir(c.faults(""), 0o755); err != nil {
+		if err := os.Mkdir(c.faultPointPath(""), 0o755); err != nil {
 			return c, err
 		}
 	}
@@ -146,7 +146,7 @@ func Start(config Config) (*Cluster, error) {
 		}
 	}
 	if config.Apart {
-		if err := c.separate(config.Mounts); err != nil {
+		if err := c.makeMountCgroups(config.Mounts); err != nil {
 			return c, err
 		}
 	}
@@ -164,11 +164,11 @@ func Start(config Config) (*Cluster, error) {
 	for _, s := range config.Set {
 		args = append(args, "--set", s)
 	}
-	return c, c.up(args...)
+	return c, c.runClusterUp(args...)
 }
 
-// prepare makes a cluster's directory and starts its guard.
-func prepare() (*Cluster, error) {
+// prepareCluster makes a cluster's directory and starts its guard.
+func prepareCluster() (*Cluster, error) {
 	root, err := sourceTree()
 	if err != nil {
 		return nil, err
@@ -230,7 +230,7 @@ func (c *Cluster) Close() error {
 	return errors.Join(err, findUndo(), c.said.Close(), os.Remove(c.said.Name()))
 }
 
-func (c *Cluster) up(args ...string) error {
+func (c *Cluster) runClusterUp(args ...string) error {
 	out, err := exec.Command(filepath.Join(c.root, "scripts", "cluster-up"),
 		append(args, "--dir", c.Dir)...).CombinedOutput()
 	if err != nil {

@@ -30,7 +30,7 @@ func TestCluster(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	same(t, want, filepath.Join(c.Mounts[1], "src"))
+	expectManifest(t, want, filepath.Join(c.Mounts[1], "src"))
 
 	if out, err := exec.Command(filepath.Join(c.root, "scripts", "cluster-down"), "--dir",
 		c.Dir).CombinedOutput(); err != nil {
@@ -43,10 +43,10 @@ func TestCluster(t *testing.T) {
 	if want, err = Manifest(filepath.Join(source, part)); err != nil {
 		t.Fatal(err)
 	}
-	same(t, want, filepath.Join(c.Mounts[0], "src", part))
+	expectManifest(t, want, filepath.Join(c.Mounts[0], "src", part))
 }
 
-func same(t *testing.T, want map[string]string, dir string) {
+func expectManifest(t *testing.T, want map[string]string, dir string) {
 	t.Helper()
 	got, err := Manifest(dir)
 	if err != nil {

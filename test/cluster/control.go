@@ -29,7 +29,7 @@ const patience = 3 * time.Minute
 // or mounts.
 func (c *Cluster) Up(t testing.TB, args ...string) {
 	t.Helper()
-	if err := c.up(args...); err != nil {
+	if err := c.runClusterUp(args...); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -70,7 +70,7 @@ func (c *Cluster) UpLater(t testing.TB, args ...string) (up func() error) {
 	}
 }
 
-func (c *Cluster) faults(point string) string { return filepath.Join(c.Dir, "faults", point) }
+func (c *Cluster) faultPointPath(point string) string { return filepath.Join(c.Dir, "faults", point) }
 
 // Arm makes the next process that passes the fault point die there. The cluster needs
 // Config.Faults.
@@ -81,14 +81,14 @@ func (c *Cluster) Arm(t testing.TB, point string) {
 		name := fmt.Sprint("mount-", i+1)
 		c.workers[c.Worker(t, name)] = name
 	}
-	if err := os.WriteFile(c.faults(point), nil, 0o600); err != nil {
+	if err := os.WriteFile(c.faultPointPath(point), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // Passed reports whether any process has passed a fault point.
 func (c *Cluster) Passed(point string) bool {
-	_, err := os.Stat(c.faults(point + fault.Passed))
+	_, err := os.Stat(c.faultPointPath(point + fault.Passed))
 	return err == nil
 }
 
@@ -98,14 +98,14 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	t.Helper()
 	var pid int
 	Wait(t, "somebody to pass "+point, func() error {
-		found, err := filepath.Glob(c.faults(point + ".[0-9]*"))
+		found, err := filepath.Glob(c.faultPointPath(point + ".[0-9]*"))
 		if err != nil || len(found) == 0 {
 			return errors.New("nobody has")
 		}
 		if pid, err = strconv.Atoi(strings.TrimPrefix(filepath.Ext(found[0]), ".")); err != nil {
 			return err
 		}
-		if err := ended(pid); err != nil {
+		if err := checkEnded(pid); err != nil {
 			return err
 		}
 		return os.Remove(found[0])
@@ -115,7 +115,7 @@ func (c *Cluster) Victim(t testing.TB, point string) (name string) {
 	}
 	files, _ := filepath.Glob(filepath.Join(c.Dir, "run", "*.pid"))
 	for _, file := range files {
-		if name = strings.TrimSuffix(filepath.Base(file), ".pid"); c.pid(t, name) == pid {
+		if name = strings.TrimSuffix(filepath.Base(file), ".pid"); c.pidOf(t, name) == pid {
 			return name
 		}
 	}
@@ -139,9 +139,9 @@ func (c *Cluster) Mount(t testing.TB, fault string) {
 // may lose its session; Stop does not.
 func (c *Cluster) Signal(t testing.TB, name string, signal syscall.Signal) {
 	t.Helper()
-	pid := c.pid(t, name)
+	pid := c.pidOf(t, name)
 	if signal == syscall.SIGSTOP || signal == syscall.SIGCONT {
-		pid = worker(pid)
+		pid = workerPID(pid)
 	}
 	if signal == syscall.SIGSTOP && strings.HasPrefix(name, "mount-") {
 		c.ExpectUndo(t, name)
@@ -159,12 +159,12 @@ func Stop(t testing.TB, pid int) {
 	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 		t.Fatalf("stop %d: %v", pid, err)
 	}
-	Wait(t, fmt.Sprint("process ", pid, " to stop"), func() error { return stopped(pid) })
+	Wait(t, fmt.Sprint("process ", pid, " to stop"), func() error { return checkStopped(pid) })
 }
 
-// stopped looks for one thread that has stopped. The kernel tells a single one of the signal, which
-// may have to wait for a processor while the others work on; that one then stops them all.
-func stopped(pid int) error {
+// checkStopped looks for one thread that has stopped. The kernel tells a single one of the signal,
+// which may have to wait for a processor while the others work on; that one then stops them all.
+func checkStopped(pid int) error {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, thread := range threads {
 		if stat, err := os.ReadFile(thread); err == nil && strings.Contains(string(stat), ") T ") {
@@ -179,7 +179,7 @@ func stopped(pid int) error {
 func (c *Cluster) Kill(t testing.TB, name string) {
 	t.Helper()
 	c.Signal(t, name, 0) // it must be there
-	KillProcess(c.pid(t, name))(t)
+	KillProcess(c.pidOf(t, name))(t)
 }
 
 // KillAll sends SIGKILL to every process, one right after the other, and waits for none.
@@ -190,7 +190,7 @@ func (c *Cluster) KillAll(t testing.TB) {
 		t.Fatalf("no processes, %v", err)
 	}
 	for _, name := range files {
-		KillProcess(c.pid(t, strings.TrimSuffix(filepath.Base(name), ".pid")))
+		KillProcess(c.pidOf(t, strings.TrimSuffix(filepath.Base(name), ".pid")))
 	}
 }
 
@@ -198,10 +198,10 @@ func (c *Cluster) KillAll(t testing.TB) {
 func (c *Cluster) Running(name string) bool {
 	b, err := os.ReadFile(filepath.Join(c.Dir, "run", name+".pid"))
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(b)))
-	return err == nil && ended(pid) != nil
+	return err == nil && checkEnded(pid) != nil
 }
 
-func ended(pid int) error {
+func checkEnded(pid int) error {
 	if cmdline, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); err == nil && len(cmdline) > 0 {
 		// a zombie has none
 		return errors.New("it is still there")
@@ -209,7 +209,7 @@ func ended(pid int) error {
 	return nil
 }
 
-func (c *Cluster) pid(t testing.TB, name string) int {
+func (c *Cluster) pidOf(t testing.TB, name string) int {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(c.Dir, "run", name+".pid"))
 	if err != nil {
@@ -305,7 +305,7 @@ func Manifest(dir string) (map[string]string, error) {
 		content := ""
 		switch {
 		case info.Mode().IsRegular():
-			content, err = sum(path)
+			content, err = hashFile(path)
 		case info.Mode()&fs.ModeSymlink != 0:
 			content, err = os.Readlink(path)
 		}
@@ -315,7 +315,7 @@ func Manifest(dir string) (map[string]string, error) {
 	return all, err
 }
 
-func sum(path string) (string, error) {
+func hashFile(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err

@@ -12,9 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// separate gives each mount a control group of its own, in which scripts/cluster-up starts it,
-// so that it can be cut off.
-func (c *Cluster) separate(mounts int) error {
+// makeMountCgroups gives each mount a control group of its own, in which scripts/cluster-up starts
+// it, so that it can be cut off.
+func (c *Cluster) makeMountCgroups(mounts int) error {
 	root := ""
 	all, err := os.ReadFile("/proc/self/mounts")
 	for line := range strings.Lines(string(all)) {
@@ -44,7 +44,7 @@ func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err := dropAll()
+	program, err := loadDropFilter()
 	if err != nil {
 		t.Fatalf("load a filter: %v", err)
 	}
@@ -52,7 +52,7 @@ func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	both := func(command uintptr) {
 		t.Helper()
 		for kind := range uint32(2) { // BPF_CGROUP_INET_INGRESS, _EGRESS
-			if _, err := bpf(command, unsafe.Pointer(&[4]uint32{uint32(group.Fd()), uint32(program), kind}),
+			if _, err := callBPF(command, unsafe.Pointer(&[4]uint32{uint32(group.Fd()), uint32(program), kind}),
 				16); err != nil {
 				t.Errorf("filter %s: %v", mount, err)
 			}
@@ -67,8 +67,8 @@ func (c *Cluster) Cut(t testing.TB, mount string) (join func()) {
 	}
 }
 
-// dropAll loads a filter that returns 0 for each packet.
-func dropAll() (fd int, err error) {
+// loadDropFilter loads a filter that returns 0 for each packet.
+func loadDropFilter() (fd int, err error) {
 	code := [2]uint64{0xb7, 0x95} // r0 = 0; exit
 	license := [1]byte{}
 	attr := struct {
@@ -76,10 +76,10 @@ func dropAll() (fd int, err error) {
 		code, license unsafe.Pointer
 		rest          [12]uint64
 	}{kind: 8 /* BPF_PROG_TYPE_CGROUP_SKB */, count: 2, code: unsafe.Pointer(&code), license: unsafe.Pointer(&license)}
-	return bpf(5 /* BPF_PROG_LOAD */, unsafe.Pointer(&attr), unsafe.Sizeof(attr))
+	return callBPF(5 /* BPF_PROG_LOAD */, unsafe.Pointer(&attr), unsafe.Sizeof(attr))
 }
 
-func bpf(command uintptr, attr unsafe.Pointer, size uintptr) (int, error) {
+func callBPF(command uintptr, attr unsafe.Pointer, size uintptr) (int, error) {
 	r, _, errno := unix.Syscall(unix.SYS_BPF, command, uintptr(attr), size)
 	if errno != 0 {
 		return 0, errno

@@ -32,19 +32,19 @@ func TestFaults(t *testing.T) {
 					return moment, victim, func() { c.Signal(t, victim, fault) }
 				}
 				path := filepath.Join(c.Mounts[0], strconv.Itoa(int(fault)))
-				sum := write(t, path+"-read", -1, nil)
+				sum := writeRandomFile(t, path+"-read", -1, nil)
 				c.remount(t)
 				moment, victim, do := strike("read")
-				if !bytes.Equal(read(t, path+"-read", moment, do), sum) {
+				if !bytes.Equal(hashWhileReading(t, path+"-read", moment, do), sum) {
 					t.Error("what was read is not what was written")
 				}
 				c.restore(t, victim, fault)
 
 				moment, victim, do = strike("written")
-				sum = write(t, path+"-written", moment, do)
+				sum = writeRandomFile(t, path+"-written", moment, do)
 				c.restore(t, victim, fault)
 				c.remount(t)
-				if !bytes.Equal(read(t, path+"-written", -1, nil), sum) {
+				if !bytes.Equal(hashWhileReading(t, path+"-written", -1, nil), sum) {
 					t.Error("what was written is not what is read back")
 				}
 			})
@@ -66,9 +66,9 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 
 const size = 128 << 20
 
-// write makes a file of random bytes and syncs it, calls do once at bytes have been
+// writeRandomFile makes a file of random bytes and syncs it, calls do once at bytes have been
 // written, and returns the hash.
-func write(t *testing.T, path string, at int64, do func()) []byte {
+func writeRandomFile(t *testing.T, path string, at int64, do func()) []byte {
 	t.Helper()
 	f, err := os.Create(path)
 	if err != nil {
@@ -94,8 +94,8 @@ func write(t *testing.T, path string, at int64, do func()) []byte {
 	return sum.Sum(nil)
 }
 
-// read hashes a file, and calls do once at bytes have been read.
-func read(t *testing.T, path string, at int64, do func()) []byte {
+// hashWhileReading hashes a file, and calls do once at bytes have been read.
+func hashWhileReading(t *testing.T, path string, at int64, do func()) []byte {
 	t.Helper()
 	f, err := os.Open(path)
 	if err != nil {
@@ -141,8 +141,8 @@ func (c *Cluster) restore(t *testing.T, name string, fault syscall.Signal) {
 // remount starts the mount's process anew, so that nothing is cached.
 func (c *Cluster) remount(t *testing.T) {
 	t.Helper()
-	pid := c.pid(t, "mount-1")
+	pid := c.pidOf(t, "mount-1")
 	c.Signal(t, "mount-1", syscall.SIGTERM)
-	Wait(t, "the mount to end", func() error { return ended(pid) })
+	Wait(t, "the mount to end", func() error { return checkEnded(pid) })
 	c.Up(t)
 }

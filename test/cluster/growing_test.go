@@ -93,8 +93,8 @@ var pattern = func() (p [251 << 8]byte) {
 	return p
 }()
 
-// check reports the first byte that is not the one that was written at off and behind it.
-func check(got []byte, off int64) error {
+// checkBytes reports the first byte that is not the one that was written at off and behind it.
+func checkBytes(got []byte, off int64) error {
 	for i, b := range got {
 		if want := byte(1 + (off+int64(i))%251); b != want {
 			return fmt.Errorf("%d bytes from %d on: byte %d is %d, want %d", len(got), off, off+int64(i), b, want)
@@ -204,14 +204,14 @@ func (g *growing) stat(*os.File) (int64, error) {
 
 func (g *growing) read(f *os.File) (int64, error) {
 	b, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<40))
-	return int64(len(b)), errors.Join(err, check(b, 0))
+	return int64(len(b)), errors.Join(err, checkBytes(b, 0))
 }
 
 // readEnd reads little, so it can do so often.
 func (g *growing) readEnd(f *os.File) (int64, error) {
 	off := max(0, g.closed.Load()-100)
 	b, err := io.ReadAll(io.NewSectionReader(f, off, 1<<40))
-	return off + int64(len(b)), errors.Join(err, check(b, off))
+	return off + int64(len(b)), errors.Join(err, checkBytes(b, off))
 }
 
 func (g *growing) mmap(f *os.File) (int64, error) {
@@ -223,7 +223,7 @@ func (g *growing) mmap(f *os.File) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	return st.Size(), errors.Join(check(b, 0), unix.Munmap(b))
+	return st.Size(), errors.Join(checkBytes(b, 0), unix.Munmap(b))
 }
 
 // sendfile has the kernel copy the file, as servers do.
@@ -245,7 +245,7 @@ func (g *growing) sendfile(f *os.File) (int64, error) {
 		}
 	}
 	b, err := io.ReadAll(io.NewSectionReader(to, 0, 1<<40))
-	return off, errors.Join(err, check(b, 0))
+	return off, errors.Join(err, checkBytes(b, 0))
 }
 
 // tail reads what tail -f prints.
@@ -262,7 +262,7 @@ func (g *growing) tail(ctx context.Context) error {
 	for off := int64(0); err == nil; {
 		var n int
 		n, err = out.Read(b)
-		if wrong := check(b[:n], off); wrong != nil {
+		if wrong := checkBytes(b[:n], off); wrong != nil {
 			err = wrong
 		}
 		off += int64(n)

@@ -21,19 +21,19 @@ func TestLocks(t *testing.T) {
 	c := New(t, Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 2})
 	t.Run("fcntl", func(t *testing.T) { byteRanges(t, c) })
 	t.Run("flock", func(t *testing.T) { wholeFiles(t, c) })
-	t.Run("deadlock", func(t *testing.T) { deadlock(t, c) })
+	t.Run("deadlock", func(t *testing.T) { checkDeadlockDetection(t, c) })
 	t.Run("sqlite", func(t *testing.T) { shareDatabase(t, c) })
 	t.Run("restart of the master", func(t *testing.T) {
-		a, b := lockable(t, c, "kept")
-		ok(t, flock(a, unix.LOCK_EX|unix.LOCK_NB))
+		a, b := openInBothMounts(t, c, "kept")
+		ok(t, flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
 		c.Kill(t, "master-1")
 		c.Up(t)
-		refused(t, "flock that survived the master", flock(b, unix.LOCK_EX|unix.LOCK_NB))
-		ok(t, flock(a, unix.LOCK_UN))
-		ok(t, flock(b, unix.LOCK_EX|unix.LOCK_NB))
+		expectEAGAIN(t, "flock that survived the master", flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
+		ok(t, flockFile(a, unix.LOCK_UN))
+		ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	})
 	t.Run("kill -9 of who wants a lock while the master is away", func(t *testing.T) {
-		a, b := lockable(t, c, "wanted")
+		a, b := openInBothMounts(t, c, "wanted")
 		c.Kill(t, "master-1")
 		wants := exec.Command("flock", "-n", "3")
 		wants.ExtraFiles = []*os.File{a}
@@ -43,14 +43,14 @@ func TestLocks(t *testing.T) {
 		_ = wants.Wait()
 		ok(t, a.Close())
 		c.Up(t)
-		ok(t, flock(b, unix.LOCK_EX|unix.LOCK_NB))
+		ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	})
 	t.Run("kill -9 of the holder's mount", func(t *testing.T) {
-		a, b := lockable(t, c, "orphaned")
-		ok(t, flock(a, unix.LOCK_EX))
+		a, b := openInBothMounts(t, c, "orphaned")
+		ok(t, flockFile(a, unix.LOCK_EX))
 		c.Kill(t, "mount-1")
-		ok(t, flock(b, unix.LOCK_EX)) // waits until the session has ended
-		_ = a.Close()                 // its filesystem is gone
+		ok(t, flockFile(b, unix.LOCK_EX)) // waits until the session has ended
+		_ = a.Close()                     // its filesystem is gone
 	})
 }
 
@@ -61,15 +61,15 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-func refused(t *testing.T, what string, err error) {
+func expectEAGAIN(t *testing.T, what string, err error) {
 	t.Helper()
 	if !errors.Is(err, unix.EAGAIN) {
 		t.Errorf("%s: %v, want EAGAIN", what, err)
 	}
 }
 
-// lockable opens a new file in both mounts.
-func lockable(t *testing.T, c *Cluster, name string) (a, b *os.File) {
+// openInBothMounts creates a file, and opens it in both mounts.
+func openInBothMounts(t *testing.T, c *Cluster, name string) (a, b *os.File) {
 	t.Helper()
 	ok(t, os.WriteFile(filepath.Join(c.Mounts[0], name), nil, 0o644))
 	var files [2]*os.File
@@ -82,7 +82,7 @@ func lockable(t *testing.T, c *Cluster, name string) (a, b *os.File) {
 	return files[0], files[1]
 }
 
-func flock(f *os.File, how int) error {
+func flockFile(f *os.File, how int) error {
 	for {
 		if err := unix.Flock(int(f.Fd()), how); err != unix.EINTR {
 			return err
@@ -90,7 +90,7 @@ func flock(f *os.File, how int) error {
 	}
 }
 
-func lock(f *os.File, cmd int, kind int16, off, length int64) error {
+func lockRange(f *os.File, cmd int, kind int16, off, length int64) error {
 	l := unix.Flock_t{Type: kind, Start: off, Len: length}
 	for {
 		if err := unix.FcntlFlock(f.Fd(), cmd, &l); err != unix.EINTR {
@@ -100,21 +100,21 @@ func lock(f *os.File, cmd int, kind int16, off, length int64) error {
 }
 
 func byteRanges(t *testing.T, c *Cluster) {
-	a, b := lockable(t, c, "ranges")
+	a, b := openInBothMounts(t, c, "ranges")
 	free := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(a.Fd(), unix.F_GETLK, &free); err != nil || free.Type != unix.F_UNLCK {
 		t.Errorf("F_GETLK where nobody has a lock: %+v, %v", free, err)
 	}
-	ok(t, lock(a, unix.F_SETLK, unix.F_WRLCK, 10, 10))
-	refused(t, "a lock over another mount's", lock(b, unix.F_SETLK, unix.F_RDLCK, 0, 0))
-	ok(t, lock(b, unix.F_SETLK, unix.F_WRLCK, 20, 10))
+	ok(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 10, 10))
+	expectEAGAIN(t, "a lock over another mount's", lockRange(b, unix.F_SETLK, unix.F_RDLCK, 0, 0))
+	ok(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 20, 10))
 	l := unix.Flock_t{Type: unix.F_RDLCK}
 	ok(t, unix.FcntlFlock(b.Fd(), unix.F_GETLK, &l))
 	if l.Type != unix.F_WRLCK || l.Start != 10 || l.Len != 10 {
 		t.Errorf("F_GETLK tells of %+v", l)
 	}
 	done := make(chan error)
-	go func() { done <- lock(b, unix.F_SETLKW, unix.F_WRLCK, 0, 20) }()
+	go func() { done <- lockRange(b, unix.F_SETLKW, unix.F_WRLCK, 0, 20) }()
 	other, err := os.Open(a.Name()) // closing any descriptor of a file gives a program's locks back
 	ok(t, err)
 	_, err = a.WriteAt([]byte("under the lock"), 0)
@@ -128,12 +128,12 @@ func byteRanges(t *testing.T, c *Cluster) {
 }
 
 func wholeFiles(t *testing.T, c *Cluster) {
-	a, b := lockable(t, c, "whole")
-	ok(t, flock(a, unix.LOCK_SH))
-	ok(t, flock(b, unix.LOCK_SH|unix.LOCK_NB))
-	refused(t, "an exclusive flock beside a shared one", flock(a, unix.LOCK_EX|unix.LOCK_NB))
-	ok(t, flock(a, unix.LOCK_UN))
-	ok(t, flock(b, unix.LOCK_EX|unix.LOCK_NB))
+	a, b := openInBothMounts(t, c, "whole")
+	ok(t, flockFile(a, unix.LOCK_SH))
+	ok(t, flockFile(b, unix.LOCK_SH|unix.LOCK_NB))
+	expectEAGAIN(t, "an exclusive flock beside a shared one", flockFile(a, unix.LOCK_EX|unix.LOCK_NB))
+	ok(t, flockFile(a, unix.LOCK_UN))
+	ok(t, flockFile(b, unix.LOCK_EX|unix.LOCK_NB))
 	waiter := exec.Command("flock", a.Name(), "true")
 	ok(t, waiter.Start())
 	if err := exec.Command("timeout", "-s", "INT", "0.3", "flock", a.Name(), "true").Run(); err == nil {
@@ -143,15 +143,15 @@ func wholeFiles(t *testing.T, c *Cluster) {
 	ok(t, waiter.Wait())
 }
 
-func deadlock(t *testing.T, c *Cluster) {
-	a, b := lockable(t, c, "embrace")
-	ok(t, lock(a, unix.F_SETLK, unix.F_WRLCK, 0, 1))
-	ok(t, lock(b, unix.F_SETLK, unix.F_WRLCK, 1, 1))
+func checkDeadlockDetection(t *testing.T, c *Cluster) {
+	a, b := openInBothMounts(t, c, "embrace")
+	ok(t, lockRange(a, unix.F_SETLK, unix.F_WRLCK, 0, 1))
+	ok(t, lockRange(b, unix.F_SETLK, unix.F_WRLCK, 1, 1))
 	results := make(chan error, 2)
 	wait := func(f *os.File, off int64) {
-		err := lock(f, unix.F_SETLKW, unix.F_WRLCK, off, 1)
+		err := lockRange(f, unix.F_SETLKW, unix.F_WRLCK, off, 1)
 		if err != nil {
-			err = errors.Join(err, lock(f, unix.F_SETLK, unix.F_UNLCK, 0, 0))
+			err = errors.Join(err, lockRange(f, unix.F_SETLK, unix.F_UNLCK, 0, 0))
 		}
 		results <- err
 	}

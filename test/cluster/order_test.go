@@ -52,7 +52,7 @@ func (s *script) step(i int) error {
 			return f.Sync()
 		}
 	case now[name] == "" && k < 8:
-		what, do = fmt.Sprint("put ", name, " as ", i), func() error { return put(s.dir, path(name), i) }
+		what, do = fmt.Sprint("put ", name, " as ", i), func() error { return publishFile(s.dir, path(name), i) }
 		now[name] = fmt.Sprint("-rw------- ", i)
 	case now[name] == "" && k < 13:
 		what, do = fmt.Sprint("make directory ", name), func() error { return os.Mkdir(path(name), 0o700) }
@@ -64,7 +64,7 @@ func (s *script) step(i int) error {
 		what = fmt.Sprint("replace ", name, " by ", i)
 		do = func() error {
 			temp := path(fmt.Sprint(".", i))
-			if err := os.WriteFile(temp, content(i), 0o600); err != nil {
+			if err := os.WriteFile(temp, numberedContent(i), 0o600); err != nil {
 				return err
 			}
 			return os.Rename(temp, path(name))
@@ -97,17 +97,17 @@ func (s *script) step(i int) error {
 	return nil
 }
 
-func content(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%7d,", i), replaced/8)) }
+func numberedContent(i int) []byte { return []byte(strings.Repeat(fmt.Sprintf("%7d,", i), replaced/8)) }
 
-// put gives a name to a whole new file, as object stores do.
-func put(dir, path string, i int) error {
+// publishFile gives a name to a whole new file, as object stores do.
+func publishFile(dir, path string, i int) error {
 	fd, err := unix.Open(dir, unix.O_TMPFILE|unix.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return err
 	}
 	f := os.NewFile(uintptr(fd), "unnamed")
 	defer f.Close()
-	if _, err := f.Write(content(i)); err != nil {
+	if _, err := f.Write(numberedContent(i)); err != nil {
 		return err
 	}
 	return unix.Linkat(unix.AT_FDCWD, fmt.Sprint("/proc/self/fd/", fd), unix.AT_FDCWD, path, unix.AT_SYMLINK_FOLLOW)

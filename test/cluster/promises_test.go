@@ -286,7 +286,7 @@ func promiseLocks(t *testing.T, here, there string) {
 		go func() {
 			done <- func() error {
 				for range each {
-					if err := count(filepath.Join(dir, "count")); err != nil {
+					if err := incrementUnderLock(filepath.Join(dir, "count")); err != nil {
 						return err
 					}
 				}
@@ -300,7 +300,7 @@ func promiseLocks(t *testing.T, here, there string) {
 	}
 }
 
-func count(path string) error {
+func incrementUnderLock(path string) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return err

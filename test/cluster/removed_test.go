@@ -22,7 +22,7 @@ func TestRemovedInodes(t *testing.T) {
 		useRemoved(t, held, 0o604)
 
 		linked := c.Mounts[0] + "/linked"
-		must(t, unix.Linkat(unix.AT_FDCWD, through(held["unnamed"]), unix.AT_FDCWD, linked, unix.AT_SYMLINK_FOLLOW))
+		must(t, unix.Linkat(unix.AT_FDCWD, procPath(held["unnamed"]), unix.AT_FDCWD, linked, unix.AT_SYMLINK_FOLLOW))
 		if got, err := os.ReadFile(c.Mounts[1] + "/linked"); string(got) != "unnamed" {
 			t.Errorf("the linked file has %q, %v", got, err)
 		}
@@ -60,32 +60,32 @@ func removeHeld(t *testing.T, top string) map[string]*os.File {
 	must(t, errors.Join(os.Remove(top+"/directory"), os.Remove(top+"/fifo"), os.Remove(top+"/replaced")))
 
 	unnamed := open(top, unix.O_TMPFILE|unix.O_WRONLY)
-	held["unnamed"] = open(through(unnamed), unix.O_PATH)
+	held["unnamed"] = open(procPath(unnamed), unix.O_PATH)
 	_, err := unnamed.WriteString("unnamed")
 	must(t, errors.Join(err, unnamed.Close()))
 	return held
 }
 
-func through(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
+func procPath(f *os.File) string { return fmt.Sprint("/proc/self/fd/", f.Fd()) }
 
 func useRemoved(t *testing.T, held map[string]*os.File, mode uint32) {
 	t.Helper()
 	for name, f := range held {
 		var st unix.Stat_t
-		err := errors.Join(unix.Chmod(through(f), mode), unix.Fstat(int(f.Fd()), &st))
+		err := errors.Join(unix.Chmod(procPath(f), mode), unix.Fstat(int(f.Fd()), &st))
 		if err != nil || st.Nlink != 0 || st.Mode&0o777 != mode {
 			t.Fatalf("%s has %d names and mode %o, %v", name, st.Nlink, st.Mode, err)
 		}
 		if st.Mode&unix.S_IFMT != unix.S_IFREG {
 			continue
 		}
-		if got, err := os.ReadFile(through(f)); string(got) != name {
+		if got, err := os.ReadFile(procPath(f)); string(got) != name {
 			t.Errorf("%s has %q, %v", name, got, err)
 		}
 	}
-	_, err := os.Stat(through(held["directory"]) + "/..")
+	_, err := os.Stat(procPath(held["directory"]) + "/..")
 	must(t, err)
-	if _, err := unix.Open(through(held["directory"]), unix.O_TMPFILE|unix.O_WRONLY, 0o600); err != unix.EPERM {
+	if _, err := unix.Open(procPath(held["directory"]), unix.O_TMPFILE|unix.O_WRONLY, 0o600); err != unix.EPERM {
 		t.Errorf("O_TMPFILE in the removed directory: %v", err)
 	}
 }

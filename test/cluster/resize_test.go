@@ -91,7 +91,7 @@ func mapEnd(path string, zeros bool, done *atomic.Bool) (err error) {
 			break
 		}
 		if last := b[st.Size-1:]; last[0] != 0 || !zeros {
-			err = check(last, st.Size-1)
+			err = checkBytes(last, st.Size-1)
 		}
 		err = errors.Join(err, unix.Munmap(b))
 	}

@@ -14,7 +14,7 @@ import (
 // the test names with Adopt.
 func NewEmpty(t testing.TB) *Cluster {
 	t.Helper()
-	c := forTest(t, prepare)
+	c := startForTest(t, prepareCluster)
 	env := []string{"LCFS_CONFIG=" + c.Dir + "/lcfs.toml", "LCFS_DATA_DIR=" + c.Dir + "/home/data",
 		"LCFS_STATE_DIR=" + c.Dir + "/home/state"}
 	err := errors.Join(os.WriteFile(c.Dir+"/env", []byte(strings.Join(env, "\n")), 0o644),
@@ -40,6 +40,6 @@ func (c *Cluster) Adopt(t testing.TB, name, point string, holder int) {
 
 // Struck reports whether a process has died at an armed fault point since the last call.
 func (c *Cluster) Struck(point string) bool {
-	found, _ := filepath.Glob(c.faults(point + ".[0-9]*"))
+	found, _ := filepath.Glob(c.faultPointPath(point + ".[0-9]*"))
 	return len(found) > 0 && os.Remove(found[0]) == nil
 }

@@ -10,9 +10,9 @@ import (
 	"testing"
 )
 
-// worker returns the process that does the work of the process with this id: the worker if that is
-// the holder of a mount, and otherwise the process itself.
-func worker(pid int) int {
+// workerPID returns the process that does the work of the process with this id: the worker if that
+// is the holder of a mount, and otherwise the process itself.
+func workerPID(pid int) int {
 	if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); string(name) != "lcfs-holder\n" {
 		return pid
 	}
@@ -29,26 +29,26 @@ func worker(pid int) int {
 // Worker returns the id of the named process; for a mount, that of its worker.
 func (c *Cluster) Worker(t testing.TB, name string) int {
 	t.Helper()
-	return worker(c.pid(t, name))
+	return workerPID(c.pidOf(t, name))
 }
 
 // KillProcess sends SIGKILL to a process of lcfs. If that is the holder of a mount, its worker gets
 // the signal too, as when their machine dies. wait returns when both have closed their files.
 func KillProcess(pid int) (wait func(testing.TB)) {
-	both := []int{pid, worker(pid)}
+	both := []int{pid, workerPID(pid)}
 	for _, pid := range both {
 		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 	}
 	return func(t testing.TB) {
 		t.Helper()
 		Wait(t, fmt.Sprint("processes ", both, " to end"), func() error {
-			return errors.Join(whollyEnded(both[0]), whollyEnded(both[1]))
+			return errors.Join(checkThreadsEnded(both[0]), checkThreadsEnded(both[1]))
 		})
 	}
 }
 
-// whollyEnded fails until all threads of a process have ended.
-func whollyEnded(pid int) error {
+// checkThreadsEnded fails until all threads of a process have ended.
+func checkThreadsEnded(pid int) error {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	for _, thread := range threads {
 		if stat, err := os.ReadFile(thread); err == nil && !strings.Contains(string(stat), ") Z ") {

@@ -21,7 +21,7 @@ func TestFourServers(t *testing.T) {
 	stop := r.keepReading()
 
 	r.lcfs(0, "set", "coding=on")
-	r.awaitStatus("young chunks", func(s *status.Cluster) bool { return uncoded(s, status.UncodedYoung) >= r.data })
+	r.awaitStatus("young chunks", func(s *status.Cluster) bool { return uncodedBytes(s, status.UncodedYoung) >= r.data })
 	r.Must(r.lacksForm(form{whole: 2}))
 
 	r.lcfs(0, "set", "coding-after=0s")
@@ -51,8 +51,8 @@ func TestFourServers(t *testing.T) {
 	r.ReadAll()
 }
 
-// uncoded returns the bytes that stay whole for a reason.
-func uncoded(s *status.Cluster, why string) int64 {
+// uncodedBytes returns the bytes that stay whole for a reason.
+func uncodedBytes(s *status.Cluster, why string) int64 {
 	for _, u := range s.Coding.Uncoded {
 		if u.Why == why {
 			return int64(u.Bytes)
@@ -174,7 +174,7 @@ func TestTwoLosses(t *testing.T) {
 	r.keepReading()
 	r.lcfs(0, "set", "coding=on", "coding-after=0s")
 	c := r.awaitStatus("that no code fits", func(s *status.Cluster) bool {
-		return uncoded(s, status.UncodedCluster) >= r.data
+		return uncodedBytes(s, status.UncodedCluster) >= r.data
 	}).Coding
 	if c.Hindrance == "" || c.Remedy == "" {
 		t.Errorf("the status gives no reason: %+v", c)

@@ -46,14 +46,15 @@ func TestMeasure(t *testing.T) {
 		t.Run(fmt.Sprint(c.servers, "servers"), func(t *testing.T) {
 			block, _ := aes.NewCipher(make([]byte, 16)) // a valid key
 			m := &meter{random: cipher.NewCTR(block, make([]byte, aes.BlockSize)), buf: make([]byte, mib),
-				rig: &rig{Ward: heal.NewWard(t, cluster.Config{Masters: 1, Chunkservers: c.servers, Replicas: 2})}}
+				rig: &rig{CheckedCluster: heal.NewCheckedCluster(t,
+					cluster.Config{Masters: 1, Chunkservers: c.servers, Replicas: 2})}}
 			m.coded = form{shards: c.servers - 1}
 			m.measure(size, c.most)
 		})
 	}
 }
 
-// meter writes and reads much faster than a Ward, so that lcfs gets the processors.
+// meter writes and reads much faster than a CheckedCluster, so that lcfs gets the processors.
 type meter struct {
 	*rig
 	random cipher.Stream

@@ -28,7 +28,7 @@ const (
 
 // rig is a cluster whose chunks become shards.
 type rig struct {
-	*heal.Ward
+	*heal.CheckedCluster
 	data int64  // bytes in all files
 	away string // a chunkserver whose disk does not count, or ""
 }
@@ -40,7 +40,7 @@ func newEmptyRig(t *testing.T, config cluster.Config) *rig {
 	for i := range config.Chunkservers + 1 { // one may join
 		heal.SmallDisk(t, filepath.Join(config.Data, "data", heal.Server(i)), diskSize)
 	}
-	r := &rig{Ward: heal.NewWard(t, config)}
+	r := &rig{CheckedCluster: heal.NewCheckedCluster(t, config)}
 	r.lcfs(0, "set", "erase-after=0s") // sooner, and harder for a program that reads meanwhile
 	return r
 }
@@ -178,8 +178,7 @@ func (r *rig) stored() (bytes int64) {
 	return bytes
 }
 
-// evict drops a file from the kernel's cache.
-func evict(path string) error {
+func dropPageCache(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -189,7 +188,7 @@ func evict(path string) error {
 
 // readUncached compares a file with what was written, past the kernel's cache.
 func (r *rig) readUncached(mount int, name string) error {
-	if err := evict(filepath.Join(r.Mounts[mount], name)); err != nil {
+	if err := dropPageCache(filepath.Join(r.Mounts[mount], name)); err != nil {
 		return err
 	}
 	return r.Read(mount, name)

@@ -17,8 +17,8 @@ import (
 // nobody is a user without rights of its own.
 const nobody = 65534
 
-// as runs a shell command in dir as an ordinary user and tells whether it succeeded.
-func as(t *testing.T, uid uint32, dir, command string) error {
+// runAsUser runs a shell command in dir as an ordinary user and tells whether it succeeded.
+func runAsUser(t *testing.T, uid uint32, dir, command string) error {
 	t.Helper()
 	cmd := exec.Command("sh", "-c", command)
 	cmd.Dir = dir
@@ -45,7 +45,7 @@ func wantMode(t *testing.T, path string, want uint32) {
 	if got := uint32(alone.Mode) & 0o7777; got != want {
 		t.Errorf("%s, asked for its mode only, has %o, want %o", filepath.Base(path), got, want)
 	}
-	if got := stat(t, path).Mode & 0o7777; got != want {
+	if got := mustStat(t, path).Mode & 0o7777; got != want {
 		t.Errorf("%s has mode %o, want %o", filepath.Base(path), got, want)
 	}
 }
@@ -54,34 +54,34 @@ func wantMode(t *testing.T, path string, want uint32) {
 // and group as they should.
 func TestPermissions(t *testing.T) {
 	needRoot(t)
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := func(name string) string { return filepath.Join(dir, name) }
-	write(t, path("secret"), "x")
+	writeFile(t, path("secret"), "x")
 	must(t, os.Chmod(path("secret"), 0o600))
-	if as(t, nobody, dir, "cat secret") == nil {
+	if runAsUser(t, nobody, dir, "cat secret") == nil {
 		t.Error("another user read a file of mode 600")
 	}
-	if as(t, nobody, dir, "touch new") == nil {
+	if runAsUser(t, nobody, dir, "touch new") == nil {
 		t.Error("another user made a file in a directory of mode 755")
 	}
 	must(t, os.Mkdir(path("sticky"), 0o755))
 	must(t, unix.Chmod(path("sticky"), 0o1777))
-	write(t, path("sticky/file"), "x")
-	if as(t, nobody, dir, "rm -f sticky/file") == nil {
+	writeFile(t, path("sticky/file"), "x")
+	if runAsUser(t, nobody, dir, "rm -f sticky/file") == nil {
 		t.Error("another user removed a file from a sticky directory")
 	}
-	must(t, as(t, nobody, dir, "umask 027; echo x > sticky/own; mkdir sticky/dir"))
+	must(t, runAsUser(t, nobody, dir, "umask 027; echo x > sticky/own; mkdir sticky/dir"))
 	wantMode(t, path("sticky/own"), 0o640)
 	wantMode(t, path("sticky/dir"), 0o750)
-	if st := stat(t, path("sticky/own")); st.Uid != nobody || st.Gid != nobody {
+	if st := mustStat(t, path("sticky/own")); st.Uid != nobody || st.Gid != nobody {
 		t.Errorf("a new file belongs to %d:%d", st.Uid, st.Gid)
 	}
 
 	must(t, os.Mkdir(path("group"), 0o755))
 	must(t, os.Chown(path("group"), 0, 100))
 	must(t, unix.Chmod(path("group"), 0o2777))
-	must(t, as(t, nobody, dir, "umask 022; echo x > group/file; mkdir group/dir"))
-	if f, d := stat(t, path("group/file")), stat(t, path("group/dir")); f.Gid != 100 || d.Gid != 100 ||
+	must(t, runAsUser(t, nobody, dir, "umask 022; echo x > group/file; mkdir group/dir"))
+	if f, d := mustStat(t, path("group/file")), mustStat(t, path("group/dir")); f.Gid != 100 || d.Gid != 100 ||
 		d.Mode&0o2000 == 0 {
 		t.Errorf("below a setgid directory of group 100: file of group %d, directory of group %d and mode %o", f.Gid,
 			d.Gid, d.Mode&0o7777)
@@ -91,15 +91,15 @@ func TestPermissions(t *testing.T) {
 // TestSetuidClearing holds that a program loses setuid and setgid when somebody else changes it.
 func TestSetuidClearing(t *testing.T) {
 	needRoot(t)
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := filepath.Join(dir, "program")
-	write(t, path, "x")
+	writeFile(t, path, "x")
 	for _, change := range []string{"echo y >> program", "echo y > program", "truncate -s 1 program",
 		"fallocate -l 9 program",
 		"fallocate -p -l 1 program"} {
 		must(t, unix.Chmod(path, 0o6777))
 		wantMode(t, path, 0o6777)
-		must(t, as(t, nobody, dir, change))
+		must(t, runAsUser(t, nobody, dir, change))
 		t.Logf("after %q by another user", change)
 		wantMode(t, path, 0o777)
 	}
@@ -111,8 +111,8 @@ func TestSetuidClearing(t *testing.T) {
 // TestCapabilityClearing holds that nobody keeps the rights of a program that he changes.
 func TestCapabilityClearing(t *testing.T) {
 	needRoot(t)
-	path := filepath.Join(fresh(t), "program")
-	write(t, path, "x")
+	path := filepath.Join(newCheckDir(t), "program")
+	writeFile(t, path, "x")
 	// cap_net_raw, as linux/capability.h has it
 	capability := append([]byte{1, 0, 0, 2, 0, 32}, make([]byte, 14)...)
 	for _, flags := range [][2]int{{0, 0}, {os.O_APPEND, os.O_APPEND}, {0, os.O_APPEND}, {os.O_APPEND, 0}} {
@@ -131,32 +131,32 @@ func TestCapabilityClearing(t *testing.T) {
 
 // TestTimes sets times to the nanosecond, also before 1970, and sees changes move them.
 func TestTimes(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := filepath.Join(dir, "file")
-	write(t, path, "x")
+	writeFile(t, path, "x")
 	set := func(path string, atime, mtime unix.Timespec) {
 		t.Helper()
 		must(t, unix.UtimesNanoAt(unix.AT_FDCWD, path, []unix.Timespec{atime, mtime}, unix.AT_SYMLINK_NOFOLLOW))
 	}
 	past, old := unix.Timespec{Sec: 1e9, Nsec: 123456789}, unix.Timespec{Sec: -1e6, Nsec: 987654321}
 	set(path, past, old)
-	if st := stat(t, path); unix.Timespec(st.Atim) != past || unix.Timespec(st.Mtim) != old {
+	if st := mustStat(t, path); unix.Timespec(st.Atim) != past || unix.Timespec(st.Mtim) != old {
 		t.Errorf("times are %v and %v, want %v and %v", st.Atim, st.Mtim, past, old)
 	}
 	set(path, unix.Timespec{Nsec: unix.UTIME_OMIT}, past)
-	if st := stat(t, path); unix.Timespec(st.Atim) != past || unix.Timespec(st.Mtim) != past {
+	if st := mustStat(t, path); unix.Timespec(st.Atim) != past || unix.Timespec(st.Mtim) != past {
 		t.Errorf("with UTIME_OMIT times are %v and %v, want both %v", st.Atim, st.Mtim, past)
 	}
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	must(t, err)
 	writeAt(t, f, 0, "y")
 	must(t, f.Close())
-	if stat(t, path).Mtim.Sec == past.Sec {
+	if mustStat(t, path).Mtim.Sec == past.Sec {
 		t.Error("a write left the file's time of change")
 	}
 	var x unix.Statx_t
 	must(t, unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BTIME|unix.STATX_BASIC_STATS, &x))
-	if age := stat(t, path).Ctim.Sec - x.Btime.Sec; x.Mask&unix.STATX_BTIME == 0 || age < 0 || age > 60 ||
+	if age := mustStat(t, path).Ctim.Sec - x.Btime.Sec; x.Mask&unix.STATX_BTIME == 0 || age < 0 || age > 60 ||
 		x.Size != 1 || x.Mode != unix.S_IFREG|0o644 {
 		t.Errorf("statx gives %+v, changed %d s after its birth", x, age)
 	}
@@ -170,7 +170,7 @@ func TestTimes(t *testing.T) {
 	} {
 		set(dir, past, past)
 		must(t, c.change())
-		if stat(t, dir).Mtim.Sec == past.Sec {
+		if mustStat(t, dir).Mtim.Sec == past.Sec {
 			t.Errorf("%s left the directory's time of change", c.what)
 		}
 	}
@@ -178,9 +178,9 @@ func TestTimes(t *testing.T) {
 
 // TestXattrs sets, lists, replaces and removes extended attributes.
 func TestXattrs(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := filepath.Join(dir, "file")
-	write(t, path, "x")
+	writeFile(t, path, "x")
 	for _, path := range []string{path, dir} {
 		values := map[string]string{"user.empty": "", "user.bytes": "\x00\xff",
 			"user." + strings.Repeat("n", 250): "long name", "user.long": strings.Repeat("v", 1000)}
@@ -222,7 +222,7 @@ func TestXattrs(t *testing.T) {
 // TestStatfs holds that df can make sense of the answer.
 func TestStatfs(t *testing.T) {
 	var st unix.Statfs_t
-	must(t, unix.Statfs(fresh(t), &st))
+	must(t, unix.Statfs(newCheckDir(t), &st))
 	if st.Bsize <= 0 || st.Blocks == 0 || st.Bfree > st.Blocks || st.Bavail > st.Bfree || st.Namelen != 255 {
 		t.Errorf("statfs: %+v", st)
 	}
@@ -230,7 +230,7 @@ func TestStatfs(t *testing.T) {
 
 // TestFlock holds that a lock of one open file keeps others out until it goes.
 func TestFlock(t *testing.T) {
-	f := create(t, "locked")
+	f := createFile(t, "locked")
 	other, err := os.Open(f.Name())
 	must(t, err)
 	defer other.Close()
@@ -242,10 +242,10 @@ func TestFlock(t *testing.T) {
 
 // TestSpecialFiles makes what is neither file nor directory.
 func TestSpecialFiles(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := filepath.Join(dir, "fifo")
 	must(t, unix.Mkfifo(path, 0o600))
-	if mode := stat(t, path).Mode; mode != unix.S_IFIFO|0o600 {
+	if mode := mustStat(t, path).Mode; mode != unix.S_IFIFO|0o600 {
 		t.Errorf("a fifo has mode %o", mode)
 	}
 	out, err := exec.Command("sh", "-c", "echo through > '"+path+"' & cat '"+path+"'").Output()

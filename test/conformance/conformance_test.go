@@ -29,14 +29,14 @@ var directory = os.Getenv("LCFS_TEST_DIR")
 
 func TestMain(m *testing.M) {
 	if os.Getenv(inGuest) != "" {
-		if err := guest(); err != nil {
+		if err := runGuest(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 		}
 		_ = unix.Reboot(unix.LINUX_REBOOT_CMD_POWER_OFF)
 		return
 	}
 	if task := os.Getenv(asProgram); task != "" {
-		if err := program(task); err != nil {
+		if err := runLockProgram(task); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}
@@ -54,17 +54,17 @@ func TestMain(m *testing.M) {
 func TestPosix(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(posixtest.All)) {
 		if name == "FcntlFlockLocksFile" || name == "OpenSymlinkRace" &&
-			stat(t, directory).Dev == stat(t, "/etc/passwd").Dev {
+			mustStat(t, directory).Dev == mustStat(t, "/etc/passwd").Dev {
 			// the second one tells by the device whether the filesystem followed a link to that
 			// file
 			continue
 		}
-		t.Run(name, func(t *testing.T) { posixtest.All[name](t, fresh(t)) })
+		t.Run(name, func(t *testing.T) { posixtest.All[name](t, newCheckDir(t)) })
 	}
 }
 
-// fresh returns a new directory for one check, which all users may enter.
-func fresh(t *testing.T) string {
+// newCheckDir returns a new directory for one check, which all users may enter.
+func newCheckDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp(directory, "check")
 	must(t, err)
@@ -88,7 +88,7 @@ func wantErr(t *testing.T, op string, err error, want syscall.Errno) {
 	}
 }
 
-func write(t *testing.T, path, content string) {
+func writeFile(t *testing.T, path, content string) {
 	t.Helper()
 	must(t, os.WriteFile(path, []byte(content), 0o644))
 }
@@ -102,7 +102,7 @@ func wantContent(t *testing.T, path, want string) {
 	}
 }
 
-func stat(t *testing.T, path string) *syscall.Stat_t {
+func mustStat(t *testing.T, path string) *syscall.Stat_t {
 	t.Helper()
 	var st syscall.Stat_t
 	must(t, syscall.Lstat(path, &st))

@@ -26,7 +26,7 @@ func copyRange(t *testing.T, src *os.File, off int64, dst *os.File, at int64, n 
 // TestCopyMapped copies what was written, stored through a mapping or synced, into a file of which
 // the kernel has pages.
 func TestCopyMapped(t *testing.T) {
-	src, dst := create(t, "src"), create(t, "dst")
+	src, dst := createFile(t, "src"), createFile(t, "dst")
 	const size = 3 << 20
 	want := bytes.Repeat([]byte("0123456789abcdef"), size/16)
 	_, err := src.Write(want)
@@ -53,13 +53,13 @@ func TestCopyMapped(t *testing.T) {
 // TestCopyAttributes holds that a copy changes what a write does, and is refused where that
 // makes no sense.
 func TestCopyAttributes(t *testing.T) {
-	src, dst := create(t, "src"), create(t, "dst")
+	src, dst := createFile(t, "src"), createFile(t, "dst")
 	writeAt(t, src, 0, string(make([]byte, 100_000)))
 	must(t, src.Sync())
 	old := syscall.Timespec{Sec: 1000}
 	must(t, syscall.UtimesNano(dst.Name(), []syscall.Timespec{old, old}))
 	copyRange(t, src, 0, dst, 0, 100_000)
-	if st := stat(t, dst.Name()); st.Mtim.Sec == old.Sec || st.Size != 100_000 {
+	if st := mustStat(t, dst.Name()); st.Mtim.Sec == old.Sec || st.Size != 100_000 {
 		t.Errorf("mtime %v, size %d", st.Mtim, st.Size)
 	}
 	if os.Geteuid() == 0 { // else there is nobody else who may write to it
@@ -69,7 +69,7 @@ func TestCopyAttributes(t *testing.T) {
 		copyRange(t, src, 0, dst, 0, 100_000)
 		must(t, unix.Setfsuid(0))
 		runtime.UnlockOSThread()
-		if st := stat(t, dst.Name()); st.Mode&0o4000 != 0 {
+		if st := mustStat(t, dst.Name()); st.Mode&0o4000 != 0 {
 			t.Errorf("mode %o after another has copied into it", st.Mode)
 		}
 	}

@@ -17,10 +17,10 @@ import (
 	"lcfs/test/cluster"
 )
 
-// create makes an empty file, open for reading and writing.
-func create(t *testing.T, name string) *os.File {
+// createFile makes an empty file, open for reading and writing.
+func createFile(t *testing.T, name string) *os.File {
 	t.Helper()
-	f, err := os.Create(filepath.Join(fresh(t), name))
+	f, err := os.Create(filepath.Join(newCheckDir(t), name))
 	must(t, err)
 	t.Cleanup(func() { f.Close() })
 	return f
@@ -51,7 +51,7 @@ func wantSize(t *testing.T, f *os.File, want int64) {
 
 // TestSparse writes far apart and reads zeros between.
 func TestSparse(t *testing.T) {
-	f := create(t, "sparse")
+	f := createFile(t, "sparse")
 	const far = 5 << 30
 	writeAt(t, f, 100, "near")
 	writeAt(t, f, far, "far")
@@ -69,7 +69,7 @@ func TestSparse(t *testing.T) {
 
 // TestTruncate cuts and extends at odd places; what was cut off never comes back.
 func TestTruncate(t *testing.T) {
-	f := create(t, "cut")
+	f := createFile(t, "cut")
 	pattern := strings.Repeat("0123456789abcdef", 70000)
 	writeAt(t, f, 0, pattern)
 	size := int64(len(pattern))
@@ -93,7 +93,7 @@ func TestTruncate(t *testing.T) {
 
 // TestAppend appends from many writers at once: every record lands whole, at the end of its time.
 func TestAppend(t *testing.T) {
-	f := create(t, "log")
+	f := createFile(t, "log")
 	const writers, records = 8, 50
 	var wg sync.WaitGroup
 	for w := range writers {
@@ -135,7 +135,7 @@ func TestAppendByFcntl(t *testing.T) {
 		opened, set int
 		want        string
 	}{{0, os.O_APPEND, "0123456789ab"}, {os.O_APPEND, 0, "01ab456789"}} {
-		f := create(t, "log")
+		f := createFile(t, "log")
 		writeAt(t, f, 0, "0123456789")
 		fd, err := unix.Open(f.Name(), os.O_RDWR|by.opened, 0)
 		must(t, err)
@@ -156,14 +156,14 @@ func TestAppendByFcntl(t *testing.T) {
 
 // TestUnlinkWhileOpen goes on with a file that has no name any more.
 func TestUnlinkWhileOpen(t *testing.T) {
-	f := create(t, "gone")
+	f := createFile(t, "gone")
 	writeAt(t, f, 0, "before")
 	must(t, os.Remove(f.Name()))
 	writeAt(t, f, 6, " after")
 	must(t, f.Sync())
 	wantAt(t, f, 0, "before after")
 	wantSize(t, f, 12)
-	write(t, f.Name(), "another")
+	writeFile(t, f.Name(), "another")
 	wantAt(t, f, 0, "before after")
 	var st unix.Stat_t
 	must(t, unix.Fstat(int(f.Fd()), &st))
@@ -174,7 +174,7 @@ func TestUnlinkWhileOpen(t *testing.T) {
 
 // TestMmap writes and reads through memory.
 func TestMmap(t *testing.T) {
-	f := create(t, "mapped")
+	f := createFile(t, "mapped")
 	const size = 1 << 20
 	writeAt(t, f, 0, "written")
 	must(t, f.Truncate(size))
@@ -199,7 +199,7 @@ func TestMmap(t *testing.T) {
 // TestSeekBesideMapping looks for data and holes through a descriptor that is older than the
 // stores.
 func TestSeekBesideMapping(t *testing.T) {
-	f := create(t, "mapped")
+	f := createFile(t, "mapped")
 	const step, size = 64 << 10, 4 << 20
 	must(t, f.Truncate(size))
 	reader, err := os.Open(f.Name())
@@ -222,7 +222,7 @@ func TestSeekBesideMapping(t *testing.T) {
 // TestMappedHole stores into holes through a mapping, and keeps the mapping. A program that copies
 // the file meanwhile must find the bytes.
 func TestMappedHole(t *testing.T) {
-	f := create(t, "mapped")
+	f := createFile(t, "mapped")
 	const size = 1 << 20
 	must(t, f.Truncate(size))
 	mem, err := unix.Mmap(int(f.Fd()), 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
@@ -240,7 +240,7 @@ func TestMappedHole(t *testing.T) {
 	copy(mem[size/2:], "stored")
 	look(f, size/2)
 	must(t, f.Close()) // the mapping lives on
-	if stat(t, f.Name()).Blocks == 0 {
+	if mustStat(t, f.Name()).Blocks == 0 {
 		t.Error("the file has no blocks")
 	}
 	copy(mem[size/4:], "stored") // the close has written the other one back
@@ -259,7 +259,7 @@ func TestMappedHole(t *testing.T) {
 
 // TestPunchHole makes ranges read as zeros and leaves the rest.
 func TestPunchHole(t *testing.T) {
-	f := create(t, "punched")
+	f := createFile(t, "punched")
 	pattern := strings.Repeat("0123456789abcdef", 20000)
 	writeAt(t, f, 0, pattern)
 	size := int64(len(pattern))
@@ -275,7 +275,7 @@ func TestPunchHole(t *testing.T) {
 
 // TestAllocateTooMuch asks for twice the room that there is.
 func TestAllocateTooMuch(t *testing.T) {
-	f, err := os.Create(filepath.Join(fresh(t), "file"))
+	f, err := os.Create(filepath.Join(newCheckDir(t), "file"))
 	must(t, err)
 	defer f.Close()
 	var st unix.Statfs_t
@@ -290,7 +290,7 @@ func TestAllocateTooMuch(t *testing.T) {
 
 // TestCopyRange copies inside the kernel, from one file to another.
 func TestCopyRange(t *testing.T) {
-	f := create(t, "from")
+	f := createFile(t, "from")
 	to, err := os.Create(f.Name() + ".copy")
 	must(t, err)
 	defer to.Close()
@@ -310,7 +310,7 @@ func TestCopyRange(t *testing.T) {
 // TestMapWhileAppending stores through a mapping while the file is open for appending too:
 // the page goes where it was.
 func TestMapWhileAppending(t *testing.T) {
-	f := create(t, "mapped")
+	f := createFile(t, "mapped")
 	writeAt(t, f, 0, "0123456789")
 	log, err := os.OpenFile(f.Name(), os.O_RDWR|os.O_APPEND, 0)
 	must(t, err)
@@ -332,7 +332,7 @@ func TestMapWhileAppending(t *testing.T) {
 
 // TestBlocks looks whether holes take no room, as programs that copy files ask.
 func TestBlocks(t *testing.T) {
-	f := create(t, "blocks")
+	f := createFile(t, "blocks")
 	must(t, f.Truncate(1<<30))
 	writeAt(t, f, 1<<29, "data")
 	for range 2 {

@@ -78,7 +78,7 @@ func TestDebian12(t *testing.T) {
 	kernel := strings.TrimSpace(string(dir))
 
 	files := filepath.Join(t.TempDir(), "files")
-	must(t, os.WriteFile(files, archive(t, map[string]string{
+	must(t, os.WriteFile(files, buildInitramfs(t, map[string]string{
 		"init": "/proc/self/exe", "lcfs": "../../bin/lcfs", "fuse.ko": filepath.Join(kernel, "fuse.ko"),
 		"autofs4.ko": filepath.Join(kernel, "autofs4.ko")}), 0o600))
 	machine := exec.Command("qemu-system-x86_64", "-accel", "tcg", "-cpu", "max", "-m", "1500",
@@ -94,8 +94,8 @@ func TestDebian12(t *testing.T) {
 	}
 }
 
-// archive returns an initramfs with programs, by name.
-func archive(t *testing.T, files map[string]string) []byte {
+// buildInitramfs returns an initramfs with programs, by name.
+func buildInitramfs(t *testing.T, files map[string]string) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	put := func(name string, content []byte) {
@@ -119,9 +119,9 @@ func archive(t *testing.T, files map[string]string) []byte {
 	return b.Bytes()
 }
 
-// guest is all that runs on that machine: it mounts lcfs on an automount, has this program run
+// runGuest is all that runs on that machine: it mounts lcfs on an automount, has this program run
 // checks there, and lets the mount expire.
-func guest() error {
+func runGuest() error {
 	for _, m := range []struct{ fs, dir string }{{"proc", "/proc"}, {"devtmpfs", "/dev"}, {"tmpfs", "/tmp"}} {
 		if err := errors.Join(os.MkdirAll(m.dir, 0o755), unix.Mount(m.fs, m.dir, m.fs, 0, "")); err != nil {
 			return fmt.Errorf("mount %s: %w", m.dir, err)
@@ -136,7 +136,7 @@ func guest() error {
 			return fmt.Errorf("load %s: %w", path, err)
 		}
 	}
-	if err := errors.Join(os.Mkdir("/mnt", 0o755), loopback()); err != nil {
+	if err := errors.Join(os.Mkdir("/mnt", 0o755), enableLoopback()); err != nil {
 		return fmt.Errorf("prepare the machine: %w", err)
 	}
 	auto, err := newAutomount("/mnt")
@@ -167,8 +167,8 @@ func runInGuest(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-// loopback lets the machine reach itself.
-func loopback() error {
+// enableLoopback lets the machine reach itself.
+func enableLoopback() error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	if err != nil {
 		return err

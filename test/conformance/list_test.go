@@ -18,9 +18,9 @@ import (
 // name, while others list the directory. It is so large that its names come in several pieces, from
 // a listing that is older than the save.
 func TestSavedWhileListed(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	for i := range 600 {
-		write(t, filepath.Join(dir, fmt.Sprintf("other-%03d", i)), "")
+		writeFile(t, filepath.Join(dir, fmt.Sprintf("other-%03d", i)), "")
 	}
 	done, listed := make(chan struct{}), make(chan error, 2)
 	for range cap(listed) {
@@ -42,7 +42,7 @@ func TestSavedWhileListed(t *testing.T) {
 	doc := filepath.Join(dir, "doc")
 	for i := range 300 {
 		text := strings.Repeat(fmt.Sprintf("%08d\n", i), 200)
-		write(t, doc+".new", text)
+		writeFile(t, doc+".new", text)
 		must(t, os.Rename(doc+".new", doc))
 		wantContent(t, doc, text)
 	}
@@ -56,10 +56,10 @@ func TestSavedWhileListed(t *testing.T) {
 // other names come and go.
 func TestPositions(t *testing.T) {
 	const count = 20
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	for i := range count {
-		write(t, filepath.Join(dir, fmt.Sprint("stays-", i)), "")
-		write(t, filepath.Join(dir, fmt.Sprint("goes-", i)), "")
+		writeFile(t, filepath.Join(dir, fmt.Sprint("stays-", i)), "")
+		writeFile(t, filepath.Join(dir, fmt.Sprint("goes-", i)), "")
 	}
 	d, err := os.Open(dir)
 	must(t, err)
@@ -67,7 +67,7 @@ func TestPositions(t *testing.T) {
 	all := readFrom(t, d, 0)
 	for i := range count {
 		must(t, os.Remove(filepath.Join(dir, fmt.Sprint("goes-", i))))
-		write(t, filepath.Join(dir, fmt.Sprint("comes-", i)), "")
+		writeFile(t, filepath.Join(dir, fmt.Sprint("comes-", i)), "")
 	}
 	for i, from := range all {
 		var want, got []string

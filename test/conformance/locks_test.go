@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asProgram has this process be one that locks a file; see program.
+// asProgram has this process be one that locks a file; see runLockProgram.
 const asProgram = "LCFS_TEST_LOCKS"
 
 // how is how files are opened that programs lock.
@@ -28,9 +28,9 @@ var how = map[string]int{
 	"exclusive for both": unix.O_RDWR | unix.O_CREAT | unix.O_EXCL,
 }
 
-// program opens a file, locks it with fcntl, starts another program that inherits the descriptor,
-// says so, and does what it is told.
-func program(task string) error {
+// runLockProgram opens a file, locks it with fcntl, starts another program that inherits the
+// descriptor, says so, and does what it is told.
+func runLockProgram(task string) error {
 	words := strings.Split(task, "|") // what to do, how to open, which lock, path
 	fd, err := unix.Open(words[3], how[words[1]]|unix.O_CLOEXEC, 0o644)
 	if err != nil {
@@ -86,8 +86,8 @@ func program(task string) error {
 	return err
 }
 
-// start runs program in a process of its own.
-func start(t *testing.T, task ...string) (p *exec.Cmd, said *bufio.Reader) {
+// startLockProgram runs program in a process of its own.
+func startLockProgram(t *testing.T, task ...string) (p *exec.Cmd, said *bufio.Reader) {
 	t.Helper()
 	p = exec.Command(os.Args[0])
 	p.Env = append(os.Environ(), asProgram+"="+strings.Join(task, "|"))
@@ -103,7 +103,7 @@ func start(t *testing.T, task ...string) (p *exec.Cmd, said *bufio.Reader) {
 // of the file, though another program has inherited the descriptor; and that one of the open
 // file (F_OFD_SETLK) does not.
 func TestLockEnds(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	for opened := range how {
 		for _, c := range []struct {
 			do, lock string
@@ -115,7 +115,7 @@ func TestLockEnds(t *testing.T) {
 			if opened == "read" {
 				must(t, os.WriteFile(path, nil, 0o644))
 			}
-			p, said := start(t, c.do, opened, c.lock, path)
+			p, said := startLockProgram(t, c.do, opened, c.lock, path)
 			var heir int
 			_, err := fmt.Fscan(said, &heir)
 			must(t, err)
@@ -137,7 +137,7 @@ func TestLockEnds(t *testing.T) {
 // TestLockOutlivesOldHandle: a program has locked a file and closed it, while a child keeps that
 // descriptor. The end of the child must not release the lock that the program has taken since.
 func TestLockOutlivesOldHandle(t *testing.T) {
-	path := filepath.Join(fresh(t), "file")
+	path := filepath.Join(newCheckDir(t), "file")
 	must(t, os.WriteFile(path, nil, 0o644))
 	open := func() *os.File {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -165,7 +165,7 @@ func TestLockOutlivesOldHandle(t *testing.T) {
 // TestLockEndsWithCopy closes a copy of a descriptor, made after the lock. That ends the lock, too,
 // also where the file was opened to read only, as the files of programs that lock often are.
 func TestLockEndsWithCopy(t *testing.T) {
-	f := create(t, "file")
+	f := createFile(t, "file")
 	for _, kind := range []int16{unix.F_WRLCK, unix.F_UNLCK} {
 		must(t, unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: kind}))
 	}
@@ -190,7 +190,7 @@ func TestLockEndsWithCopy(t *testing.T) {
 
 // TestOwnLock asks with F_UNLCK for the locks of an open file itself, as Linux allows since 6.6.
 func TestOwnLock(t *testing.T) {
-	f := create(t, "file")
+	f := createFile(t, "file")
 	other, err := os.Open(f.Name())
 	must(t, err)
 	defer other.Close()
@@ -207,9 +207,9 @@ func TestOwnLock(t *testing.T) {
 
 // TestKilledWaiter kills a program that waits for a lock. It never gets it.
 func TestKilledWaiter(t *testing.T) {
-	f := create(t, "file")
+	f := createFile(t, "file")
 	must(t, unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}))
-	p, _ := start(t, "end", "new", "", f.Name())
+	p, _ := startLockProgram(t, "end", "new", "", f.Name())
 	waits := func() bool {
 		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/syscall", p.Process.Pid))
 		return slices.ContainsFunc(threads, func(thread string) bool {
@@ -225,14 +225,14 @@ func TestKilledWaiter(t *testing.T) {
 	must(t, p.Process.Kill())
 	_ = p.Wait()
 	must(t, unix.FcntlFlock(f.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_UNLCK}))
-	other, _ := start(t, "end", "new", "", f.Name())
+	other, _ := startLockProgram(t, "end", "new", "", f.Name())
 	must(t, other.Wait())
 }
 
 // TestInheritedFlock locks a new file as scripts do, with a program that inherits the descriptor
 // and ends: exec 9>FILE; flock -n 9.
 func TestInheritedFlock(t *testing.T) {
-	path := filepath.Join(fresh(t), "file")
+	path := filepath.Join(newCheckDir(t), "file")
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o644)
 	must(t, err)
 	defer f.Close()
@@ -250,7 +250,7 @@ func TestInheritedFlock(t *testing.T) {
 // programs have the filesystem answer several requests at a time. The kernel does not wait for the
 // end of a close, but the lock is free.
 func TestLockAfterClose(t *testing.T) {
-	path := filepath.Join(fresh(t), "file")
+	path := filepath.Join(newCheckDir(t), "file")
 	must(t, os.WriteFile(path, []byte("task"), 0o644))
 	done := make(chan struct{})
 	var others sync.WaitGroup

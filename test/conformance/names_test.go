@@ -14,7 +14,7 @@ import (
 
 // TestNameBytes uses every byte that a name may have, and the longest names.
 func TestNameBytes(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	var all []byte
 	for b := 255; b > 0; b-- {
 		if b != '/' {
@@ -24,19 +24,19 @@ func TestNameBytes(t *testing.T) {
 	names := []string{string(all), strings.Repeat("\xff", 255), strings.Repeat("n", 254), " ", "...", "-rf", "a\nb",
 		"é", "e\u0301"}
 	for _, name := range names {
-		write(t, filepath.Join(dir, name), name)
+		writeFile(t, filepath.Join(dir, name), name)
 	}
 	wantErr(t, "a name of 256 bytes", os.WriteFile(filepath.Join(dir, strings.Repeat("x", 256)), nil, 0o644),
 		unix.ENAMETOOLONG)
-	if got := list(t, dir); !slices.Equal(got, sorted(names)) {
-		t.Errorf("directory lists %q, want %q", got, sorted(names))
+	if got := listDir(t, dir); !slices.Equal(got, sortedNames(names)) {
+		t.Errorf("directory lists %q, want %q", got, sortedNames(names))
 	}
 	for _, name := range names {
 		wantContent(t, filepath.Join(dir, name), name)
 	}
 }
 
-func list(t *testing.T, dir string) []string {
+func listDir(t *testing.T, dir string) []string {
 	t.Helper()
 	f, err := os.Open(dir)
 	must(t, err)
@@ -47,12 +47,12 @@ func list(t *testing.T, dir string) []string {
 	return names
 }
 
-func sorted(names []string) []string { return slices.Sorted(slices.Values(names)) }
+func sortedNames(names []string) []string { return slices.Sorted(slices.Values(names)) }
 
 // TestReaddirUnderChange lists 5,000 names while others come and go: those that stay are listed
 // exactly once.
 func TestReaddirUnderChange(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	const stay = 5000
 	for i := range stay {
 		f, err := os.Create(filepath.Join(dir, fmt.Sprintf("stay%d", i)))
@@ -60,7 +60,7 @@ func TestReaddirUnderChange(t *testing.T) {
 		must(t, f.Close())
 	}
 	for i := range 200 {
-		write(t, filepath.Join(dir, fmt.Sprintf("go%d", i)), "")
+		writeFile(t, filepath.Join(dir, fmt.Sprintf("go%d", i)), "")
 	}
 	d, err := os.Open(dir)
 	must(t, err)
@@ -77,7 +77,7 @@ func TestReaddirUnderChange(t *testing.T) {
 		}
 		if round < 200 {
 			must(t, os.Remove(filepath.Join(dir, fmt.Sprintf("go%d", round))))
-			write(t, filepath.Join(dir, fmt.Sprintf("come%d", round)), "")
+			writeFile(t, filepath.Join(dir, fmt.Sprintf("come%d", round)), "")
 		}
 	}
 	for i := range stay {
@@ -94,19 +94,19 @@ func TestReaddirUnderChange(t *testing.T) {
 
 // TestLinks gives a file more names and takes them away.
 func TestLinks(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "sub", "b")
 	must(t, os.Mkdir(filepath.Join(dir, "sub"), 0o755))
-	write(t, a, "one")
+	writeFile(t, a, "one")
 	must(t, os.Link(a, b))
-	write(t, b, "changed through b")
+	writeFile(t, b, "changed through b")
 	wantContent(t, a, "changed through b")
-	if sa, sb := stat(t, a), stat(t, b); sa.Ino != sb.Ino || sa.Nlink != 2 || sb.Nlink != 2 {
+	if sa, sb := mustStat(t, a), mustStat(t, b); sa.Ino != sb.Ino || sa.Nlink != 2 || sb.Nlink != 2 {
 		t.Errorf("two names of a file: inodes %d and %d, %d and %d links", sa.Ino, sb.Ino, sa.Nlink, sb.Nlink)
 	}
 	must(t, os.Remove(a))
 	wantContent(t, b, "changed through b")
-	if n := stat(t, b).Nlink; n != 1 {
+	if n := mustStat(t, b).Nlink; n != 1 {
 		t.Errorf("%d links after one of two was removed", n)
 	}
 	wantErr(t, "link to a directory", os.Link(filepath.Join(dir, "sub"), a), unix.EPERM)
@@ -115,17 +115,17 @@ func TestLinks(t *testing.T) {
 
 // TestSymlinks keeps targets to the byte, up to the longest.
 func TestSymlinks(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	for _, target := range []string{"nowhere", "\xff\xfe", strings.Repeat("d/", 2047) + "x"} {
 		path := filepath.Join(dir, fmt.Sprint(len(target)))
 		must(t, os.Symlink(target, path))
 		got, err := os.Readlink(path)
 		must(t, err)
-		if got != target || stat(t, path).Size != int64(len(target)) {
-			t.Errorf("a target of %d bytes reads back as %d, size %d", len(target), len(got), stat(t, path).Size)
+		if got != target || mustStat(t, path).Size != int64(len(target)) {
+			t.Errorf("a target of %d bytes reads back as %d, size %d", len(target), len(got), mustStat(t, path).Size)
 		}
 	}
-	write(t, filepath.Join(dir, "file"), "content")
+	writeFile(t, filepath.Join(dir, "file"), "content")
 	must(t, os.Symlink("file", filepath.Join(dir, "link")))
 	wantContent(t, filepath.Join(dir, "link"), "content")
 	_, err := os.OpenFile(filepath.Join(dir, "link"), os.O_RDONLY|unix.O_NOFOLLOW, 0)
@@ -134,17 +134,17 @@ func TestSymlinks(t *testing.T) {
 
 // TestRenameOver replaces files and directories, and holds that who had the old one open keeps it.
 func TestRenameOver(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	a, b := filepath.Join(dir, "a"), filepath.Join(dir, "b")
-	write(t, a, "new")
-	write(t, b, "old")
+	writeFile(t, a, "new")
+	writeFile(t, b, "old")
 	old, err := os.Open(b)
 	must(t, err)
 	defer old.Close()
-	ino := stat(t, a).Ino
+	ino := mustStat(t, a).Ino
 	must(t, os.Rename(a, b))
 	wantContent(t, b, "new")
-	if stat(t, b).Ino != ino {
+	if mustStat(t, b).Ino != ino {
 		t.Error("the inode changed with the name")
 	}
 	buf := make([]byte, 10)
@@ -161,13 +161,13 @@ func TestRenameOver(t *testing.T) {
 	must(t, os.Mkdir(a, 0o755))
 	must(t, rename2(unix.RENAME_EXCHANGE))
 	wantContent(t, a, "new")
-	if stat(t, b).Mode&syscall.S_IFMT != syscall.S_IFDIR {
+	if mustStat(t, b).Mode&syscall.S_IFMT != syscall.S_IFDIR {
 		t.Error("exchange did not put the directory in the file's place")
 	}
 	must(t, os.Remove(b))
 	must(t, rename2(unix.RENAME_WHITEOUT))
 	wantContent(t, b, "new")
-	if s := stat(t, a); s.Mode != syscall.S_IFCHR || s.Rdev != 0 {
+	if s := mustStat(t, a); s.Mode != syscall.S_IFCHR || s.Rdev != 0 {
 		t.Errorf("a whiteout has mode %o and number %d", s.Mode, s.Rdev)
 	}
 }
@@ -175,9 +175,9 @@ func TestRenameOver(t *testing.T) {
 // TestOverlay has a directory be the upper layer of an overlayfs, as that of a container is.
 func TestOverlay(t *testing.T) {
 	needRoot(t)
-	upper, lower, merged := fresh(t), t.TempDir(), t.TempDir()
+	upper, lower, merged := newCheckDir(t), t.TempDir(), t.TempDir()
 	for _, name := range []string{"moves", "goes"} {
-		write(t, filepath.Join(lower, name), name)
+		writeFile(t, filepath.Join(lower, name), name)
 	}
 	for _, name := range []string{"up", "work"} {
 		must(t, os.Mkdir(filepath.Join(upper, name), 0o755))
@@ -196,13 +196,13 @@ func TestOverlay(t *testing.T) {
 
 // TestDirectories follows the links of directories as others come, go and move.
 func TestDirectories(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	path := func(parts ...string) string { return filepath.Join(append([]string{dir}, parts...)...) }
 	must(t, os.MkdirAll(path("from", "moved", "deep"), 0o755))
 	must(t, os.Mkdir(path("to"), 0o755))
 	links := func(want uint64, parts ...string) {
 		t.Helper()
-		if n := uint64(stat(t, path(parts...)).Nlink); n != want {
+		if n := uint64(mustStat(t, path(parts...)).Nlink); n != want {
 			t.Errorf("%v has %d links, want %d", parts, n, want)
 		}
 	}
@@ -212,13 +212,13 @@ func TestDirectories(t *testing.T) {
 	must(t, os.Rename(path("from", "moved"), path("to", "moved")))
 	links(2, "from")
 	links(3, "to")
-	if up := stat(t, path("to", "moved")+"/.."); up.Ino != stat(t, path("to")).Ino {
+	if up := mustStat(t, path("to", "moved")+"/.."); up.Ino != mustStat(t, path("to")).Ino {
 		t.Error(".. of a moved directory is not its new parent")
 	}
 	wantErr(t, "rename of a directory into itself", os.Rename(path("to"), path("to", "moved", "x")), unix.EINVAL)
 	wantErr(t, "rename over a directory with entries", unix.Rename(path("from"), path("to")), unix.ENOTEMPTY)
 	must(t, unix.Rename(path("to"), path("from")))
-	if got := list(t, path("from", "moved")); !slices.Equal(got, []string{"deep"}) {
+	if got := listDir(t, path("from", "moved")); !slices.Equal(got, []string{"deep"}) {
 		t.Errorf("a directory renamed over an empty one lists %q", got)
 	}
 	gone, err := os.Open(path("from", "moved", "deep"))
@@ -231,11 +231,11 @@ func TestDirectories(t *testing.T) {
 
 // TestErrors holds the errno of what cannot be done.
 func TestErrors(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	file, sub, full, none := filepath.Join(dir, "file"), filepath.Join(dir, "sub"), filepath.Join(dir, "full"),
 		filepath.Join(dir, "none")
 	elsewhere := fmt.Sprintf("/dev/shm/lcfs-conformance-%d", os.Getpid()) // never made
-	write(t, file, "x")
+	writeFile(t, file, "x")
 	must(t, os.Mkdir(sub, 0o755))
 	must(t, os.MkdirAll(filepath.Join(full, "x"), 0o755))
 	open := func(path string, flags int) error {

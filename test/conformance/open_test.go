@@ -46,7 +46,7 @@ type use struct {
 }
 
 func (u *use) run(t *testing.T) {
-	f := create(t, "file")
+	f := createFile(t, "file")
 	writeAt(t, f, 0, "0123456789")
 	if got := u.do(opened{t, f.Name(), int(f.Fd())}); got != u.want {
 		t.Errorf("%q, want %q", got, u.want)

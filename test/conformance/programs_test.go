@@ -69,7 +69,7 @@ func TestPrograms(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			cmd := exec.Command("bash", "-euo", "pipefail", "-c", `src=$(go env GOROOT)/src/net`+"\n"+c.commands)
-			cmd.Dir = fresh(t)
+			cmd.Dir = newCheckDir(t)
 			cmd.Env = append(os.Environ(), "LC_ALL=C", "GIT_CONFIG_GLOBAL=/dev/null",
 				"GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@t", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@t")
 			if out, err := cmd.CombinedOutput(); err != nil {

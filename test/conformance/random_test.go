@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// seeded returns the run's random source: LCFS_TEST_SEED, else always the same.
-func seeded(t *testing.T) *rand.Rand {
+// seededRand returns the run's random source: LCFS_TEST_SEED, else always the same.
+func seededRand(t *testing.T) *rand.Rand {
 	t.Helper()
 	seed := uint64(1)
 	if s := os.Getenv("LCFS_TEST_SEED"); s != "" {
@@ -32,10 +32,10 @@ func seeded(t *testing.T) *rand.Rand {
 // TestRandomData changes a file in random ways and compares it with a copy in memory: once at its
 // beginning, once where 64 MiB end, a border in lcfs.
 func TestRandomData(t *testing.T) {
-	rnd := seeded(t)
+	rnd := seededRand(t)
 	for _, base := range []int64{0, 64<<20 - 700000} {
 		t.Run(fmt.Sprint(base), func(t *testing.T) {
-			m := &model{t: t, f: create(t, "data"), base: base}
+			m := &model{t: t, f: createFile(t, "data"), base: base}
 			must(t, m.f.Truncate(base))
 			defer func() { m.f.Close() }()
 			for i := range 600 {
@@ -148,16 +148,16 @@ func (m *model) read(off, length int) {
 // TestRandomNames does the same random operations here and on the machine's own filesystem: each
 // must end alike, and leave the same tree.
 func TestRandomNames(t *testing.T) {
-	rnd := seeded(t)
-	here, local := fresh(t), t.TempDir()
+	rnd := seededRand(t)
+	here, local := newCheckDir(t), t.TempDir()
 	must(t, os.Chmod(local, 0o755))
 	for i := range 3000 {
-		what, do := operation(rnd)
-		if got, want := errno(do(here)), errno(do(local)); got != want {
+		what, do := randomOperation(rnd)
+		if got, want := errnoOf(do(here)), errnoOf(do(local)); got != want {
 			t.Fatalf("operation %d: %s: %v, want %v", i, what, got, want)
 		}
 		if i%500 == 499 {
-			got, want := tree(t, here), tree(t, local)
+			got, want := describeTree(t, here), describeTree(t, local)
 			for path, w := range want {
 				if got[path] != w {
 					t.Errorf("after operation %d: %s is %q, want %q", i, path, got[path], w)
@@ -170,8 +170,8 @@ func TestRandomNames(t *testing.T) {
 	}
 }
 
-// operation picks one at random, to be done in any directory.
-func operation(rnd *rand.Rand) (string, func(dir string) error) {
+// randomOperation picks an operation, to be done in any directory.
+func randomOperation(rnd *rand.Rand) (string, func(dir string) error) {
 	path := func() string {
 		p := ""
 		for range 1 + rnd.IntN(3) {
@@ -199,21 +199,21 @@ func operation(rnd *rand.Rand) (string, func(dir string) error) {
 	return "chmod " + a, func(d string) error { return unix.Fchmodat(unix.AT_FDCWD, d+a, uint32(n)&0o777|0o700, 0) }
 }
 
-func errno(err error) syscall.Errno {
+func errnoOf(err error) syscall.Errno {
 	var e syscall.Errno
 	errors.As(err, &e)
 	return e
 }
 
-// tree describes every name below dir.
-func tree(t *testing.T, dir string) map[string]string {
+// describeTree describes every name below dir.
+func describeTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	must(t, filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		st := stat(t, path)
+		st := mustStat(t, path)
 		content := ""
 		switch {
 		case d.Type().IsRegular():

@@ -11,9 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shifted returns an idmapped mount of dir, as a runtime makes it for a pod: the stored ids 0 to
-// 999 appear as 100000 and above. The mount is attached nowhere.
-func shifted(t *testing.T, dir string) (tree *os.File) {
+// idmappedMount returns an idmapped mount of dir, as a runtime makes it for a pod: the stored ids 0
+// to 999 appear as 100000 and above. The mount is attached nowhere.
+func idmappedMount(t *testing.T, dir string) (tree *os.File) {
 	t.Helper()
 	needRoot(t)
 	ids := []syscall.SysProcIDMap{{ContainerID: 0, HostID: 100000, Size: 1000}}
@@ -43,9 +43,9 @@ func shifted(t *testing.T, dir string) (tree *os.File) {
 
 // TestShiftedOwners works through an idmapped mount, as the root of a pod and as one of its users.
 func TestShiftedOwners(t *testing.T) {
-	dir := fresh(t)
+	dir := newCheckDir(t)
 	must(t, os.Chmod(dir, 0o777))
-	tree := shifted(t, dir)
+	tree := idmappedMount(t, dir)
 	inPod := func(uid uint32, script string) string {
 		t.Helper()
 		cmd := exec.Command("sh", "-ec", "cd /proc/self/fd/3; "+script)
@@ -59,7 +59,7 @@ func TestShiftedOwners(t *testing.T) {
 	}
 	shown := inPod(7, "echo x >file; mkdir dir; ln -s file link; mkfifo pipe; stat -c %u:%g file dir link pipe | uniq")
 	for _, name := range []string{"file", "dir", "link", "pipe"} {
-		if st := stat(t, dir+"/"+name); st.Uid != 7 || st.Gid != 7 || shown != "100007:100007" {
+		if st := mustStat(t, dir+"/"+name); st.Uid != 7 || st.Gid != 7 || shown != "100007:100007" {
 			t.Errorf("%s is stored with the owner %d:%d, and the pod sees %q", name, st.Uid, st.Gid, shown)
 		}
 	}
@@ -67,7 +67,7 @@ func TestShiftedOwners(t *testing.T) {
 	inPod(8, "! cat file")
 
 	// A pod's root creates files with the uid 0, but is not root.
-	write(t, dir+"/program", "x")
+	writeFile(t, dir+"/program", "x")
 	for _, change := range []string{"echo y >>program", "fallocate -l 9 program", "cp /dev/null program",
 		"echo y >source; cp source program"} {
 		must(t, unix.Chmod(dir+"/program", 0o6777))
@@ -88,14 +88,14 @@ func TestShiftedOwners(t *testing.T) {
 // The kernel says neither who calls nor whether the rights may stay.
 func TestSetIDAfterRangeCalls(t *testing.T) {
 	needRoot(t)
-	dir := fresh(t)
-	write(t, dir+"/source", "y")
-	write(t, dir+"/program", "x")
+	dir := newCheckDir(t)
+	writeFile(t, dir+"/source", "y")
+	writeFile(t, dir+"/program", "x")
 	for uid, want := range map[uint32]uint32{0: 0o6777, nobody: 0o777} {
 		// cat uses copy_file_range, and <> does not truncate
 		for _, change := range []string{"fallocate -l 9 program", "cat source 1<>program"} {
 			must(t, unix.Chmod(dir+"/program", 0o6777))
-			must(t, as(t, uid, dir, change))
+			must(t, runAsUser(t, uid, dir, change))
 			t.Logf("after %q by the user %d", change, uid)
 			wantMode(t, dir+"/program", want)
 		}

@@ -74,7 +74,7 @@ func startPodman(t *testing.T) shell {
 	t.Parallel()
 	s := shell{t, machine.Start(t, machine.Config{Names: []string{"a"}, Prepare: preparePodman,
 		Packages: []string{"podman", "runc", "netavark", "aardvark-dns", "iptables", "busybox-static"}})[0]}
-	s.WriteFile(t, "/root/lcfs_1_any.oci.tar", archive(t, "one"))
+	s.WriteFile(t, "/root/lcfs_1_any.oci.tar", imageArchive(t, "one"))
 	self, err := os.ReadFile("/proc/self/exe")
 	must(t, err)
 	s.WriteFile(t, "/usr/bin/mapper", self)
@@ -105,8 +105,8 @@ func (s shell) want(line, script string) {
 	}
 }
 
-// page returns the commands below a heading of docs/CONTAINERS.md.
-func page(t *testing.T, heading string) (script string) {
+// commandsOfPage returns the commands below a heading of docs/CONTAINERS.md.
+func commandsOfPage(t *testing.T, heading string) (script string) {
 	t.Helper()
 	text, err := os.ReadFile("../../docs/CONTAINERS.md")
 	must(t, err)
@@ -121,8 +121,8 @@ func page(t *testing.T, heading string) (script string) {
 	return script
 }
 
-// archive returns the image of bin/lcfs with a tag.
-func archive(t *testing.T, tag string) []byte {
+// imageArchive returns the image of bin/lcfs with a tag.
+func imageArchive(t *testing.T, tag string) []byte {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "image.tar")
 	out, err := exec.Command("../../scripts/image", "--program", "../../bin/lcfs", "--tag", tag, path).CombinedOutput()

@@ -10,9 +10,9 @@ import (
 func TestPage(t *testing.T) {
 	s := startPodman(t)
 	for _, heading := range []string{"The image", "Start the servers", "Mount", "Check"} {
-		s.run(page(t, heading))
+		s.run(commandsOfPage(t, heading))
 	}
-	s.want("hello", page(t, "Files in other containers"))
+	s.want("hello", commandsOfPage(t, "Files in other containers"))
 	s.run(`grep -q 'BEGIN AGE' lcfs-recovery.txt; test -s lcfs.backup
 test "$(stat -c %u:%g /proc/$(podman inspect -f {{.State.Pid}} master-1))" = 9400:9400
 printf 'before' >/mnt/lcfs/team/mapped`)
@@ -21,16 +21,16 @@ printf 'before' >/mnt/lcfs/team/mapped`)
 	laterTokens(s)
 	killWorker(s)
 	killContainer(s)
-	upgrade(s)
+	replaceContainers(s)
 
 	s.run("podman stop mount")
 	s.Reboot(t)
 	s.want("hello", "until cat /mnt/lcfs/team/hello.txt; do sleep 0.5; done")
-	mistakes(s)
+	startBrokenMounts(s)
 }
 
-// mistakes starts mounts that cannot work.
-func mistakes(s shell) {
+// startBrokenMounts starts mounts that cannot work.
+func startBrokenMounts(s shell) {
 	for options, hint := range map[string]string{
 		"--privileged localhost/lcfs mount -f":                "--user 0",
 		"--user 0 --privileged localhost/lcfs mount":          "add -f",
@@ -108,15 +108,15 @@ podman exec slave cat /data/team/hello.txt`)
 	s.run("podman rm -f -t 0 slave part")
 }
 
-// upgrade replaces all containers while a program writes. They get new addresses.
-func upgrade(s shell) {
+// replaceContainers replaces all containers while a program writes. They get new addresses.
+func replaceContainers(s shell) {
 	const list = `podman ps --sort names -f name='master|chunkserver|mount' -q | xargs podman inspect -f ` +
 		`'{{.Name}} {{.NetworkSettings.Networks.lcfs.IPAddress}} {{index .Config.Labels "org.opencontainers.image.version"}}'`
 	s.run("podman restart master-1 chunkserver-1; healthy") // with --init, and with a token that is used up
 	before := s.run(list)
-	s.WriteFile(s.t, "/root/lcfs_1_any.oci.tar", archive(s.t, "two"))
-	s.run(page(s.t, "The image"))
-	servers, found := strings.CutSuffix(page(s.t, "A new version"), "mounter\n")
+	s.WriteFile(s.t, "/root/lcfs_1_any.oci.tar", imageArchive(s.t, "two"))
+	s.run(commandsOfPage(s.t, "The image"))
+	servers, found := strings.CutSuffix(commandsOfPage(s.t, "A new version"), "mounter\n")
 	if !found {
 		s.t.Fatal("the page does not replace the mount last")
 	}
@@ -145,7 +145,7 @@ func TestSameBytes(t *testing.T) {
 		t.Skip("needs bin/lcfs")
 	}
 	t.Parallel()
-	if !bytes.Equal(archive(t, "one"), archive(t, "one")) {
+	if !bytes.Equal(imageArchive(t, "one"), imageArchive(t, "one")) {
 		t.Error("the same program gives two different archives")
 	}
 }

@@ -28,13 +28,13 @@ func TestCrowd(t *testing.T) {
 	if dir == "" {
 		dir = cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 1, Replicas: 1, Mounts: 1}).Mounts[0]
 	} else {
-		dir = fresh(t, dir)
+		dir = makeTempDir(t, dir)
 	}
-	rounds(t, []string{dir}, 1000, func(_ *Plan, over <-chan struct{}) { <-over })
+	runRounds(t, []string{dir}, 1000, func(_ *Plan, over <-chan struct{}) { <-over })
 }
 
-// fresh makes a directory that goes with the test, or with its process.
-func fresh(t *testing.T, parent string) string {
+// makeTempDir makes a directory that goes with the test, or with its process.
+func makeTempDir(t *testing.T, parent string) string {
 	dir, err := os.MkdirTemp(parent, "crowd-")
 	if err != nil {
 		t.Fatal(err)
@@ -56,10 +56,10 @@ func fresh(t *testing.T, parent string) string {
 	return dir
 }
 
-// rounds has a crowd work in these mounts, with one seed after another. trouble
+// runRounds has a crowd work in these mounts, with one seed after another. trouble
 // returns when over closes. Programs do all steps only if scripts/soak runs this.
-func rounds(t *testing.T, mounts []string, steps int, trouble func(plan *Plan, over <-chan struct{})) {
-	if !soaks() {
+func runRounds(t *testing.T, mounts []string, steps int, trouble func(plan *Plan, over <-chan struct{})) {
+	if !isSoak() {
 		steps /= 3
 	}
 	forSeeds(t, func(seed uint64) {
@@ -68,19 +68,19 @@ func rounds(t *testing.T, mounts []string, steps int, trouble func(plan *Plan, o
 		for _, mount := range mounts {
 			plan.Dirs = append(plan.Dirs, filepath.Join(mount, fmt.Sprint("crowd-", seed)))
 		}
-		round(t, plan, trouble)
+		runRound(t, plan, trouble)
 	})
 }
 
-// soaks reports whether scripts/soak runs the test.
-func soaks() bool { return os.Getenv("LCFS_TEST_ROUNDS") != "" }
+// isSoak reports whether scripts/soak runs the test.
+func isSoak() bool { return os.Getenv("LCFS_TEST_ROUNDS") != "" }
 
 // forSeeds runs a round for each seed, until one fails.
 func forSeeds(t *testing.T, round func(seed uint64)) {
 	first := number(t, "LCFS_TEST_SEED", 1)
 	for seed := first; seed < first+number(t, "LCFS_TEST_ROUNDS", 1) && !t.Failed(); seed++ {
 		env := ""
-		if soaks() { // the rounds are longer then
+		if isSoak() { // the rounds are longer then
 			env = "LCFS_TEST_ROUNDS=1 "
 		}
 		t.Logf("again with: %sscripts/test --seed %d -run=%s ./test/crowd", env, seed, t.Name())
@@ -88,34 +88,34 @@ func forSeeds(t *testing.T, round func(seed uint64)) {
 	}
 }
 
-// round has a crowd work until each program has done its steps.
-func round(t *testing.T, plan *Plan, trouble func(*Plan, <-chan struct{})) {
+// runRound has a crowd work until each program has done its steps.
+func runRound(t *testing.T, plan *Plan, trouble func(*Plan, <-chan struct{})) {
 	if err := plan.Prepare(); err != nil {
 		t.Fatal(err)
 	}
 	var all []*process
 	for i := range plan.Programs {
-		all = append(all, start(t, plan, Work, i+1))
+		all = append(all, startProcess(t, plan, Work, i+1))
 	}
 	for i := range plan.Dirs {
-		all = append(all, start(t, plan, Look, i), start(t, plan, Tools, i))
+		all = append(all, startProcess(t, plan, Look, i), startProcess(t, plan, Tools, i))
 	}
-	beside(t, all, func(over <-chan struct{}) { trouble(plan, over) })
+	runBeside(t, all, func(over <-chan struct{}) { trouble(plan, over) })
 	if out, err := exec.Command("rm", "-r", plan.Dirs[0]).CombinedOutput(); err != nil && !t.Failed() {
 		t.Errorf("remove all: %v\n%s", err, out)
 	}
 }
 
-// beside runs trouble beside the processes, and waits for both. over closes when the processes have
-// ended.
-func beside(t *testing.T, all []*process, trouble func(over <-chan struct{})) {
+// runBeside runs trouble beside the processes, and waits for both. over closes when the processes
+// have ended.
+func runBeside(t *testing.T, all []*process, trouble func(over <-chan struct{})) {
 	over := make(chan struct{})
 	go func() {
-		finish(t, all)
+		awaitPrograms(t, all)
 		close(over)
 	}()
 	defer func() { // trouble may end the test
-		stop(all)
+		stopProcesses(all)
 		<-over
 	}()
 	trouble(over)
@@ -130,13 +130,13 @@ type process struct {
 	said bytes.Buffer
 }
 
-func start(t *testing.T, plan *Plan, role string, number int) *process {
+func startProcess(t *testing.T, plan *Plan, role string, number int) *process {
 	t.Helper()
 	its := *plan
 	its.Role, its.Number = role, number
 	p := &process{Cmd: exec.Command(os.Args[0]), role: role}
 	// a signal ends a call while no server is there
-	p.Env = append(os.Environ(), its.environment(), "GODEBUG=asyncpreemptoff=1")
+	p.Env = append(os.Environ(), its.encodeForEnv(), "GODEBUG=asyncpreemptoff=1")
 	p.Stdout, p.Stderr = &p.said, &p.said
 	stop, err := p.StdinPipe()
 	if err == nil {
@@ -149,9 +149,9 @@ func start(t *testing.T, plan *Plan, role string, number int) *process {
 	return p
 }
 
-// finish waits until all that work have done so, or one process has found something
+// awaitPrograms waits until all that work have done so, or one process has found something
 // wrong, and ends the others.
-func finish(t *testing.T, all []*process) {
+func awaitPrograms(t *testing.T, all []*process) {
 	var running sync.WaitGroup
 	var working atomic.Int32
 	for _, p := range all {
@@ -168,14 +168,14 @@ func finish(t *testing.T, all []*process) {
 				t.Logf("%s", bytes.TrimSpace(p.said.Bytes()))
 			}
 			if err != nil || p.role == Work && working.Add(-1) == 0 {
-				stop(all)
+				stopProcesses(all)
 			}
 		})
 	}
 	running.Wait()
 }
 
-func stop(all []*process) {
+func stopProcesses(all []*process) {
 	for _, p := range all {
 		_ = p.stop.Close()
 	}

@@ -24,7 +24,7 @@ type node struct {
 // names are a program's own, as paths from the shared directory. Several may have one node.
 type names map[string]*node
 
-func (n names) paths(fits func(path string, n *node) bool) []string {
+func (n names) pathsWhere(fits func(path string, n *node) bool) []string {
 	var found []string
 	for _, path := range slices.Sorted(maps.Keys(n)) {
 		if fits(path, n[path]) {
@@ -34,8 +34,8 @@ func (n names) paths(fits func(path string, n *node) bool) []string {
 	return found
 }
 
-func (n names) in(parent string) []string {
-	return n.paths(func(path string, _ *node) bool { return parentOf(path) == parent })
+func (n names) childrenOf(parent string) []string {
+	return n.pathsWhere(func(path string, _ *node) bool { return parentOf(path) == parent })
 }
 
 func parentOf(path string) string {
@@ -45,7 +45,7 @@ func parentOf(path string) string {
 	return ""
 }
 
-func under(path, dir string) bool { return strings.HasPrefix(path, dir+"/") }
+func isBelow(path, dir string) bool { return strings.HasPrefix(path, dir+"/") }
 
 func (n names) add(path string, to *node) {
 	n[path] = to
@@ -65,7 +65,7 @@ func (n names) rename(from, to string) {
 		return // two names of one file stay both, says POSIX
 	}
 	n.remove(to)
-	for _, path := range n.paths(func(path string, _ *node) bool { return path == from || under(path, from) }) {
+	for _, path := range n.pathsWhere(func(path string, _ *node) bool { return path == from || isBelow(path, from) }) {
 		n[to+path[len(from):]] = n[path]
 		delete(n, path)
 	}
@@ -78,9 +78,9 @@ func (n names) exchange(a, b string) {
 	n.rename(aside, b)
 }
 
-// subdirs counts the directories in one: each is a link to it.
-func (n names) subdirs(parent string) int {
-	return len(n.paths(func(path string, n *node) bool { return n.kind == dir && parentOf(path) == parent }))
+// countSubdirs counts the directories in one: each is a link to it.
+func (n names) countSubdirs(parent string) int {
+	return len(n.pathsWhere(func(path string, n *node) bool { return n.kind == dir && parentOf(path) == parent }))
 }
 
 // write changes the content from off on.

@@ -36,8 +36,8 @@ const (
 
 const variable = "LCFS_TEST_CROWD"
 
-// environment gives the plan to a process that calls Main.
-func (p *Plan) environment() string {
+// encodeForEnv gives the plan to a process that calls Main.
+func (p *Plan) encodeForEnv() string {
 	b, err := json.Marshal(p)
 	if err != nil {
 		panic(err)
@@ -59,10 +59,10 @@ func Main() {
 	syscall.Umask(0)
 	switch p.Role {
 	case Work:
-		go exitAtEnd()
+		go exitWithParent()
 		(&program{Plan: p}).run()
 	case Twin:
-		go exitAtEnd()
+		go exitWithParent()
 		if err := twin.Run(p.Twin); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
@@ -70,7 +70,7 @@ func Main() {
 	default:
 		w := newWatcher(p)
 		go func() {
-			awaitEnd()
+			awaitParentEnd()
 			w.done.Store(true)
 		}()
 		w.run()
@@ -78,21 +78,21 @@ func Main() {
 	os.Exit(0)
 }
 
-// awaitEnd returns when whoever started this process does not need it any more, or has gone.
-func awaitEnd() { _, _ = os.Stdin.Read(make([]byte, 1)) }
+// awaitParentEnd returns when whoever started this process does not need it any more, or has gone.
+func awaitParentEnd() { _, _ = os.Stdin.Read(make([]byte, 1)) }
 
-func exitAtEnd() {
-	awaitEnd()
+func exitWithParent() {
+	awaitParentEnd()
 	os.Exit(0)
 }
 
-// shared lists the directories in which all work, as paths from the first of them.
-func shared() []string { return []string{"", name(0, dir, 0), name(0, dir, 1)} }
+// sharedDirs lists the directories in which all work, as paths from the first of them.
+func sharedDirs() []string { return []string{"", formatName(0, dir, 0), formatName(0, dir, 1)} }
 
-// bystanders lists the names that are in one of them all the time and never change. Some are
+// unchangingNames lists the names that are in one of them all the time and never change. Some are
 // symbolic links.
-func (p *Plan) bystanders(parent string) []string {
-	if !slices.Contains(shared(), parent) {
+func (p *Plan) unchangingNames(parent string) []string {
+	if !slices.Contains(sharedDirs(), parent) {
 		return nil
 	}
 	count := p.Bystanders
@@ -101,37 +101,37 @@ func (p *Plan) bystanders(parent string) []string {
 	}
 	all := make([]string, count)
 	for i := range all {
-		all[i] = name(0, file, i)
+		all[i] = formatName(0, file, i)
 		if i%10 == 3 {
-			all[i] = name(0, symlink, i)
+			all[i] = formatName(0, symlink, i)
 		}
 	}
 	return all
 }
 
-// permanent lists all names that are in a directory all the time.
-func (p *Plan) permanent(parent string) []string {
-	all := p.bystanders(parent)
+// permanentNames lists all names that are in a directory all the time.
+func (p *Plan) permanentNames(parent string) []string {
+	all := p.unchangingNames(parent)
 	if parent == "" {
-		all = append(all, shared()[1:]...)
+		all = append(all, sharedDirs()[1:]...)
 		for i := range p.Programs {
-			all = append(all, name(i+1, file, 0))
+			all = append(all, formatName(i+1, file, 0))
 		}
 	}
 	return all
 }
 
-// complete holds that a listing has each name once that was there all the time, and
+// checkListedNames holds that a listing has each name once that was there all the time, and
 // nothing that nobody made.
-func (p *Plan) complete(parent string, found []string) error {
+func (p *Plan) checkListedNames(parent string, found []string) error {
 	count := map[string]int{}
 	for _, name := range found {
-		if program, _, _ := meaning(name); program < 0 || program > p.Programs+1 {
+		if program, _, _ := parseName(name); program < 0 || program > p.Programs+1 {
 			return fmt.Errorf("%q is there, which nobody made", name)
 		}
 		count[name]++
 	}
-	for _, name := range p.permanent(parent) {
+	for _, name := range p.permanentNames(parent) {
 		if count[name] != 1 {
 			return fmt.Errorf("%s in %q, which is there all the time, is there %d times", name, parent, count[name])
 		}
@@ -141,19 +141,19 @@ func (p *Plan) complete(parent string, found []string) error {
 
 // Prepare fills the shared directory.
 func (p *Plan) Prepare() error {
-	for _, parent := range shared() {
+	for _, parent := range sharedDirs() {
 		at := filepath.Join(p.Dirs[0], parent)
 		if err := os.MkdirAll(at, 0o755); err != nil {
 			return err
 		}
-		for _, path := range p.permanent(parent) {
-			program, kind, number := meaning(path)
+		for _, path := range p.permanentNames(parent) {
+			program, kind, number := parseName(path)
 			var err error
 			switch {
 			case kind == symlink:
-				err = os.Symlink(name(0, file, number), filepath.Join(at, path))
+				err = os.Symlink(formatName(0, file, number), filepath.Join(at, path))
 			case kind == file && program == 0:
-				err = os.WriteFile(filepath.Join(at, path), words(0, number, 0, wordSize, 0), 0o644)
+				err = os.WriteFile(filepath.Join(at, path), encodeWords(0, number, 0, wordSize, 0), 0o644)
 			case kind == file:
 				err = os.WriteFile(filepath.Join(at, path), nil, 0o644)
 			}

@@ -55,21 +55,21 @@ func (p *program) run() {
 	debug.SetPanicOnFault(true) // a mapping may turn out to be of a shorter file
 	defer func() {
 		if fault := recover(); fault != nil {
-			p.tell(fmt.Sprintf("%v\n%s", fault, debug.Stack()))
+			p.printLastSteps(fmt.Sprintf("%v\n%s", fault, debug.Stack()))
 			os.Exit(1)
 		}
 	}()
 	p.rnd = rand.New(rand.NewPCG(p.Seed, uint64(p.Number)))
 	p.names = names{}
-	p.save(name(p.Number, file, 0))
-	go p.watch()
+	p.saveByRename(formatName(p.Number, file, 0))
+	go p.exitIfStuck()
 	total := 0
 	for _, s := range steps {
 		total += s.weight
 	}
 	for ; p.step < p.Steps; p.step++ {
 		if len(p.Dirs) > 1 && p.rnd.IntN(p.Stay) == 0 {
-			p.turn()
+			p.switchMount()
 		}
 		choice := p.rnd.IntN(total)
 		for _, s := range steps {
@@ -78,35 +78,35 @@ func (p *program) run() {
 				break
 			}
 		}
-		p.lookAround()
+		p.checkSample()
 	}
 	for range p.Dirs {
-		p.turn()
-		for _, parent := range shared() {
-			p.list(parent)
+		p.switchMount()
+		for _, parent := range sharedDirs() {
+			p.checkListing(parent)
 		}
-		for _, path := range p.names.paths(anything) {
-			p.look(path)
+		for _, path := range p.names.pathsWhere(matchAny) {
+			p.checkPath(path)
 		}
 	}
-	p.leave()
+	p.cleanUp()
 }
 
-func anything(string, *node) bool { return true }
+func matchAny(string, *node) bool { return true }
 
-// leave removes all but the document.
-func (p *program) leave() {
-	paths := p.names.paths(movable)
+// cleanUp removes all but the document.
+func (p *program) cleanUp() {
+	paths := p.names.pathsWhere(isMovable)
 	slices.Reverse(paths) // what is in a directory comes behind it
 	for _, path := range paths {
-		p.must(os.Remove(p.at(path)), "remove %s", path)
+		p.must(os.Remove(p.absolutePath(path)), "remove %s", path)
 		p.names.remove(path)
 	}
 }
 
-// turn continues in the next mount. It first syncs the written files, so that their bytes must be
-// visible there.
-func (p *program) turn() {
+// switchMount continues in the next mount. It first syncs the written files, so that their bytes
+// must be visible there.
+func (p *program) switchMount() {
 	for _, h := range p.held {
 		if h.dirty {
 			p.must(h.Sync(), "fsync %s", h.Name())
@@ -114,30 +114,30 @@ func (p *program) turn() {
 		}
 	}
 	p.mount = (p.mount + 1) % len(p.Dirs)
-	for _, path := range p.names.paths(isDir) {
+	for _, path := range p.names.pathsWhere(isDir) {
 		if n := p.names[path]; n.moved {
 			n.moved = false
-			p.meetAgain(path)
+			p.revisitMovedDir(path)
 		}
 	}
 }
 
-// meetAgain looks at a directory that was moved in another mount. The kernel has it under
+// revisitMovedDir looks at a directory that was moved in another mount. The kernel has it under
 // its old name, and cannot put it in its new place while anybody renames or changes the old
 // one: then it says ESTALE.
-func (p *program) meetAgain(path string) {
+func (p *program) revisitMovedDir(path string) {
 	var st unix.Stat_t
 	err := error(unix.ESTALE)
 	for tries := 0; err == unix.ESTALE && tries < 1000; tries++ {
-		if err = unix.Lstat(p.at(path), &st); err != nil {
+		if err = unix.Lstat(p.absolutePath(path), &st); err != nil {
 			time.Sleep(time.Millisecond)
 		}
 	}
 	p.must(err, "lstat %s, which was moved", path)
 }
 
-// note keeps what was done.
-func (p *program) note(err error, what string, args ...any) error {
+// recordStep keeps what was done.
+func (p *program) recordStep(err error, what string, args ...any) error {
 	result := "ok"
 	if err != nil {
 		result = err.Error()
@@ -151,27 +151,27 @@ func (p *program) note(err error, what string, args ...any) error {
 }
 
 func (p *program) must(err error, what string, args ...any) {
-	if p.note(err, what, args...) != nil {
-		p.wrong("this must not fail")
+	if p.recordStep(err, what, args...) != nil {
+		p.fail("this must not fail")
 	}
 }
 
 // mustFail holds that a call fails with this error.
 func (p *program) mustFail(err error, want syscall.Errno, what string, args ...any) {
-	if !errors.Is(p.note(err, what, args...), want) {
-		p.wrong("want: %v", want)
+	if !errors.Is(p.recordStep(err, what, args...), want) {
+		p.fail("want: %v", want)
 	}
 }
 
-// wrong ends the program. It tells what is wrong, and whether that lasts.
-func (p *program) wrong(what string, args ...any) {
+// fail ends the program. It tells what is wrong, and whether that lasts.
+func (p *program) fail(what string, args ...any) {
 	const trust = time.Second // the longest for which the kernel answers from memory
 	what = fmt.Sprintf(what, args...)
 	if p.failed {
 		fmt.Println("2 s later:", what)
 		os.Exit(1)
 	}
-	p.tell(what)
+	p.printLastSteps(what)
 	if check := p.check; check != nil {
 		p.failed, p.check = true, nil
 		time.Sleep(2 * trust)
@@ -181,8 +181,8 @@ func (p *program) wrong(what string, args ...any) {
 	os.Exit(1)
 }
 
-// tell prints the last steps and what came of them.
-func (p *program) tell(what string) {
+// printLastSteps prints the last steps and what came of them.
+func (p *program) printLastSteps(what string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, step := range p.log {
@@ -191,8 +191,8 @@ func (p *program) tell(what string) {
 	fmt.Printf("program %d, step %d, in mount %d: %s\n", p.Number, p.step, p.mount+1, what)
 }
 
-// watch ends the program when it waits for something that never comes.
-func (p *program) watch() {
+// exitIfStuck ends the program when it waits for something that never comes.
+func (p *program) exitIfStuck() {
 	const patience = 3 * time.Minute // far longer than anything takes
 	for last := ""; ; time.Sleep(patience) {
 		p.mu.Lock()
@@ -200,15 +200,15 @@ func (p *program) watch() {
 		p.mu.Unlock()
 		if now == last {
 			buf := make([]byte, 1<<16)
-			p.tell("nothing happens any more:\n" + string(buf[:runtime.Stack(buf, true)]))
+			p.printLastSteps("nothing happens any more:\n" + string(buf[:runtime.Stack(buf, true)]))
 			os.Exit(1)
 		}
 		last = now
 	}
 }
 
-// looking notes how to look again, until done is called.
-func (p *program) looking(check func()) (done func()) {
+// setRecheck notes how to look again, until done is called.
+func (p *program) setRecheck(check func()) (done func()) {
 	old := p.check
 	if old == nil {
 		p.check = check
@@ -216,59 +216,59 @@ func (p *program) looking(check func()) (done func()) {
 	return func() { p.check = old }
 }
 
-func (p *program) at(path string) string { return filepath.Join(p.Dirs[p.mount], path) }
+func (p *program) absolutePath(path string) string { return filepath.Join(p.Dirs[p.mount], path) }
 
-// lookAround compares some of what is there with what has to be.
-func (p *program) lookAround() {
-	if paths := p.names.paths(anything); len(paths) > 0 {
-		p.look(paths[p.rnd.IntN(len(paths))])
+// checkSample compares some of what is there with what has to be.
+func (p *program) checkSample() {
+	if paths := p.names.pathsWhere(matchAny); len(paths) > 0 {
+		p.checkPath(paths[p.rnd.IntN(len(paths))])
 	}
 	if len(p.held) > 0 {
-		p.lookInto(p.held[p.rnd.IntN(len(p.held))])
+		p.checkHeldFile(p.held[p.rnd.IntN(len(p.held))])
 	}
 }
 
-// look compares what is under a name with what has to be: maybe nothing.
-func (p *program) look(path string) {
-	defer p.looking(func() { p.look(path) })()
+// checkPath compares what is under a name with what has to be: maybe nothing.
+func (p *program) checkPath(path string) {
+	defer p.setRecheck(func() { p.checkPath(path) })()
 	n := p.names[path]
 	var st unix.Stat_t
-	err := unix.Lstat(p.at(path), &st)
+	err := unix.Lstat(p.absolutePath(path), &st)
 	if n == nil {
 		p.mustFail(err, unix.ENOENT, "lstat %s", path)
 		return
 	}
 	p.must(err, "lstat %s", path)
-	p.compare(path, n, &st, true)
+	p.compareAttrs(path, n, &st, true)
 	switch n.kind {
 	case symlink:
-		target, err := os.Readlink(p.at(path))
+		target, err := os.Readlink(p.absolutePath(path))
 		if p.must(err, "readlink %s", path); target != n.target {
-			p.wrong("%s leads to %q, want %q", path, target, n.target)
+			p.fail("%s leads to %q, want %q", path, target, n.target)
 		}
 		return
 	case dir:
-		p.list(path)
+		p.checkListing(path)
 	case file:
-		f, err := os.Open(p.at(path))
+		f, err := os.Open(p.absolutePath(path))
 		p.must(err, "open %s", path)
 		p.must(unix.Fstat(int(f.Fd()), &st), "fstat %s", path)
-		p.compare("the file opened as "+path, n, &st, true)
-		p.read(f, n)
+		p.compareAttrs("the file opened as "+path, n, &st, true)
+		p.checkContent(f, n)
 		p.must(f.Close(), "close %s", path)
 	}
 	for key, want := range n.attrs {
 		value := make([]byte, 100)
-		length, err := unix.Getxattr(p.at(path), key, value)
+		length, err := unix.Getxattr(p.absolutePath(path), key, value)
 		if p.must(err, "getxattr %s %s", path, key); string(value[:length]) != want {
-			p.wrong("%s of %s is %q, want %q", key, path, value[:length], want)
+			p.fail("%s of %s is %q, want %q", key, path, value[:length], want)
 		}
 	}
 }
 
-// compare compares attributes. The size of a file that was changed in another mount since it was
-// opened may be the old one.
-func (p *program) compare(what string, n *node, st *unix.Stat_t, size bool) {
+// compareAttrs compares attributes. The size of a file that was changed in another mount since it
+// was opened may be the old one.
+func (p *program) compareAttrs(what string, n *node, st *unix.Stat_t, size bool) {
 	tell := func(kind byte, ino uint64, mode uint32, links int, size int) string {
 		return fmt.Sprintf("%c, inode %d, mode %o, %d links, %d bytes", kind, ino, mode, links, size)
 	}
@@ -276,7 +276,7 @@ func (p *program) compare(what string, n *node, st *unix.Stat_t, size bool) {
 	links, length := n.links, len(n.data)
 	switch n.kind {
 	case dir:
-		links, length = 2+p.names.subdirs(p.pathOf(n)), int(st.Size)
+		links, length = 2+p.names.countSubdirs(p.pathOf(n)), int(st.Size)
 	case symlink:
 		length = len(n.target)
 	}
@@ -285,77 +285,77 @@ func (p *program) compare(what string, n *node, st *unix.Stat_t, size bool) {
 	}
 	got := tell(kinds[st.Mode&unix.S_IFMT], st.Ino, st.Mode&0o7777, int(st.Nlink), int(st.Size))
 	if want := tell(n.kind, n.ino, n.mode, links, length); got != want {
-		p.wrong("%s is: %s; want: %s", what, got, want)
+		p.fail("%s is: %s; want: %s", what, got, want)
 	}
 	if mtime := st.Mtim.Nano(); size && n.mtime != 0 && mtime != n.mtime {
-		p.wrong("%s was changed at %v, want %v", what, time.Unix(0, mtime), time.Unix(0, n.mtime))
+		p.fail("%s was changed at %v, want %v", what, time.Unix(0, mtime), time.Unix(0, n.mtime))
 	}
 }
 
 // pathOf returns a directory's path.
 func (p *program) pathOf(n *node) string {
-	return p.names.paths(func(_ string, other *node) bool { return n == other })[0]
+	return p.names.pathsWhere(func(_ string, other *node) bool { return n == other })[0]
 }
 
-// lookInto compares a file that is held open. It may have no name any more.
-func (p *program) lookInto(h *held) {
-	defer p.looking(func() { p.lookInto(h) })()
+// checkHeldFile compares a file that is held open. It may have no name any more.
+func (p *program) checkHeldFile(h *held) {
+	defer p.setRecheck(func() { p.checkHeldFile(h) })()
 	var st unix.Stat_t
 	p.must(unix.Fstat(int(h.Fd()), &st), "fstat %s, held open in mount %d", h.Name(), h.mount+1)
-	p.compare("the open file "+h.Name(), h.node, &st, !h.stale)
+	p.compareAttrs("the open file "+h.Name(), h.node, &st, !h.stale)
 	if h.stale {
 		return
 	}
-	p.read(h.File, h.node)
+	p.checkContent(h.File, h.node)
 	if length := min(len(h.mem), len(h.node.data)); length > 0 {
-		p.note(nil, "look at %s in memory", h.Name())
-		if d := differs(h.mem[:length], h.node.data[:length]); d != "" {
-			p.wrong("%s in memory: %s", h.Name(), d)
+		p.recordStep(nil, "look at %s in memory", h.Name())
+		if d := describeDifference(h.mem[:length], h.node.data[:length]); d != "" {
+			p.fail("%s in memory: %s", h.Name(), d)
 		}
 	}
 }
 
-func (p *program) read(f *os.File, n *node) {
+func (p *program) checkContent(f *os.File, n *node) {
 	got, err := io.ReadAll(io.NewSectionReader(f, 0, 1<<40))
 	p.must(err, "read %s: %d bytes", f.Name(), len(got))
-	if d := differs(got, n.data); d != "" {
-		p.wrong("read %s: %s", f.Name(), d)
+	if d := describeDifference(got, n.data); d != "" {
+		p.fail("read %s: %s", f.Name(), d)
 	}
 }
 
-// list holds that a listing has each of the program's names once, and each that is there all the
-// time.
-func (p *program) list(parent string) {
-	defer p.looking(func() { p.list(parent) })()
-	found, err := readDir(p.at(parent), 1<<(9+p.rnd.IntN(8)), func() {})
-	p.must(err, "list %s: %d names", p.at(parent), len(found))
-	if err := p.complete(parent, namesOf(found)); err != nil {
-		p.wrong("listing of %s: %v", p.at(parent), err)
+// checkListing holds that a listing has each of the program's names once, and each that is there
+// all the time.
+func (p *program) checkListing(parent string) {
+	defer p.setRecheck(func() { p.checkListing(parent) })()
+	found, err := readDir(p.absolutePath(parent), 1<<(9+p.rnd.IntN(8)), func() {})
+	p.must(err, "list %s: %d names", p.absolutePath(parent), len(found))
+	if err := p.checkListedNames(parent, namesOf(found)); err != nil {
+		p.fail("listing of %s: %v", p.absolutePath(parent), err)
 	}
-	want := p.names.in(parent)
+	want := p.names.childrenOf(parent)
 	for _, e := range found {
-		if program, _, _ := meaning(e.name); program != p.Number {
+		if program, _, _ := parseName(e.name); program != p.Number {
 			continue
 		}
 		path := filepath.Join(parent, e.name)
 		i := slices.Index(want, path)
 		if i < 0 {
-			p.wrong("listing of %s: %s is there, or twice", p.at(parent), e.name)
+			p.fail("listing of %s: %s is there, or twice", p.absolutePath(parent), e.name)
 		}
 		want = slices.Delete(want, i, i+1)
 		if n := p.names[path]; n.kind != e.kind || n.ino != e.ino {
-			p.wrong("listing of %s: %s is %c with inode %d, want %c with inode %d", p.at(parent), e.name, e.kind, e.ino,
+			p.fail("listing of %s: %s is %c with inode %d, want %c with inode %d", p.absolutePath(parent), e.name, e.kind, e.ino,
 				n.kind, n.ino)
 		}
 	}
 	if len(want) > 0 {
-		p.wrong("listing of %s: %v are missing", p.at(parent), want)
+		p.fail("listing of %s: %v are missing", p.absolutePath(parent), want)
 	}
 }
 
-// pick draws one of the program's names.
-func (p *program) pick(fits func(path string, n *node) bool) string {
-	found := p.names.paths(fits)
+// pickPath draws one of the program's names.
+func (p *program) pickPath(fits func(path string, n *node) bool) string {
+	found := p.names.pathsWhere(fits)
 	if len(found) == 0 {
 		return ""
 	}
@@ -365,24 +365,24 @@ func (p *program) pick(fits func(path string, n *node) bool) string {
 func isFile(_ string, n *node) bool { return n.kind == file }
 func isDir(_ string, n *node) bool  { return n.kind == dir }
 
-// movable tells of a name that may go.
-func movable(path string, _ *node) bool { return !permanent(path) }
+// isMovable reports whether a name may go.
+func isMovable(path string, _ *node) bool { return !isPermanent(path) }
 
-func movableFile(path string, n *node) bool { return isFile(path, n) && movable(path, n) }
+func isMovableFile(path string, n *node) bool { return isFile(path, n) && isMovable(path, n) }
 
-// fresh makes up a name, in a shared directory or in one of the program's own.
-func (p *program) fresh(kind byte) string {
-	parents := append(shared(), p.names.paths(isDir)...)
-	return p.freshIn(parents[p.rnd.IntN(len(parents))], kind)
+// newPath makes up a name, in a shared directory or in one of the program's own.
+func (p *program) newPath(kind byte) string {
+	parents := append(sharedDirs(), p.names.pathsWhere(isDir)...)
+	return p.newPathIn(parents[p.rnd.IntN(len(parents))], kind)
 }
 
-func (p *program) freshIn(parent string, kind byte) string {
+func (p *program) newPathIn(parent string, kind byte) string {
 	p.number++
-	return filepath.Join(parent, name(p.Number, kind, p.number))
+	return filepath.Join(parent, formatName(p.Number, kind, p.number))
 }
 
-// again repeats a call that a signal has interrupted: Go programs send themselves many.
-func again(call func() error) error {
+// retryOnEINTR repeats a call that a signal has interrupted: Go programs send themselves many.
+func retryOnEINTR(call func() error) error {
 	for {
 		if err := call(); !errors.Is(err, unix.EINTR) {
 			return err

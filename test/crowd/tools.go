@@ -14,8 +14,9 @@ import (
 )
 
 // tools are the programs of others that look at the shared directory, and how each is understood.
-var tools = []func(*watcher) error{(*watcher).ls, (*watcher).find, (*watcher).ls, (*watcher).du, (*watcher).ls,
-	(*watcher).tar}
+var tools = []func(*watcher) error{(*watcher).runLs, (*watcher).runFind, (*watcher).runLs, (*watcher).runDu,
+	(*watcher).runLs,
+	(*watcher).runTar}
 
 // harmless is what tools may say while others change what they look at.
 var harmless = regexp.MustCompile(
@@ -26,8 +27,8 @@ var harmless = regexp.MustCompile(
 // not find the way back, and list no more.
 var unfinished = regexp.MustCompile(`(?m)^find: failed to read file names from file system|^du: fts_read failed`)
 
-// tool runs a program in the shared directory and gives its output to read.
-func (w *watcher) tool(read func(io.Reader) error, args ...string) error {
+// runTool runs a program in the shared directory and gives its output to read.
+func (w *watcher) runTool(read func(io.Reader) error, args ...string) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	var said bytes.Buffer
 	cmd.Dir, cmd.Stderr, cmd.Env = w.root, &said, append(os.Environ(), "LC_ALL=C", "TZ=UTC")
@@ -59,9 +60,9 @@ func (w *watcher) tool(read func(io.Reader) error, args ...string) error {
 	return nil
 }
 
-// lines reads output by lines, of which fields are the name and the kind it is said to have, and
-// holds that the listing is complete.
-func (w *watcher) lines(line func(string) (path string, kind byte)) func(io.Reader) error {
+// newListingChecker reads output by lines, of which fields are the name and the kind it is said to
+// have, and holds that the listing is complete.
+func (w *watcher) newListingChecker(line func(string) (path string, kind byte)) func(io.Reader) error {
 	return func(out io.Reader) error {
 		all, err := io.ReadAll(out)
 		found := map[string][]string{"": nil}
@@ -70,21 +71,21 @@ func (w *watcher) lines(line func(string) (path string, kind byte)) func(io.Read
 			if path == "" {
 				continue
 			}
-			if _, want, _ := meaning(filepath.Base(path)); kind != want && kind != '?' {
+			if _, want, _ := parseName(filepath.Base(path)); kind != want && kind != '?' {
 				return fmt.Errorf("%s is called %c, want %c", path, kind, want)
 			}
 			found[parentOf(path)] = append(found[parentOf(path)], filepath.Base(path))
 		}
 		for parent, names := range found {
-			err = errors.Join(err, w.complete(parent, names))
+			err = errors.Join(err, w.checkListedNames(parent, names))
 		}
 		return err
 	}
 }
 
-// ls prints ? for what has gone since it was listed.
-func (w *watcher) ls() error {
-	return w.tool(w.lines(func(line string) (string, byte) {
+// runLs runs ls, which prints ? for what has gone since it was listed.
+func (w *watcher) runLs() error {
+	return w.runTool(w.newListingChecker(func(line string) (string, byte) {
 		fields := strings.Fields(line)
 		if fields[0] == "total" {
 			return "", 0
@@ -100,21 +101,21 @@ func (w *watcher) ls() error {
 	}), "ls", "-lA")
 }
 
-func (w *watcher) find() error {
-	return w.tool(w.lines(func(line string) (string, byte) { return line[2:], line[0] }), "find", ".", "-mindepth", "1",
+func (w *watcher) runFind() error {
+	return w.runTool(w.newListingChecker(func(line string) (string, byte) { return line[2:], line[0] }), "find", ".", "-mindepth", "1",
 		"-printf", `%y %P\n`)
 }
 
-func (w *watcher) du() error {
-	return w.tool(w.lines(func(line string) (string, byte) {
+func (w *watcher) runDu() error {
+	return w.runTool(w.newListingChecker(func(line string) (string, byte) {
 		_, path, _ := strings.Cut(line, "\t./")
 		return path, '?'
 	}), "du", "-al")
 }
 
-// tar reads all content.
-func (w *watcher) tar() error {
-	return w.tool(func(out io.Reader) error {
+// runTar reads all content.
+func (w *watcher) runTar() error {
+	return w.runTool(func(out io.Reader) error {
 		archive := tar.NewReader(out)
 		for {
 			h, err := archive.Next()
@@ -128,14 +129,14 @@ func (w *watcher) tar() error {
 			if path == "" {
 				continue
 			}
-			program, kind, _ := meaning(filepath.Base(path))
+			program, kind, _ := parseName(filepath.Base(path))
 			kinds := map[byte]byte{tar.TypeReg: file, tar.TypeLink: file, tar.TypeDir: dir, tar.TypeSymlink: symlink}
 			if got := kinds[h.Typeflag]; got != kind && (h.Typeflag != tar.TypeLink || kind != symlink) {
 				return fmt.Errorf("%s is called %c, want %c", path, got, kind)
 			}
 			p, err := io.ReadAll(archive)
 			if err == nil {
-				err = authentic(p, program, 0)
+				err = checkOrigin(p, program, 0)
 			}
 			if err != nil {
 				return fmt.Errorf("%s: %w", path, err)

@@ -17,8 +17,8 @@ import (
 // others. None of it may show.
 func TestTrouble(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 2, Mounts: 3})
-	leave(t, c)
-	rounds(t, c.Mounts[:2], 200, func(plan *Plan, over <-chan struct{}) {
+	stopVisitor(t, c)
+	runRounds(t, c.Mounts[:2], 200, func(plan *Plan, over <-chan struct{}) {
 		rnd := rand.New(rand.NewPCG(plan.Seed, 0))
 		for {
 			select {
@@ -26,16 +26,16 @@ func TestTrouble(t *testing.T) {
 				return
 			case <-time.After(time.Duration(rnd.IntN(int(3 * time.Second)))):
 			}
-			strike(t, c, rnd)
-			visit(t, c, plan)
+			injectFault(t, c, rnd)
+			startVisitor(t, c, plan)
 		}
 	})
 }
 
 const visitor = "mount-3"
 
-// strike breaks something for a moment, which no program notices but by waiting.
-func strike(t *testing.T, c *cluster.Cluster, rnd *rand.Rand) {
+// injectFault breaks something for a moment, which no program notices but by waiting.
+func injectFault(t *testing.T, c *cluster.Cluster, rnd *rand.Rand) {
 	victim, kill := fmt.Sprint("chunkserver-", 1+rnd.IntN(3)), rnd.IntN(2) == 0
 	switch rnd.IntN(3) {
 	case 0:
@@ -69,14 +69,14 @@ func leader(t *testing.T, c *cluster.Cluster) (name string) {
 	return name
 }
 
-// visit brings back what was killed and another mount, in which one more program works for a while.
-// A second chunkserver must not die before all chunks have their replicas again.
-func visit(t *testing.T, c *cluster.Cluster, plan *Plan) {
+// startVisitor brings back what was killed and another mount, in which one more program works for a
+// while. A second chunkserver must not die before all chunks have their replicas again.
+func startVisitor(t *testing.T, c *cluster.Cluster, plan *Plan) {
 	c.Up(t)
 	its := *plan
 	its.Dirs, its.Steps = []string{filepath.Join(c.Mounts[2], filepath.Base(plan.Dirs[0]))}, 30
-	finish(t, []*process{start(t, &its, Work, plan.Programs+1)})
-	leave(t, c)
+	awaitPrograms(t, []*process{startProcess(t, &its, Work, plan.Programs+1)})
+	stopVisitor(t, c)
 	cluster.Wait(t, "all replicas", func() error {
 		s, err := c.Status()
 		if err == nil && s.Chunks.UnderReplicated > 0 {
@@ -86,8 +86,7 @@ func visit(t *testing.T, c *cluster.Cluster, plan *Plan) {
 	})
 }
 
-// leave has the visitor go.
-func leave(t *testing.T, c *cluster.Cluster) {
+func stopVisitor(t *testing.T, c *cluster.Cluster) {
 	c.Signal(t, visitor, syscall.SIGTERM)
 	cluster.Wait(t, visitor+" to end", func() error {
 		if c.Running(visitor) {

@@ -27,8 +27,8 @@ func TestTwin(t *testing.T) {
 		}
 		forSeeds(t, func(seed uint64) {
 			random := rand.New(rand.NewPCG(seed, 0))
-			beside(t, r.startTwins(seed, seed%2 == 1), func(over <-chan struct{}) {
-				for seed%2 == 1 && rest(random, over) {
+			runBeside(t, r.startTwins(seed, seed%2 == 1), func(over <-chan struct{}) {
+				for seed%2 == 1 && pauseRandomly(random, over) {
 					r.takeOver(random)
 				}
 			})
@@ -74,7 +74,7 @@ func (r *twinRig) lcfs(args ...string) string {
 // last works in a project.
 func (r *twinRig) startTwins(seed uint64, takeovers bool) (all []*process) {
 	steps := 600
-	if soaks() {
+	if isSoak() {
 		steps = 3000
 	}
 	for i := range 3 {
@@ -93,13 +93,13 @@ func (r *twinRig) startTwins(seed uint64, takeovers bool) (all []*process) {
 			r.must(errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o777)))
 		}
 		r.dirs = append(r.dirs, config.Dir)
-		all = append(all, start(r.t, &Plan{Twin: config}, Twin, i))
+		all = append(all, startProcess(r.t, &Plan{Twin: config}, Twin, i))
 	}
 	return all
 }
 
-// rest waits for up to three seconds, and reports false if over closes first.
-func rest(random *rand.Rand, over <-chan struct{}) bool {
+// pauseRandomly waits for up to three seconds, and reports false if over closes first.
+func pauseRandomly(random *rand.Rand, over <-chan struct{}) bool {
 	select {
 	case <-over:
 		return false

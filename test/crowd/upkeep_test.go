@@ -17,7 +17,7 @@ import (
 // and replaced, snapshots come and go, the volume gets new keys, and chunks become shards. No
 // program may notice any of it.
 func TestUpkeep(t *testing.T) {
-	if !soaks() {
+	if !isSoak() {
 		t.Skip("takes minutes; scripts/soak upkeep runs it")
 	}
 	u := &upkeep{twinRig: newTwinRig(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2, Mounts: 2})}
@@ -27,13 +27,13 @@ func TestUpkeep(t *testing.T) {
 		project := filepath.Join(u.Mounts[seed%2], fmt.Sprint("chores-", seed))
 		u.lcfs("project", "create", project, "--quota", "10G")
 		u.replaceArchive()
-		beside(t, u.startTwins(seed, true), func(over <-chan struct{}) {
+		runBeside(t, u.startTwins(seed, true), func(over <-chan struct{}) {
 			done := make(chan struct{})
 			var working sync.WaitGroup
 			defer working.Wait()
 			defer close(done)
 			working.Go(func() { doChores(t, project, done) })
-			for first := true; !t.Failed() && (first || rest(u.random, over)); first = false {
+			for first := true; !t.Failed() && (first || pauseRandomly(u.random, over)); first = false {
 				u.doAll()
 			}
 		})
@@ -66,7 +66,7 @@ func (u *upkeep) doAll() {
 	tasks := []func(){takeOver, takeOver, u.renewSnapshot, u.rotateKey, u.replaceArchive, u.checkArchive}
 	for _, i := range u.random.Perm(len(tasks)) {
 		tasks[i]()
-		rest(u.random, nil)
+		pauseRandomly(u.random, nil)
 	}
 }
 

@@ -28,7 +28,7 @@ func newWatcher(p *Plan) *watcher {
 }
 
 func (w *watcher) run() {
-	watch, passes := []func(*watcher) error{(*watcher).look}, 0
+	watch, passes := []func(*watcher) error{(*watcher).checkDirs}, 0
 	if w.Role == Tools {
 		watch = tools
 	}
@@ -41,20 +41,21 @@ func (w *watcher) run() {
 	fmt.Println(w.Role, "passes:", passes)
 }
 
-// look lists one directory after another, at various speeds, and looks at some of what is there.
-func (w *watcher) look() error {
-	dirs := shared()
+// checkDirs lists one directory after another, at various speeds, and looks at some of what is
+// there.
+func (w *watcher) checkDirs() error {
+	dirs := sharedDirs()
 	for i := 0; i < len(dirs) && !w.done.Load(); i++ {
 		found, err := readDir(filepath.Join(w.root, dirs[i]), 1<<(9+w.rnd.IntN(8)), func() {
 			if w.rnd.IntN(20) == 0 {
 				time.Sleep(time.Duration(w.rnd.IntN(int(5 * time.Millisecond))))
 			}
 		})
-		if i >= len(shared()) && w.vanished(err, dirs[i]) {
+		if i >= len(sharedDirs()) && w.mayHaveVanished(err, dirs[i]) {
 			continue
 		}
 		if err == nil {
-			err = w.complete(dirs[i], namesOf(found))
+			err = w.checkListedNames(dirs[i], namesOf(found))
 		}
 		if err != nil {
 			return fmt.Errorf("list %s: %w", filepath.Join(w.root, dirs[i]), err)
@@ -62,11 +63,11 @@ func (w *watcher) look() error {
 		portion := 1 + w.rnd.IntN(50)
 		for _, e := range found {
 			path := filepath.Join(dirs[i], e.name)
-			if e.kind == dir && !permanent(e.name) {
+			if e.kind == dir && !isPermanent(e.name) {
 				dirs = append(dirs, path)
 			}
 			if w.rnd.IntN(portion) == 0 {
-				if err := w.lookAt(path, e); err != nil {
+				if err := w.checkEntry(path, e); err != nil {
 					return fmt.Errorf("%s: %w", filepath.Join(w.root, path), err)
 				}
 			}
@@ -75,16 +76,17 @@ func (w *watcher) look() error {
 	return nil
 }
 
-// vanished tells that there was nothing under a name, which may be so if others have changed it.
-func (w *watcher) vanished(err error, name string) bool {
-	return errors.Is(err, unix.ENOENT) && !permanent(name) || errors.Is(err, unix.ESTALE) && len(w.Dirs) > 1
+// mayHaveVanished reports whether there was nothing under a name, which may be so if others have
+// changed it.
+func (w *watcher) mayHaveVanished(err error, name string) bool {
+	return errors.Is(err, unix.ENOENT) && !isPermanent(name) || errors.Is(err, unix.ESTALE) && len(w.Dirs) > 1
 }
 
-func (w *watcher) lookAt(path string, e entry) error {
-	program, kind, _ := meaning(e.name)
+func (w *watcher) checkEntry(path string, e entry) error {
+	program, kind, _ := parseName(e.name)
 	var st unix.Stat_t
 	err := unix.Lstat(filepath.Join(w.root, path), &st)
-	if w.vanished(err, e.name) {
+	if w.mayHaveVanished(err, e.name) {
 		return nil
 	}
 	if err != nil {
@@ -100,7 +102,7 @@ func (w *watcher) lookAt(path string, e entry) error {
 		return nil
 	}
 	f, err := os.Open(filepath.Join(w.root, path))
-	if w.vanished(err, e.name) {
+	if w.mayHaveVanished(err, e.name) {
 		return nil
 	}
 	if err != nil {
@@ -111,7 +113,7 @@ func (w *watcher) lookAt(path string, e entry) error {
 	if err != nil {
 		return err
 	}
-	return authentic(p, program, 0)
+	return checkOrigin(p, program, 0)
 }
 
 // entry of a directory.
@@ -147,13 +149,13 @@ func readDir(path string, size int, between func()) ([]entry, error) {
 		if n == 0 {
 			return found, nil
 		}
-		found = entries(found, p[:n])
+		found = parseDirents(found, p[:n])
 		between()
 	}
 }
 
-// entries reads what getdents(2) gives, without "." and "..".
-func entries(found []entry, p []byte) []entry {
+// parseDirents reads what getdents(2) gives, without "." and "..".
+func parseDirents(found []entry, p []byte) []entry {
 	// struct linux_dirent64: inode number, offset, length of the record, type; then the name
 	const head = 19
 	for len(p) > 0 {

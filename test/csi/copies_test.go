@@ -141,7 +141,7 @@ func TestWithoutSnapshots(t *testing.T) {
 // background runs a script until the test ends. The script must not end by itself.
 func (r *rig) background(dir, text string) {
 	r.Helper()
-	cmd := script(dir, text)
+	cmd := scriptCommand(dir, text)
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Setpgid: true}
 	r.must(cmd.Start())
 	r.Cleanup(func() {

@@ -94,7 +94,7 @@ func TestManyCuts(t *testing.T) {
 	r := newRig(t)
 	d := r.startDriver(0, "--only", "controller")
 	d.createCrowded("a")
-	r.must(errors.Join(together(slices.Repeat([]*driver{d}, 10), func(i int, d *driver) error {
+	r.must(errors.Join(callAllAtOnce(slices.Repeat([]*driver{d}, 10), func(i int, d *driver) error {
 		name := fmt.Sprint("s", i)
 		if _, err := d.askForSnapshot(name, "a"); err != nil || i == 0 {
 			return err

@@ -125,7 +125,7 @@ func (d *driver) awaitDeath() {
 
 const manyWriters = spec.VolumeCapability_AccessMode_MULTI_NODE_MULTI_WRITER
 
-func capability(mode spec.VolumeCapability_AccessMode_Mode, flags ...string) *spec.VolumeCapability {
+func volumeCapability(mode spec.VolumeCapability_AccessMode_Mode, flags ...string) *spec.VolumeCapability {
 	return &spec.VolumeCapability{AccessMode: &spec.VolumeCapability_AccessMode{Mode: mode},
 		AccessType: &spec.VolumeCapability_Mount{Mount: &spec.VolumeCapability_MountVolume{MountFlags: flags}}}
 }
@@ -143,7 +143,7 @@ func ofSnapshot(id string) *spec.VolumeContentSource {
 // volumeRequest asks for a volume. size may be 0, and source nil.
 func volumeRequest(name string, size int64, source *spec.VolumeContentSource) *spec.CreateVolumeRequest {
 	q := &spec.CreateVolumeRequest{Name: name, VolumeContentSource: source,
-		VolumeCapabilities: []*spec.VolumeCapability{capability(manyWriters)}}
+		VolumeCapabilities: []*spec.VolumeCapability{volumeCapability(manyWriters)}}
 	if size != 0 {
 		q.CapacityRange = &spec.CapacityRange{RequiredBytes: size}
 	}
@@ -226,7 +226,7 @@ func (d *driver) list() (ids []string) {
 
 func (d *driver) publishAt(id, target string, flags ...string) error {
 	_, err := d.NodePublishVolume(d.Context(), &spec.NodePublishVolumeRequest{VolumeId: id, TargetPath: target,
-		VolumeCapability: capability(manyWriters, flags...)})
+		VolumeCapability: volumeCapability(manyWriters, flags...)})
 	return err
 }
 

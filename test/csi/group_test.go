@@ -18,7 +18,7 @@ import (
 
 // forGroup is the kubelet's request for a pod with an fsGroup.
 func forGroup(id, target, group string) *spec.NodePublishVolumeRequest {
-	c := capability(manyWriters)
+	c := volumeCapability(manyWriters)
 	c.GetMount().VolumeMountGroup = group
 	return &spec.NodePublishVolumeRequest{VolumeId: id, TargetPath: target, VolumeCapability: c}
 }
@@ -68,7 +68,7 @@ func TestGroupOfPod(t *testing.T) {
 	r.wantGroups(r.path(1, "volumes/a/data"), ". dir/sub dir/sub/db pipe program", "2777:7 2770:7 660:7 660:7 775:7")
 	r.wantGroups(data, "same-group", "775:7")
 	r.wantGroups(r.local, "file dir dir/f bound bound/f", "600:0 700:0 600:0 700:0 600:0")
-	pod := script(q.TargetPath, "echo y >>dir/sub/db; umask 077; echo z >dir/key")
+	pod := scriptCommand(q.TargetPath, "echo y >>dir/sub/db; umask 077; echo z >dir/key")
 	pod.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 9, Gid: 9, Groups: []uint32{7}}}
 	r.run(pod)
 

@@ -209,7 +209,7 @@ func TestMountHangs(t *testing.T) {
 		brief, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_, err := d.NodePublishVolume(brief, &spec.NodePublishVolumeRequest{VolumeId: "unseen", TargetPath: target,
-			VolumeCapability: capability(manyWriters)})
+			VolumeCapability: volumeCapability(manyWriters)})
 		if status.Code(err) != codes.Aborted {
 			return fmt.Errorf("the call gives %v", err)
 		}

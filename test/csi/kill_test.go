@@ -172,8 +172,9 @@ func TestDurable(t *testing.T) {
 	controller.wantVolume("restored", tree)
 }
 
-// together gives a call to each driver at once. Like an orchestrator, it repeats an aborted call.
-func together(drivers []*driver, call func(int, *driver) error) []error {
+// callAllAtOnce gives a call to each driver at once. Like an orchestrator, it repeats an aborted
+// call.
+func callAllAtOnce(drivers []*driver, call func(int, *driver) error) []error {
 	errs := make([]error, len(drivers))
 	var calls sync.WaitGroup
 	for i, d := range drivers {
@@ -197,7 +198,7 @@ func TestTwoControllers(t *testing.T) {
 	all := []*driver{a, b, a, b}
 	each := func(call func(*driver) error) {
 		t.Helper()
-		r.must(errors.Join(together(all, func(_ int, d *driver) error { return call(d) })...))
+		r.must(errors.Join(callAllAtOnce(all, func(_ int, d *driver) error { return call(d) })...))
 	}
 	each(func(d *driver) error { return d.tryCreate("first", mib, nil) })
 	tree := a.createSample("source")
@@ -208,7 +209,7 @@ func TestTwoControllers(t *testing.T) {
 
 		winners := 0
 		sources := []string{"source", "first", "restored"}
-		for i, err := range together(all[:3], func(i int, d *driver) error {
+		for i, err := range callAllAtOnce(all[:3], func(i int, d *driver) error {
 			return d.tryCreate("contested", 0, ofVolume(sources[i]))
 		}) {
 			if r.wantCode("a clone of "+sources[i], err, codes.OK, codes.AlreadyExists); err == nil {
@@ -220,7 +221,9 @@ func TestTwoControllers(t *testing.T) {
 		}
 
 		target := r.newTarget()
-		r.must(errors.Join(together([]*driver{a, a, a}, func(int, *driver) error { return a.publishAt("first", target) })...))
+		r.must(errors.Join(callAllAtOnce([]*driver{a, a, a}, func(int, *driver) error {
+			return a.publishAt("first", target)
+		})...))
 		r.wantMounts(target, 1)
 		each(func(d *driver) error { return d.deleteSnapshot("s") })
 		each(func(d *driver) error { return errors.Join(d.deleteVolume("restored"), d.deleteVolume("contested")) })
@@ -236,7 +239,7 @@ func TestSourceDeleted(t *testing.T) {
 	tree := a.createSample("source")
 	for range 5 {
 		a.snapshot("s", "source")
-		errs := together([]*driver{a, b}, func(_ int, d *driver) error {
+		errs := callAllAtOnce([]*driver{a, b}, func(_ int, d *driver) error {
 			if d == a {
 				return d.tryCreate("restored", 0, ofSnapshot("s"))
 			}

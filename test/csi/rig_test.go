@@ -97,7 +97,7 @@ func (r *rig) lcfs(args ...string) string {
 	return r.run(shared.Command(args...))
 }
 
-func script(dir, text string) *exec.Cmd {
+func scriptCommand(dir, text string) *exec.Cmd {
 	cmd := exec.Command("bash", "-euo", "pipefail", "-c", text)
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), "LC_ALL=C")
 	return cmd
@@ -105,7 +105,7 @@ func script(dir, text string) *exec.Cmd {
 
 func (r *rig) shell(dir, text string) string {
 	r.Helper()
-	return r.run(script(dir, text))
+	return r.run(scriptCommand(dir, text))
 }
 
 // describe lists everything below dir, with all that a copy has to keep.

@@ -96,11 +96,11 @@ func TestReadOnly(t *testing.T) {
 	writable := d.publish("a")
 	r.put(writable+"/f", "text")
 	for name, q := range map[string]*spec.NodePublishVolumeRequest{
-		"readonly":     {Readonly: true, VolumeCapability: capability(manyWriters)},
-		"the flag ro":  {VolumeCapability: capability(manyWriters, "ro")},
-		"readonly, rw": {Readonly: true, VolumeCapability: capability(manyWriters, "rw")},
-		"many readers": {VolumeCapability: capability(spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY)},
-		"one reader":   {VolumeCapability: capability(spec.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY)},
+		"readonly":     {Readonly: true, VolumeCapability: volumeCapability(manyWriters)},
+		"the flag ro":  {VolumeCapability: volumeCapability(manyWriters, "ro")},
+		"readonly, rw": {Readonly: true, VolumeCapability: volumeCapability(manyWriters, "rw")},
+		"many readers": {VolumeCapability: volumeCapability(spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY)},
+		"one reader":   {VolumeCapability: volumeCapability(spec.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY)},
 	} {
 		q.VolumeId, q.TargetPath = "a", r.newTarget()
 		for range 2 {
@@ -146,11 +146,11 @@ func TestUsers(t *testing.T) {
 		d, id := r.startDriver(0), fmt.Sprint("umask-", umask)
 		unix.Umask(before)
 		d.create(id, 0, nil)
-		cmd := script(d.publish(id), "echo text >f")
+		cmd := scriptCommand(d.publish(id), "echo text >f")
 		cmd.SysProcAttr = nobody
 		r.run(cmd)
 		d.snapshot(id, id)
-		cmd = script(shared.Mounts[1], fmt.Sprintf("for d in volumes .clones; do test ! -r %s/$d/%s/data/f; done", r.name, id))
+		cmd = scriptCommand(shared.Mounts[1], fmt.Sprintf("for d in volumes .clones; do test ! -r %s/$d/%s/data/f; done", r.name, id))
 		cmd.SysProcAttr = nobody
 		r.run(cmd)
 	}
@@ -238,7 +238,7 @@ func TestBadRequests(t *testing.T) {
 		},
 		"no access type":  func(q *request) { q.VolumeCapabilities[0].AccessType = nil },
 		"no access mode":  func(q *request) { q.VolumeCapabilities[0].AccessMode = nil },
-		"an unknown mode": func(q *request) { q.VolumeCapabilities = append(q.VolumeCapabilities, capability(99)) },
+		"an unknown mode": func(q *request) { q.VolumeCapabilities = append(q.VolumeCapabilities, volumeCapability(99)) },
 		"an empty source": func(q *request) { q.VolumeContentSource = &spec.VolumeContentSource{} },
 	} {
 		q := volumeRequest("a", mib, nil)

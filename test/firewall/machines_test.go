@@ -163,11 +163,11 @@ ip link set lo up
 nft 'table inet wall {
   set closed { type ipv4_addr . inet_service; flags interval; }
   chain input { type filter hook input priority 0; iif eth0 ip saddr . th dport @closed drop; }
-}'`, n, address(n)))
+}'`, n, machineIP(n)))
 	return n
 }
 
-func address(n int) string { return fmt.Sprint("10.77.1.", n) }
+func machineIP(n int) string { return fmt.Sprint("10.77.1.", n) }
 
 // Dir returns the path of a file or directory of the test.
 func (c *machines) Dir(name string) string { return filepath.Join(c.dir, name) }
@@ -245,7 +245,7 @@ func (c *machines) Log(name string) string {
 func (c *machines) Mount(n int) string {
 	c.t.Helper()
 	name, state := fmt.Sprint("mount-", n), c.Dir("state")
-	how := fmt.Sprintf("--master=%s:9400,%s:9400,%s:9400", address(1), address(2), address(3))
+	how := fmt.Sprintf("--master=%s:9400,%s:9400,%s:9400", machineIP(1), machineIP(2), machineIP(3))
 	if _, err := os.Stat(state); err != nil {
 		how = "--join=" + c.token("client")
 	}
@@ -285,7 +285,7 @@ func (c *machines) filter(verb string, n, port int, from []int) {
 		elements = nil
 	}
 	for _, other := range from {
-		elements = append(elements, fmt.Sprint(address(other), " . ", port))
+		elements = append(elements, fmt.Sprint(machineIP(other), " . ", port))
 	}
 	c.Run(n, fmt.Sprintf("nft '%s element inet wall closed { %s }'", verb, strings.Join(elements, ", ")))
 }

@@ -47,7 +47,7 @@ func closeLeadersPort(c *machines) {
 	c.Run(old, "$lcfs snapshot create x --data-dir "+c.Dir(fmt.Sprint("master-", old)))
 	// this machine has no master to ask, and the first one in its list is the closed one
 	text := c.Run(other, fmt.Sprintf("$lcfs status --state-dir %s --master %s,%s || true", c.Dir("state"),
-		address(old), address(other)))
+		machineIP(old), machineIP(other)))
 	if !strings.Contains(text, "port 9400") {
 		c.t.Errorf("a client gets this status:\n%s", text)
 	}
@@ -97,7 +97,7 @@ func restoreElsewhere(c *machines) {
 		c.Kill(id)
 		c.Start(n, id, "chunkserver", "--disk", c.Dir(id))
 	}
-	c.Start(1, "mount-1", "mount", "-f", "--master", address(n), "--state-dir", c.Dir("state"), c.Dir("mount-1"))
+	c.Start(1, "mount-1", "mount", "-f", "--master", machineIP(n), "--state-dir", c.Dir("state"), c.Dir("mount-1"))
 	if got := c.Run(1, "cat "+filepath.Join(c.Dir("mount-1"), "file")); got != "precious\n" {
 		c.t.Errorf("the file has %q", got)
 	}

@@ -45,7 +45,7 @@ func TestNFS(t *testing.T) {
 	machines := startMachines(t, "a", "b")
 	createCluster(t, machines...)
 	a, b := machines[0], machines[1]
-	follow(t, a, nfsPage, "Set up a server")
+	followPage(t, a, nfsPage, "Set up a server")
 	a.Run(t, nfsShell+"serving; head -c 4M /dev/urandom >big; nfs-cp big "+nfsAtA+"/big; cmp big "+nfsDir+"/big")
 	a.Run(t, "findmnt -O dirsync /mnt/nfs") // TestS3 shows its effect
 
@@ -64,7 +64,7 @@ func TestNFS(t *testing.T) {
 		failsWith(t, a, "nfs-ls '"+nfsAtA+"/.snapshots/past?version=4'", "NFS4ERR_NOENT")
 		b.Run(t, "lcfs umount /mnt/team")
 	})
-	follow(t, b, nfsPage, "Set up a server")
+	followPage(t, b, nfsPage, "Set up a server")
 	b.Reboot(t)
 	b.Run(t, nfsShell+"serving")
 	t.Run("two servers", func(t *testing.T) { nfsCompareServers(t, a) })

@@ -42,10 +42,10 @@ func findBlocks(text, heading, language string) (blocks []string) {
 	return blocks
 }
 
-// follow types the sh blocks below a heading of a page into one shell of root, word for word, and
-// returns the output. A command that fails ends the test, also inside a pipeline. 'apt install'
+// followPage types the sh blocks below a heading of a page into one shell of root, word for word,
+// and returns the output. A command that fails ends the test, also inside a pipeline. 'apt install'
 // works for the packages of the image.
-func follow(t *testing.T, m *machine.Machine, page, heading string) string {
+func followPage(t *testing.T, m *machine.Machine, page, heading string) string {
 	t.Helper()
 	return m.Run(t, "set -o pipefail\n"+strings.Join(codeBlocks(t, page, heading, "sh"), ""))
 }

@@ -47,7 +47,7 @@ func (o *ordeal) strike(kind string, after time.Duration, event func(*mount)) {
 func (o *ordeal) endure(killing time.Duration) {
 	o.t.Helper()
 	replacements, kills, bursts, gap := 1, 2, 1, time.Duration(0)
-	if soak() > 0 {
+	if soakDuration() > 0 {
 		replacements, bursts, gap = 20, 4, 2*time.Second
 	}
 	for range replacements {
@@ -76,7 +76,7 @@ func (o *ordeal) finish() {
 		longest := calls[len(calls)-1]
 		o.t.Logf("pauses of %s, %s: %d times, median %v, longest %v (%s)", o.t.Name(), kind, len(calls),
 			calls[len(calls)/2].took, longest.took, longest.name)
-		if limit, ok := limits[kind]; ok && soak() > 0 && len(o.mounts) == 1 && longest.took > limit {
+		if limit, ok := limits[kind]; ok && soakDuration() > 0 && len(o.mounts) == 1 && longest.took > limit {
 			o.t.Errorf("a %s made a program wait for %v, over %v", kind, longest.took, limit)
 		}
 	}
@@ -179,14 +179,14 @@ func (r *rig) mountOwn(point string) *mount {
 // TestOwnCluster has the whole load and real programs in a mount with a cluster of its own. A
 // container works there, too.
 func TestOwnCluster(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newRig(t, cluster.NewEmpty(t))
 	m := r.mountOwn(r.Dir + "/mnt")
 	o := r.newOrdeal([]*mount{m}, r.startLoad(m.point, "work", "-frozen", r.takeSnapshot(m.point)),
 		r.startContainer(m.point))
-	o.endure(soak())
+	o.endure(soakDuration())
 	o.finish()
 	m.kill() // the last changes of names are in no cache
 	r.lcfs("umount", m.point)
@@ -199,18 +199,18 @@ func TestOwnCluster(t *testing.T) {
 
 // TestAlone has the only mount of a cluster, which gets the lease on the whole volume.
 func TestAlone(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 1)
 	m := r.mount(0)
 	files := m.holderFiles()
 	flags := []string{noPrograms}
-	if soak() > 0 {
+	if soakDuration() > 0 {
 		flags = nil
 	}
 	o := r.newOrdeal([]*mount{m}, r.startLoad(m.point, "work", flags...))
-	o.endure(soak() / 4)
+	o.endure(soakDuration() / 4)
 	for _, point := range []string{"takeover.probe", "takeover.start"} {
 		o.strike("failed replacement", 0, func(m *mount) { m.failReplacement(point) })
 	}
@@ -227,7 +227,7 @@ func TestAlone(t *testing.T) {
 // TestTwoMounts has a load in each of two mounts, whose workers die in turn. The first mount gets
 // leases on its directories. It also works in the directories of the second, which so gets none.
 func TestTwoMounts(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 2)
@@ -235,7 +235,7 @@ func TestTwoMounts(t *testing.T) {
 	o := r.newOrdeal([]*mount{a, b},
 		r.startLoad(a.point, "apart", "-only=data,names,mapping", "-frozen", r.takeSnapshot(a.point)),
 		r.startLoad(b.point, "shared", noPrograms+",stream", "-other", a.point+"/shared", "-neighbour"))
-	o.endure(soak() / 4)
+	o.endure(soakDuration() / 4)
 	o.strike("crash of both", 0, func(*mount) { a.kill(); b.kill() })
 	o.finish()
 	fresh := r.freshMount()
@@ -297,7 +297,7 @@ func (r *rig) mountBehind(name string) *mount {
 
 // TestUser has two mounts of an ordinary user in one background process.
 func TestUser(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newRig(t, cluster.NewEmpty(t))
@@ -305,7 +305,7 @@ func TestUser(t *testing.T) {
 	a, b := r.mountBehind("mnt-a"), r.mountBehind("mnt-b")
 	l := r.startLoad(a.point, "work", noPrograms+",stream", "-other", b.point+"/work")
 	o := r.newOrdeal([]*mount{a, b}, l)
-	o.endure(soak() / 4)
+	o.endure(soakDuration() / 4)
 	o.finish()
 	r.lcfs("umount", a.point) // the mount with which the process began
 	b.kill()

@@ -13,7 +13,7 @@ import (
 // TestNoSharedMemory has a worker whose shared memory cannot grow. The mount works on, and refuses
 // a replacement that would end it. After a crash, programs get errors and do not wait.
 func TestNoSharedMemory(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 1)

@@ -39,7 +39,7 @@ func writeNew(fd int) error {
 	return err
 }
 
-func rename(from, to string, how uint) func(string) error {
+func renameStep(from, to string, how uint) func(string) error {
 	return func(p string) error { return unix.Renameat2(unix.AT_FDCWD, p+from, unix.AT_FDCWD, p+to, how) }
 }
 
@@ -53,9 +53,9 @@ var requests = []request{
 		map[string]string{"new": "other with 2 names", "other": "other with 2 names"}},
 	{"unlink", "unlink", func(p string) error { return unix.Unlink(p + "file") }, map[string]string{"file": ""}},
 	{"rmdir", "rmdir", func(p string) error { return unix.Rmdir(p + "dir") }, map[string]string{"dir": ""}},
-	{"rename", "rename", rename("other", "new", unix.RENAME_NOREPLACE), map[string]string{"other": "", "new": "other"}},
-	{"replace", "rename", rename("other", "file", 0), map[string]string{"other": "", "file": "other"}},
-	{"exchange", "rename", rename("other", "dir", unix.RENAME_EXCHANGE),
+	{"rename", "rename", renameStep("other", "new", unix.RENAME_NOREPLACE), map[string]string{"other": "", "new": "other"}},
+	{"replace", "rename", renameStep("other", "file", 0), map[string]string{"other": "", "file": "other"}},
+	{"exchange", "rename", renameStep("other", "dir", unix.RENAME_EXCHANGE),
 		map[string]string{"other": "directory", "dir": "other"}},
 	{"setxattr", "setxattr", func(p string) error { return unix.Setxattr(p+"other", "user.new", nil, unix.XATTR_CREATE) },
 		map[string]string{"other": "other user.new"}},
@@ -116,14 +116,14 @@ func (q request) points(r *rig, leased bool) []string {
 	} else if leased && q.want != nil {
 		points = append(points, "journal.recorded")
 	}
-	if soak() > 0 || len(points) == 1 {
+	if soakDuration() > 0 || len(points) == 1 {
 		return points
 	}
 	return []string{points[0], points[1+r.IntN(len(points)-1)]}
 }
 
-// describe returns the kind or the content of a file, and its extended attributes.
-func describe(path string) string {
+// describeFile returns the kind or the content of a file, and its extended attributes.
+func describeFile(path string) string {
 	var st unix.Statx_t
 	const how = unix.AT_SYMLINK_NOFOLLOW | unix.AT_STATX_FORCE_SYNC
 	err := unix.Statx(unix.AT_FDCWD, path, how, unix.STATX_BASIC_STATS, &st)
@@ -160,7 +160,7 @@ func (q request) expect(t *testing.T, p string) {
 		if !changed {
 			want = before[name]
 		}
-		if got := describe(p + name); got != want {
+		if got := describeFile(p + name); got != want {
 			t.Errorf("%s is %q, want %q", p+name, got, want)
 		}
 	}
@@ -168,14 +168,14 @@ func (q request) expect(t *testing.T, p string) {
 
 // TestOnceWithLease has a mount that answers before the masters know.
 func TestOnceWithLease(t *testing.T) {
-	if !delegated(t) {
+	if !rerunInChild(t) {
 		dieInRequests(newCluster(t, 1))
 	}
 }
 
 // TestOnceWithoutLease has a second mount that changes the same directory.
 func TestOnceWithoutLease(t *testing.T) {
-	if !delegated(t) {
+	if !rerunInChild(t) {
 		dieInRequests(newCluster(t, 2))
 	}
 }
@@ -238,7 +238,7 @@ func (r *rig) awaitDeath(point string) {
 // TestPoison has a lookup at which every worker panics. Only that lookup fails, while a load works
 // and one of its workers waits for a lock.
 func TestPoison(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 0)

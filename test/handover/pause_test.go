@@ -12,7 +12,7 @@ import (
 
 func expectFile(t *testing.T, path, want string) {
 	t.Helper()
-	if got := describe(path); got != want {
+	if got := describeFile(path); got != want {
 		t.Errorf("%s is %.80q, want %.80q", path, got, want)
 	}
 }
@@ -21,7 +21,7 @@ func expectFile(t *testing.T, path, want string) {
 // a file. Programs must hear of their lost writes, and must not overwrite the other mount's. An
 // append that the masters applied just before the pause must not be made again.
 func TestSessionEnds(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 2)
@@ -76,7 +76,7 @@ func TestSessionEnds(t *testing.T) {
 // TestOldSize has another mount change the size of an open file before a takeover. The next worker
 // does not know which size the kernel has, and must not leave it there.
 func TestOldSize(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 2)
@@ -106,7 +106,7 @@ func TestOldSize(t *testing.T) {
 // TestUnmountInPause unmounts while no worker runs. The next worker must still send the changes
 // that programs were told are done, and then the holder must end.
 func TestUnmountInPause(t *testing.T) {
-	if delegated(t) {
+	if rerunInChild(t) {
 		return
 	}
 	r := newCluster(t, 1)

@@ -51,12 +51,12 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// delegated runs the test in a new process, and returns true. In that process it returns false.
-func delegated(t *testing.T) bool {
+// rerunInChild runs the test in a new process, and returns true. In that process it returns false.
+func rerunInChild(t *testing.T) bool {
 	if os.Getenv(loadProgram) != "" {
 		return false
 	}
-	if soak() == 0 { // a soak measures pauses
+	if soakDuration() == 0 { // a soak measures pauses
 		t.Parallel()
 	}
 	args := []string{"-test.run=^" + t.Name() + "$", "-test.v"}
@@ -81,8 +81,8 @@ func seed() uint64 {
 	return n
 }
 
-// soak returns how long a test kills workers, or 0 for a quick run.
-func soak() time.Duration {
+// soakDuration returns how long a test kills workers, or 0 for a quick run.
+func soakDuration() time.Duration {
 	d, _ := time.ParseDuration(os.Getenv("LCFS_TEST_SOAK"))
 	return d
 }
@@ -158,7 +158,7 @@ func (r *rig) mount(i int) *mount {
 	return &mount{r, r.Mounts[i], holder}
 }
 
-func children(pid int) (all []int) {
+func childPIDs(pid int) (all []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
 	for _, list := range lists {
 		b, _ := os.ReadFile(list) // a thread may end
@@ -170,8 +170,8 @@ func children(pid int) (all []int) {
 	return all
 }
 
-// gone reports whether all threads of a process have ended.
-func gone(pid int) bool {
+// hasEnded reports whether all threads of a process have ended.
+func hasEnded(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err != nil || len(threads) == 1 && bytes.Contains(stat, []byte(") Z "))
@@ -180,7 +180,7 @@ func gone(pid int) bool {
 func (r *rig) awaitEnd(pid int) {
 	r.t.Helper()
 	cluster.Wait(r.t, fmt.Sprint("process ", pid, " to end"), func() error {
-		if !gone(pid) {
+		if !hasEnded(pid) {
 			return errors.New("it runs")
 		}
 		return nil
@@ -191,10 +191,10 @@ func (r *rig) awaitEnd(pid int) {
 func (m *mount) worker() (pid int) {
 	m.t.Helper()
 	cluster.Wait(m.t, "a worker of "+m.point, func() error {
-		if gone(m.holder) {
+		if hasEnded(m.holder) {
 			m.t.Fatalf("the holder of %s has ended", m.point)
 		}
-		all := slices.DeleteFunc(children(m.holder), gone)
+		all := slices.DeleteFunc(childPIDs(m.holder), hasEnded)
 		if len(all) != 1 {
 			return fmt.Errorf("the holder has the children %v", all)
 		}
@@ -284,13 +284,13 @@ func (l *load) next() call {
 		d, _ := time.ParseDuration(took) // "ready" has none
 		return call{d, name}
 	case <-time.After(3 * time.Minute):
-		l.t.Fatalf("load %s hangs:%s", l.name, waiting(l.cmd.Process.Pid))
+		l.t.Fatalf("load %s hangs:%s", l.name, blockedSyscalls(l.cmd.Process.Pid))
 		return call{}
 	}
 }
 
-// waiting lists the system calls in which the descendants of a process wait for a mount.
-func waiting(pid int) (list string) {
+// blockedSyscalls lists the system calls in which the descendants of a process wait for a mount.
+func blockedSyscalls(pid int) (list string) {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*", pid))
 	for _, thread := range threads {
 		if stack, _ := os.ReadFile(thread + "/stack"); bytes.Contains(stack, []byte("fuse")) {
@@ -298,8 +298,8 @@ func waiting(pid int) (list string) {
 			list += fmt.Sprintf("\n%s in %s\n%s", thread, dir, stack)
 		}
 	}
-	for _, child := range children(pid) {
-		list += waiting(child)
+	for _, child := range childPIDs(pid) {
+		list += blockedSyscalls(child)
 	}
 	return list
 }

@@ -18,7 +18,7 @@ import (
 // programs delete and overwrite files, a mount compacts a chunk in spite of a named snapshot,
 // another snapshot goes, and a server is drained. The unchanged files must be whole.
 func TestBackupRestores(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 1})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 1})
 	mnt, backup := w.Mounts[0], filepath.Join(w.Dir, "lcfs.backup")
 	w.lcfs("set", "erase-after=0s", "balance=off")
 	w.Must(w.Write("past", 100_000, 0, nil))
@@ -79,7 +79,7 @@ func TestBackupRestores(t *testing.T) {
 }
 
 // failBackups makes backups that are not saved. The hold of the earlier one must go on.
-func (w *Ward) failBackups() {
+func (w *CheckedCluster) failBackups() {
 	inside := filepath.Join(w.Mounts[0], "lcfs.backup")
 	for _, c := range []struct{ file, stdout, want string }{
 		{inside, os.DevNull, "is the volume of these masters"},
@@ -98,7 +98,7 @@ func (w *Ward) failBackups() {
 }
 
 // drainAfterRestore drains a dead server, which had the chunk of a snapshot that is gone since.
-func (w *Ward) drainAfterRestore(server string) {
+func (w *CheckedCluster) drainAfterRestore(server string) {
 	const remedy = "lcfs snapshot delete 'last month'"
 	w.await("the status to name the snapshot", func(s *status.Cluster) bool {
 		return s.Health == status.Degraded &&
@@ -113,7 +113,7 @@ func (w *Ward) drainAfterRestore(server string) {
 }
 
 // restore loses the only master, and restores it.
-func (w *Ward) restore(backup string) {
+func (w *CheckedCluster) restore(backup string) {
 	w.End("mount-1")
 	w.End("mount-2")
 	w.Kill(w, "master-1")
@@ -123,7 +123,7 @@ func (w *Ward) restore(backup string) {
 	w.Up(w)
 }
 
-func (w *Ward) lcfs(args ...string) string {
+func (w *CheckedCluster) lcfs(args ...string) string {
 	w.Helper()
 	out, err := w.Command(args...).CombinedOutput()
 	if err != nil {
@@ -132,7 +132,7 @@ func (w *Ward) lcfs(args ...string) string {
 	return string(out)
 }
 
-func (w *Ward) await(what string, done func(*status.Cluster) bool) {
+func (w *CheckedCluster) await(what string, done func(*status.Cluster) bool) {
 	w.Helper()
 	cluster.Wait(w, what, func() error {
 		var s status.Cluster
@@ -144,7 +144,7 @@ func (w *Ward) await(what string, done func(*status.Cluster) bool) {
 	})
 }
 
-func (w *Ward) removeFiles(names ...string) {
+func (w *CheckedCluster) removeFiles(names ...string) {
 	for _, name := range names {
 		w.Must(os.Remove(filepath.Join(w.Mounts[0], name)))
 		delete(w.Sums, name)
@@ -153,7 +153,7 @@ func (w *Ward) removeFiles(names ...string) {
 }
 
 // findReplica returns a server that has the first chunk of a file.
-func (w *Ward) findReplica(name string) string {
+func (w *CheckedCluster) findReplica(name string) string {
 	var info struct {
 		Chunks []struct{ Replicas []struct{ Server string } }
 	}

@@ -16,7 +16,7 @@ func TestNewServer(t *testing.T) {
 	for i := range 3 {
 		SmallDisk(t, filepath.Join(top, "data", Server(i)), "640m")
 	}
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: top})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: top})
 	w.Must(w.Command("set", "erase-after=0s").Run())
 	for i := range 6 {
 		w.Must(w.Write(fmt.Sprint("f", i), 64<<20, 0, nil))

@@ -21,7 +21,7 @@ type copyOf struct{ chunk, leaves string }
 // in another leaf each, some in the list of leaves too, or all but one beyond recognition. Each
 // file can be read at once, with the right bytes, and then all is mended.
 func TestDamage(t *testing.T) {
-	w := newWard(t)
+	w := newDefaultCluster(t)
 	for i, size := range []int64{10, 70_000, 300_000, 1 << 20, 5 << 20, 20 << 20} {
 		if err := w.Write(fmt.Sprint(i), size, 0, nil); err != nil {
 			t.Fatal(err)
@@ -46,7 +46,7 @@ func TestDamage(t *testing.T) {
 }
 
 // damage leaves each leaf of each chunk on one server at least.
-func (w *Ward) damage() {
+func (w *CheckedCluster) damage() {
 	w.Helper()
 	chunks := map[string][]copyOf{}
 	files, err := filepath.Glob(filepath.Join(w.Dir, "data", "chunkserver-*", "chunks", "*", "*.chunk"))
@@ -85,7 +85,7 @@ func (w *Ward) damage() {
 }
 
 // wreck leaves little of a replica. other is the file of any chunk.
-func (w *Ward) wreck(c copyOf, other string) {
+func (w *CheckedCluster) wreck(c copyOf, other string) {
 	w.Helper()
 	ways := []struct {
 		what string
@@ -114,7 +114,7 @@ func (w *Ward) wreck(c copyOf, other string) {
 }
 
 // replace gives a file the content of another one, as far as that is still there.
-func (w *Ward) replace(path, from string) {
+func (w *CheckedCluster) replace(path, from string) {
 	w.Helper()
 	b, _ := os.ReadFile(from)
 	w.Must(os.WriteFile(path, b, 0o600))
@@ -122,7 +122,7 @@ func (w *Ward) replace(path, from string) {
 
 // TestOldDisk puts an old copy of a whole server's directory in its place.
 func TestOldDisk(t *testing.T) {
-	w := newWard(t)
+	w := newDefaultCluster(t)
 	disk := filepath.Join(w.Dir, "data", Server(0))
 	old := disk + ".old"
 	write := func(names ...string) {

@@ -14,7 +14,7 @@ import (
 
 // follow runs 'lcfs events -f' until the test ends. told waits until that has named these, KIND
 // SERVER, each once and in this order.
-func (w *Ward) follow() (told func(want ...string)) {
+func (w *CheckedCluster) follow() (told func(want ...string)) {
 	w.Helper()
 	path := filepath.Join(w.Dir, "events")
 	out, err := os.Create(path)

@@ -17,12 +17,12 @@ import (
 func TestFullDisk(t *testing.T) {
 	disk := t.TempDir()
 	SmallDisk(t, disk, "1g")
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: disk})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Data: disk})
 	w.ExpectUndo(t, "mount-1")
 	ballast := filepath.Join(disk, "ballast")
 	for _, restart := range []bool{false, true} {
 		w.Must(w.Write(fmt.Sprint("before", restart), 1<<20, 0, nil))
-		w.Must(fill(ballast))
+		w.Must(fillDisk(ballast))
 		cluster.Wait(t, "a program to hear that there is no room", func() error {
 			err := w.Write("too much", 4<<20, 0, nil)
 			if err != nil && !errors.Is(err, syscall.ENOSPC) {
@@ -53,7 +53,7 @@ func TestFullDisk(t *testing.T) {
 func TestOneFullServer(t *testing.T) {
 	data := t.TempDir()
 	SmallDisk(t, filepath.Join(data, "data", Server(2)), "260m")
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Data: data})
 	w.ExpectUndo(t, "mount-1") // of the file that does not fit
 	project := filepath.Join(w.Mounts[0], "safe")
 	if out, err := w.Command("project", "create", project, "--replicas", "3").CombinedOutput(); err != nil {
@@ -91,8 +91,8 @@ func TestOneFullServer(t *testing.T) {
 	w.ReadAll()
 }
 
-// fill makes a file that takes all the room there is.
-func fill(path string) error {
+// fillDisk makes a file that takes all the room there is.
+func fillDisk(path string) error {
 	f, err := os.Create(path)
 	if err != nil {
 		return err

@@ -11,6 +11,6 @@ const (
 	replicas = 3
 )
 
-func newWard(t *testing.T) *Ward {
-	return NewWard(t, cluster.Config{Masters: 1, Chunkservers: servers, Replicas: replicas})
+func newDefaultCluster(t *testing.T) *CheckedCluster {
+	return NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: servers, Replicas: replicas})
 }

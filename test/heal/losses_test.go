@@ -13,7 +13,7 @@ import (
 // one mount and of a read on the other. The programs notice nothing, and every chunk comes back to
 // its replicas on the servers that are left.
 func TestLosses(t *testing.T) {
-	w := newWard(t)
+	w := newDefaultCluster(t)
 	size := int64(Number(t, "LCFS_TEST_SIZE", 32)) << 20
 	if err := w.Write("0", size, 0, nil); err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestLosses(t *testing.T) {
 }
 
 // pause stops a chunkserver for 3 s: nothing is copied for that.
-func (w *Ward) pause() {
+func (w *CheckedCluster) pause() {
 	w.Helper()
 	w.Whole()
 	before, err := w.Status()

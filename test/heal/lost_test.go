@@ -19,7 +19,7 @@ import (
 // up. lcfs verify names it, also in a snapshot: at first as one that cannot be checked, then as
 // lost. Programs get EIO, also those that had the file open.
 func TestLost(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
 	const name = "f"
 	w.Must(w.Write(name, 1<<20, 0, nil))
 	w.Must(w.Command("snapshot", "create", "before").Run())
@@ -46,7 +46,7 @@ func TestLost(t *testing.T) {
 
 // TestVerifyLacking has a chunk whose replicas are all intact, but too few.
 func TestVerifyLacking(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 1})
 	w.Kill(t, "chunkserver-2")
 	cluster.Wait(t, "the server to count as dead", func() error {
 		out, _ := w.Command("status").Output() // the exit status is the health
@@ -67,7 +67,7 @@ func TestVerifyLacking(t *testing.T) {
 
 // names waits until lcfs verify ends with a status and says something of a file, and checks that it
 // says the same of the file in a snapshot.
-func (w *Ward) names(status int, name, what string) {
+func (w *CheckedCluster) names(status int, name, what string) {
 	w.Helper()
 	for _, dir := range []string{w.Mounts[0], filepath.Join(w.Mounts[0], ".snapshots", "before")} {
 		want := filepath.Join(dir, name) + ": " + what

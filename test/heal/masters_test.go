@@ -20,7 +20,7 @@ import (
 // master refuses to start and says what to do; drained, and joined under another name, it makes up
 // for another one that is lost.
 func TestDamagedLog(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 3, Chunkservers: 2, Replicas: 1})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 3, Chunkservers: 2, Replicas: 1})
 	w.Votes(2)
 	told := w.follow()
 	for i := range 20 {
@@ -70,7 +70,7 @@ func TestDamagedLog(t *testing.T) {
 
 // startDrain returns once a server is being drained, which then takes another second at least. The
 // channel gets what 'lcfs drain' says in the end. It tells of its progress only at a terminal.
-func (w *Ward) startDrain(server, dataDir string) (drained chan string) {
+func (w *CheckedCluster) startDrain(server, dataDir string) (drained chan string) {
 	w.Helper()
 	cmd := w.Command("drain", server, "--data-dir", dataDir)
 	cmd.Args = []string{"script", "-qefc", strings.Join(cmd.Args, " "), "/dev/null"}
@@ -96,7 +96,7 @@ func (w *Ward) startDrain(server, dataDir string) (drained chan string) {
 // TestFailedSyncs has a sync fail in a chunkserver, whose disk then counts for nothing, and in a
 // master, which ends. Then the master's state is damaged, which it makes anew from its log.
 func TestFailedSyncs(t *testing.T) {
-	w := newWard(t)
+	w := newDefaultCluster(t)
 	// fail has a server's next process fail, and writes until it is over.
 	fail := func(name, fault string, over func() bool) {
 		w.Kill(t, name)

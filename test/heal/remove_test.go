@@ -20,7 +20,7 @@ import (
 // TestRemove shuts out a chunkserver that has been stolen and runs on: the masters refuse it, its
 // chunks are copied from others, and files are whole.
 func TestRemove(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2})
 	for i := range 4 {
 		w.Must(w.Write(fmt.Sprint(i), 2<<20, 0, nil))
 	}
@@ -80,7 +80,7 @@ func TestRemoveClient(t *testing.T) {
 	}
 	chunk, err := lcfs.ParseChunkID(strings.TrimSuffix(filepath.Base(files[0]), ".chunk"))
 	must(err)
-	row := provide(t, identity, joined.Masters[0], chunk, lost)
+	row := provideTickets(t, identity, joined.Masters[0], chunk, lost)
 	read := func() error {
 		return lost.Read(t.Context(), row, 0, make([]byte, lcfs.ChunkHeaderSize), func([]byte) error { return nil })
 	}
@@ -102,9 +102,9 @@ func TestRemoveClient(t *testing.T) {
 	write("after")
 }
 
-// provide opens a session and has data take its tickets. It gives the row of the chunk, with
+// provideTickets opens a session and has data take its tickets. It gives the row of the chunk, with
 // the capability to read it.
-func provide(t *testing.T, identity *pki.Identity, master string, chunk lcfs.ChunkID,
+func provideTickets(t *testing.T, identity *pki.Identity, master string, chunk lcfs.ChunkID,
 	data *client.Data) (row *wire.ChunkRow) {
 	t.Helper()
 	conn, err := client.Network{}.DialMaster(master, identity)

@@ -14,7 +14,7 @@ import (
 )
 
 // says waits until `lcfs status` has a health, an exit status and a line with each of some words.
-func (w *Ward) says(health string, status int, words ...string) {
+func (w *CheckedCluster) says(health string, status int, words ...string) {
 	w.Helper()
 	cluster.Wait(w, "the status to be "+health, func() error {
 		out, err := w.Command("status").Output()
@@ -47,7 +47,7 @@ func (w *Ward) says(health string, status int, words ...string) {
 // TestStatus: a cluster that has lost a server or a disk is degraded, also once all chunks have
 // their replicas again, until the server was taken out and the disk is back.
 func TestStatus(t *testing.T) {
-	w := NewWard(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2})
+	w := NewCheckedCluster(t, cluster.Config{Masters: 1, Chunkservers: 4, Replicas: 2})
 	for i := range 4 {
 		w.Must(w.Write(fmt.Sprint(i), 1<<20, 0, nil))
 	}
@@ -81,7 +81,7 @@ func TestStatus(t *testing.T) {
 // has died. Two masters are healthy only once the administrator has accepted them.
 func TestAdviceForDeadMachine(t *testing.T) {
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})
-	w := &Ward{T: t, Cluster: c, Sums: map[string]string{}}
+	w := &CheckedCluster{T: t, Cluster: c, Sums: map[string]string{}}
 	follow := func() {
 		t.Helper()
 		s, err := w.Status()

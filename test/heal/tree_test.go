@@ -19,7 +19,7 @@ import (
 // kills chunkservers in the middle: one, and then as many at once as may be lost.
 // LCFS_TEST_MOMENTS makes it the whole tree.
 func TestTree(t *testing.T) {
-	w := newWard(t)
+	w := newDefaultCluster(t)
 	root, err := exec.Command("go", "env", "GOROOT").Output()
 	w.Must(err)
 	sources := filepath.Join(strings.TrimSpace(string(root)), "src", "net")

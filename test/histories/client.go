@@ -36,50 +36,50 @@ func (c *client) step() {
 	case c.file != nil && do < 12:
 		c.useFile(do)
 	case c.file == nil && do < 5:
-		c.open(c.slot())
+		c.open(c.randomSlot())
 	case do < 8:
-		c.stat(c.slot())
+		c.stat(c.randomSlot())
 	case do < 10:
 		c.list(c.rnd.IntN(dirs))
 	case do < 11:
-		c.mkdir(c.slot())
+		c.mkdir(c.randomSlot())
 	case do < 12:
-		c.rmdir(c.dirSlot())
+		c.rmdir(c.randomDirSlot())
 	case do < 14:
-		c.unlink(c.slot())
+		c.unlink(c.randomSlot())
 	case do < 16:
-		c.link(c.slot(), c.slot())
+		c.link(c.randomSlot(), c.randomSlot())
 	default:
 		c.rename()
 	}
 }
 
-func (c *client) slot() slot { return slot(c.rnd.IntN(slots)) }
+func (c *client) randomSlot() slot { return slot(c.rnd.IntN(slots)) }
 
-// dirSlot draws a name of which a directory may be taken away. In the first directory only one
-// client does that: a kernel marks the directory as removed that it last saw under the name, and
-// would refuse to make anything in it ever after.
-func (c *client) dirSlot() slot {
-	at := c.slot()
+// randomDirSlot draws a name of which a directory may be taken away. In the first directory only
+// one client does that: a kernel marks the directory as removed that it last saw under the name,
+// and would refuse to make anything in it ever after.
+func (c *client) randomDirSlot() slot {
+	at := c.randomSlot()
 	if at.dir() == 0 && c.number > 0 {
 		at += perDir
 	}
 	return at
 }
 
-// note adds what a call that began at a moment has done or seen.
-func (c *client) note(began int64, text string, ops ...op) {
+// recordCall adds what a call that began at a moment has done or seen.
+func (c *client) recordCall(began int64, text string, ops ...op) {
 	c.add(event{client: c.number, began: began, ended: c.now(), text: text, ops: ops})
 }
 
 // reasons say for each error what must have been so at some moment of the call.
 type reasons map[unix.Errno][]op
 
-// failed records an error. An error that no state of the tree explains becomes an op that never
-// fits. The exceptions are a mount that may have lost changes, and a mount that could not reach a
-// server (EINTR). Then the ops in did may or may not have taken effect, at any time after the
-// call's start.
-func (c *client) failed(began int64, err error, text string, at, to slot, why reasons, did ...op) {
+// recordError records an error. An error that no state of the tree explains becomes an op that
+// never fits. The exceptions are a mount that may have lost changes, and a mount that could not
+// reach a server (EINTR). Then the ops in did may or may not have taken effect, at any time after
+// the call's start.
+func (c *client) recordError(began int64, err error, text string, at, to slot, why reasons, did ...op) {
 	errno := err.(unix.Errno)
 	text += " = " + unix.ErrnoName(errno)
 	ops := why[errno]
@@ -87,25 +87,25 @@ func (c *client) failed(began int64, err error, text string, at, to slot, why re
 	case ops != nil:
 	case c.mortal || errno == unix.EINTR:
 		c.dead = errno == unix.ENOTCONN
-		c.add(event{client: c.number, began: began, ended: forever, text: text, ops: maybe(did)})
+		c.add(event{client: c.number, began: began, ended: forever, text: text, ops: markUncertain(did)})
 		return
 	case errno == unix.ESTALE:
 		ops = []op{{verb: isStale, at: at, to: to}}
 	default:
 		ops = []op{{verb: never}}
 	}
-	c.note(began, text, ops...)
+	c.recordCall(began, text, ops...)
 }
 
-// change makes a call that changes names.
-func (c *client) change(text string, did op, call func() error, why reasons) {
+// changeNames makes a call that changes names.
+func (c *client) changeNames(text string, did op, call func() error, why reasons) {
 	began := c.now()
 	if err := call(); err == unix.EINTR {
-		c.note(began, text+" = EINTR") // without any effect
+		c.recordCall(began, text+" = EINTR") // without any effect
 	} else if err != nil {
-		c.failed(began, err, text, did.at, did.to, why, did)
+		c.recordError(began, err, text, did.at, did.to, why, did)
 	} else {
-		c.note(began, text, did)
+		c.recordCall(began, text, did)
 	}
 }
 
@@ -138,9 +138,9 @@ func (c *client) open(at slot) {
 		}
 		var did []op
 		if flags&unix.O_CREAT != 0 && err != unix.EINTR {
-			did = []op{{verb: create, at: at, number: c.unique()}}
+			did = []op{{verb: create, at: at, number: c.newID()}}
 		}
-		c.failed(began, err, text, at, at, why, did...)
+		c.recordError(began, err, text, at, at, why, did...)
 		return
 	}
 	c.file, c.ino = file, id(ino)
@@ -153,12 +153,12 @@ func (c *client) open(at slot) {
 	if empties {
 		seen = append(seen, op{verb: truncate, ino: c.ino})
 	}
-	c.note(began, fmt.Sprint(text, " = ", c.ino), seen...)
+	c.recordCall(began, fmt.Sprint(text, " = ", c.ino), seen...)
 }
 
 // useFile reads, writes, locks or closes the open file.
 func (c *client) useFile(do int) {
-	began, cell, value := c.now(), c.rnd.IntN(maxCells), c.value()
+	began, cell, value := c.now(), c.rnd.IntN(maxCells), c.nextByte()
 	var err error
 	var text string
 	did, why := op{ino: c.ino, n: cell, value: value}, reasons{}
@@ -189,19 +189,19 @@ func (c *client) useFile(do int) {
 			did.verb, text = appended, fmt.Sprint("append ", value, ", fsync")
 		}
 		if _, err = c.file.WriteAt([]byte{byte(value)}, int64(cell)); err == nil {
-			err = c.publish(&did, &text)
+			err = c.publishWrites(&did, &text)
 		}
 	}
 	text = fmt.Sprint("file ", c.ino, ": ", text)
 	if err != nil {
-		c.failed(began, err, text, 0, 0, why, did)
+		c.recordError(began, err, text, 0, 0, why, did)
 		return
 	}
-	c.note(began, text, did)
+	c.recordCall(began, text, did)
 }
 
-// publish has others see what was written.
-func (c *client) publish(did *op, text *string) error {
+// publishWrites has others see what was written.
+func (c *client) publishWrites(did *op, text *string) error {
 	if did.synced = c.mortal || c.locked || c.rnd.IntN(2) == 0; did.synced {
 		return c.file.Sync()
 	}
@@ -226,12 +226,12 @@ func (c *client) stat(at slot) {
 	began, text := c.now(), fmt.Sprint("stat ", at)
 	st, err := c.sys.Stat(at.dir(), at.name())
 	if err != nil {
-		c.failed(began, err, text, at, at, reasons{unix.ENOENT: {{verb: saw, at: at}}})
+		c.recordError(began, err, text, at, at, reasons{unix.ENOENT: {{verb: saw, at: at}}})
 		return
 	}
 	seen := op{verb: saw, at: at, ino: id(st.Ino)}
 	if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-		c.note(began, fmt.Sprint(text, " = directory ", st.Ino), seen, op{verb: isDir, at: at})
+		c.recordCall(began, fmt.Sprint(text, " = directory ", st.Ino), seen, op{verb: isDir, at: at})
 		return
 	}
 	count := op{verb: counted, ino: id(st.Ino), n: int(st.Nlink), size: -1}
@@ -240,7 +240,7 @@ func (c *client) stat(at slot) {
 		count.size = int(st.Size)
 		text += fmt.Sprint(", ", st.Size, " bytes")
 	}
-	c.note(began, text, seen, count)
+	c.recordCall(began, text, seen, count)
 }
 
 func (c *client) list(dir int) {
@@ -248,7 +248,8 @@ func (c *client) list(dir int) {
 	began, text := c.now(), fmt.Sprint("list ", []string{"/", "A", "B"}[dir])
 	found, err := c.sys.List(dir)
 	if err != nil {
-		c.failed(began, err, text, seen.at, seen.at, reasons{unix.ENOENT: {{verb: isStale, at: seen.at, to: seen.at}}})
+		c.recordError(began, err, text, seen.at, seen.at,
+			reasons{unix.ENOENT: {{verb: isStale, at: seen.at, to: seen.at}}})
 		return
 	}
 	var names []string
@@ -257,23 +258,23 @@ func (c *client) list(dir int) {
 		names = append(names, fmt.Sprint(name, "=", ino))
 	}
 	slices.Sort(names)
-	c.note(began, text+" = "+strings.Join(names, " "), seen)
+	c.recordCall(began, text+" = "+strings.Join(names, " "), seen)
 }
 
 func (c *client) mkdir(at slot) {
-	c.change(fmt.Sprint("mkdir ", at), op{verb: mkdir, at: at, to: at, number: c.unique()}, func() error {
+	c.changeNames(fmt.Sprint("mkdir ", at), op{verb: mkdir, at: at, to: at, number: c.newID()}, func() error {
 		return c.sys.Mkdir(at.dir(), at.name())
 	}, reasons{unix.EEXIST: {{verb: isTaken, at: at}}, unix.ENOENT: {{verb: isStale, at: at, to: at}}})
 }
 
 func (c *client) unlink(at slot) {
-	c.change(fmt.Sprint("unlink ", at), op{verb: unlink, at: at, to: at}, func() error {
+	c.changeNames(fmt.Sprint("unlink ", at), op{verb: unlink, at: at, to: at}, func() error {
 		return c.sys.Unlink(at.dir(), at.name())
 	}, reasons{unix.ENOENT: {{verb: saw, at: at}}, unix.EISDIR: {{verb: isDir, at: at}}})
 }
 
 func (c *client) rmdir(at slot) {
-	c.change(fmt.Sprint("rmdir ", at), op{verb: rmdir, at: at, to: at}, func() error {
+	c.changeNames(fmt.Sprint("rmdir ", at), op{verb: rmdir, at: at, to: at}, func() error {
 		return c.sys.Rmdir(at.dir(), at.name())
 	}, reasons{unix.ENOENT: {{verb: saw, at: at}}, unix.ENOTDIR: {{verb: isFile, at: at}},
 		unix.ENOTEMPTY: {{verb: isFull, at: at}}})
@@ -281,11 +282,11 @@ func (c *client) rmdir(at slot) {
 
 // rename moves a name, but nothing that may be A or B into one of them.
 func (c *client) rename() {
-	at, to := c.dirSlot(), c.dirSlot()
+	at, to := c.randomDirSlot(), c.randomDirSlot()
 	if at.dir() == 0 {
 		to %= perDir
 	}
-	c.change(fmt.Sprint("rename ", at, " to ", to), op{verb: rename, at: at, to: to}, func() error {
+	c.changeNames(fmt.Sprint("rename ", at, " to ", to), op{verb: rename, at: at, to: to}, func() error {
 		return c.sys.Rename(at.dir(), at.name(), to.dir(), to.name())
 	}, reasons{
 		unix.ENOENT: {{verb: isLost, at: at, to: to}}, unix.ENOTEMPTY: {{verb: isFull, at: to}},
@@ -295,7 +296,7 @@ func (c *client) rename() {
 }
 
 func (c *client) link(at, to slot) {
-	c.change(fmt.Sprint("link ", at, " to ", to), op{verb: link, at: at, to: to}, func() error {
+	c.changeNames(fmt.Sprint("link ", at, " to ", to), op{verb: link, at: at, to: to}, func() error {
 		return c.sys.Link(at.dir(), at.name(), to.dir(), to.name())
 	}, reasons{
 		unix.ENOENT: {{verb: isGone, at: at, to: to}}, unix.EEXIST: {{verb: isTaken, at: to}},
@@ -303,8 +304,8 @@ func (c *client) link(at, to slot) {
 	})
 }
 
-// lookAround looks at everything once the others have finished.
-func (c *client) lookAround() {
+// readFinalState looks at everything once the others have finished.
+func (c *client) readFinalState() {
 	for dir := range dirs {
 		c.list(dir)
 	}
@@ -316,7 +317,7 @@ func (c *client) lookAround() {
 			continue // stat has said what there is
 		}
 		if err != nil {
-			c.failed(began, err, fmt.Sprint("open ", at), at, at, nil)
+			c.recordError(began, err, fmt.Sprint("open ", at), at, at, nil)
 			continue
 		}
 		p := make([]byte, 64)
@@ -327,13 +328,13 @@ func (c *client) lookAround() {
 		}
 		text := fmt.Sprint("read ", at, " = ", p[:max(n, 0)])
 		if err != nil {
-			c.failed(began, err, text, at, at, nil)
+			c.recordError(began, err, text, at, at, nil)
 			continue
 		}
 		seen := []op{{verb: saw, at: at, ino: id(ino)}, {verb: read, ino: id(ino), n: n, value: -1}}
 		for i, b := range p[:n] {
 			seen = append(seen, op{verb: read, ino: id(ino), n: i, value: int(b)})
 		}
-		c.note(began, text, seen...)
+		c.recordCall(began, text, seen...)
 	}
 }

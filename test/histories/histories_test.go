@@ -30,13 +30,13 @@ func TestHistories(t *testing.T) {
 		for i := first; i < first+atOnce; i++ {
 			name, p := fmt.Sprint(seed, "-", i), b.plan(rand.New(rand.NewPCG(seed, i)))
 			all.Go(func() {
-				if err := run(t, c.Mounts, name, p).Check(name); err != nil {
+				if err := runHistory(t, c.Mounts, name, p).Check(name); err != nil {
 					t.Errorf("%s: %v", b.what, err)
 				}
 			})
 		}
 		all.Wait()
-		salvaged(t, c, b.gone)
+		checkSalvaged(t, c, b.gone)
 		t.Logf("%v: %s", time.Since(began).Round(time.Second), b.what)
 	}
 	t.Run("planted", func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestHistories(t *testing.T) {
 		for i := range many {
 			name := fmt.Sprint(seed, "-planted-", i)
 			p := &Plan{Rand: rand.New(rand.NewPCG(seed, many+i)), Calls: 25, Victim: -1, Pause: func(*rand.Rand) {}}
-			if run(t, c.Mounts, name, p).Check(name) != nil {
+			if runHistory(t, c.Mounts, name, p).Check(name) != nil {
 				return
 			}
 		}
@@ -67,8 +67,8 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// run makes a directory for a history, and lets programs work in it.
-func run(t *testing.T, mounts []string, name string, p *Plan) *History {
+// runHistory makes a directory for a history, and lets programs work in it.
+func runHistory(t *testing.T, mounts []string, name string, p *Plan) *History {
 	t.Helper()
 	for _, dir := range []string{"", "a", "b"} {
 		if err := os.Mkdir(filepath.Join(mounts[p.Rand.IntN(len(mounts))], name, dir), 0o755); err != nil {

@@ -57,23 +57,23 @@ func (h *History) add(e event) {
 	h.events = append(h.events, e)
 }
 
-// value returns a byte that was not written for long.
-func (h *History) value() int {
+// nextByte returns a byte that was not written for long.
+func (h *History) nextByte() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.values++
 	return 1 + h.values%255
 }
 
-func (h *History) unique() id {
+func (h *History) newID() id {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ids++
 	return h.ids
 }
 
-// model is the tree for the checker.
-func (h *History) model() porcupine.Model {
+// porcupineModel is the tree for the checker.
+func (h *History) porcupineModel() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{h.first} },
 		Step: func(s, o, _ any) []any {
@@ -84,7 +84,7 @@ func (h *History) model() porcupine.Model {
 			}
 			return all
 		},
-		Equal: equal, Hash: hash,
+		Equal: equalStates, Hash: hashState,
 		DescribeOperation: func(_, text any) string { return text.(string) },
 		DescribeState:     func(s any) string { return s.(state).String() },
 	}
@@ -96,24 +96,25 @@ func (h *History) model() porcupine.Model {
 // the history.
 func (h *History) Check(name string) error {
 	slices.SortFunc(h.events, func(a, b event) int { return cmp.Compare(a.began, b.began) })
-	h.meet()
-	model := h.model()
-	ends := h.ends()
-	for _, back := range h.returns() {
+	h.markCrossedRenames()
+	model := h.porcupineModel()
+	ends := h.possibleLossStarts()
+	for _, back := range h.possibleReturnTimes() {
 		for _, end := range ends {
 			if back < h.back && end > back {
 				continue // the same as if nothing was lost
 			}
-			if porcupine.CheckOperationsTimeout(model, operations(h.without(end, back)), patience) == porcupine.Ok {
+			kept := toPorcupine(h.withoutLostCalls(end, back))
+			if porcupine.CheckOperationsTimeout(model, kept, patience) == porcupine.Ok {
 				return nil
 			}
 		}
 	}
-	result, info := porcupine.CheckOperationsVerbose(model, operations(h.events), patience)
+	result, info := porcupine.CheckOperationsVerbose(model, toPorcupine(h.events), patience)
 	file := filepath.Join(os.TempDir(), "lcfs-history-"+name)
 	err := porcupine.VisualizePath(model, info, file+".html")
 	if err == nil {
-		err = os.WriteFile(file+".txt", []byte(h.tell(info)), 0o644)
+		err = os.WriteFile(file+".txt", []byte(h.describe(info)), 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("no order explains what was seen (%s), and it could not be written down: %w", result, err)
@@ -121,8 +122,8 @@ func (h *History) Check(name string) error {
 	return fmt.Errorf("no order explains what was seen (%s): see %s.txt and .html", result, file)
 }
 
-// meet marks the renames that met another one, from their new name to their old one.
-func (h *History) meet() {
+// markCrossedRenames marks the renames that met another one, from their new name to their old one.
+func (h *History) markCrossedRenames() {
 	for i := range h.events {
 		one := &h.events[i]
 		if len(one.ops) != 1 || one.ops[0].verb != rename {
@@ -136,7 +137,7 @@ func (h *History) meet() {
 	}
 }
 
-func operations(events []event) (all []porcupine.Operation) {
+func toPorcupine(events []event) (all []porcupine.Operation) {
 	for _, e := range events {
 		for _, o := range e.ops {
 			all = append(all, porcupine.Operation{ClientId: e.client, Input: o, Output: e.text, Call: e.began,
@@ -146,9 +147,9 @@ func operations(events []event) (all []porcupine.Operation) {
 	return all
 }
 
-// tell returns the history as text. Marked is what does not follow on the longest order that was
-// found: the first of these to end is where to look.
-func (h *History) tell(info porcupine.LinearizationInfo) string {
+// describe returns the history as text. Marked is what does not follow on the longest order that
+// was found: the first of these to end is where to look.
+func (h *History) describe(info porcupine.LinearizationInfo) string {
 	var longest []porcupine.Operation
 	for _, order := range info.PartialLinearizationsOperations()[0] {
 		if len(order) > len(longest) {

@@ -44,13 +44,13 @@ type inode struct {
 	owner int    // of the lock on it: its number and 1, 0 if nobody has it
 }
 
-// beginning is the tree with its directories and nothing else.
-func beginning(dirs [dirs]id) state {
+// initialState is the tree with its directories and nothing else.
+func initialState(dirs [dirs]id) state {
 	s := state{dirs: dirs}
 	for i := 1; i < len(dirs); i++ {
-		at, _ := s.find(dirs[i])
+		at, _ := s.indexOf(dirs[i])
 		s.inodes = slices.Insert(s.inodes, at, inode{id: dirs[i], isDir: true})
-		s = s.put(slot(i-1), dirs[i])
+		s = s.setName(slot(i-1), dirs[i])
 	}
 	return s
 }
@@ -90,7 +90,7 @@ const (
 	never    // an answer that no tree explains
 )
 
-func (v verb) changes() bool { return v >= create && v <= truncate || v == lock || v == unlock }
+func (v verb) isChange() bool { return v >= create && v <= truncate || v == lock || v == unlock }
 
 // op is one step of a history: what one system call has done or seen at one moment.
 type op struct {
@@ -124,38 +124,38 @@ func (s state) apply(o op) []state {
 	switch o.verb {
 	case saw, isFile, isDir, isTaken, isFull, isStale, isRaced, isLost, isGone, counted, listed, read, isLocked,
 		sameTime:
-		return s.look(o)
+		return s.checkObservation(o)
 	case ensure:
 		if here != 0 {
-			return s.look(op{verb: saw, at: o.at, ino: o.ino})
+			return s.checkObservation(op{verb: saw, at: o.at, ino: o.ino})
 		}
-		return s.add(o, false)
+		return s.addInode(o, false)
 	case create:
-		return s.add(o, false)
+		return s.addInode(o, false)
 	case mkdir:
-		return s.add(o, true)
+		return s.addInode(o, true)
 	case unlink:
 		if here != 0 && !s.inode(here).isDir {
-			return []state{s.put(o.at, 0)}
+			return []state{s.setName(o.at, 0)}
 		}
 	case rmdir:
-		if here != 0 && s.inode(here).isDir && s.empty(here) {
-			return []state{s.put(o.at, 0)}
+		if here != 0 && s.inode(here).isDir && s.isEmptyDir(here) {
+			return []state{s.setName(o.at, 0)}
 		}
 	case rename:
 		return s.rename(o)
 	case link:
 		return s.link(o)
 	case write, appended, truncate:
-		return s.change(o)
+		return s.changeData(o)
 	case lock:
-		if i, ok := s.find(o.ino); ok && (s.inodes[i].owner == 0 || s.inodes[i].owner == o.by+1) {
-			return []state{s.own(o.ino, o.by+1)}
+		if i, ok := s.indexOf(o.ino); ok && (s.inodes[i].owner == 0 || s.inodes[i].owner == o.by+1) {
+			return []state{s.setLockOwner(o.ino, o.by+1)}
 		}
 	case unlock:
 		for _, n := range s.inodes {
 			if n.owner == o.by+1 && (o.ino == 0 || o.ino == n.id) {
-				s = s.own(n.id, 0)
+				s = s.setLockOwner(n.id, 0)
 			}
 		}
 		return []state{s}
@@ -163,22 +163,22 @@ func (s state) apply(o op) []state {
 	return nil
 }
 
-// own notes who has the lock on an inode.
-func (s state) own(ino id, owner int) state {
-	i, _ := s.find(ino)
+// setLockOwner notes who has the lock on an inode.
+func (s state) setLockOwner(ino id, owner int) state {
+	i, _ := s.indexOf(ino)
 	s.inodes = slices.Clone(s.inodes)
 	s.inodes[i].owner = owner
 	return s
 }
 
 func (s state) inode(ino id) inode {
-	if i, ok := s.find(ino); ok {
+	if i, ok := s.indexOf(ino); ok {
 		return s.inodes[i]
 	}
 	return inode{}
 }
 
-func (s state) find(ino id) (int, bool) {
+func (s state) indexOf(ino id) (int, bool) {
 	return slices.BinarySearchFunc(s.inodes, ino, func(n inode, ino id) int {
 		switch {
 		case n.id < ino:
@@ -190,53 +190,53 @@ func (s state) find(ino id) (int, bool) {
 	})
 }
 
-// put lets a name stand for an inode, 0 for none.
-func (s state) put(at slot, ino id) state {
+// setName lets a name stand for an inode, 0 for none.
+func (s state) setName(at slot, ino id) state {
 	s.names[at] = ino
-	if i, ok := s.find(ino); ok && s.inodes[i].had&(1<<at) == 0 {
+	if i, ok := s.indexOf(ino); ok && s.inodes[i].had&(1<<at) == 0 {
 		s.inodes = slices.Clone(s.inodes)
 		s.inodes[i].had |= 1 << at
 	}
 	return s
 }
 
-// add makes an inode at a free name.
-func (s state) add(o op, isDir bool) []state {
+// addInode makes an inode at a free name.
+func (s state) addInode(o op, isDir bool) []state {
 	ino := o.ino
 	if ino == 0 {
 		ino = made | o.number
 	}
-	i, known := s.find(ino)
-	if s.names[o.at] != 0 || known || !s.alive(o.at.dir()) {
+	i, known := s.indexOf(ino)
+	if s.names[o.at] != 0 || known || !s.dirExists(o.at.dir()) {
 		return nil
 	}
 	s.inodes = slices.Insert(slices.Clone(s.inodes), i, inode{id: ino, isDir: isDir})
-	return []state{s.put(o.at, ino)}
+	return []state{s.setName(o.at, ino)}
 }
 
-// alive reports whether a directory has not been removed. All but the first stand in the first.
-func (s state) alive(dir int) bool {
+// dirExists reports whether a directory has not been removed. All but the first stand in the first.
+func (s state) dirExists(dir int) bool {
 	return dir == 0 || slices.Contains(s.names[:perDir], s.dirs[dir])
 }
 
-// strayed reports whether a directory stands at a name that has also stood elsewhere. A kernel that
-// knows it from there cannot always take it to its new place at once.
-func (s state) strayed(at slot) bool {
+// hasMovedDir reports whether a directory stands at a name that has also stood elsewhere. A kernel
+// that knows it from there cannot always take it to its new place at once.
+func (s state) hasMovedDir(at slot) bool {
 	n := s.inode(s.names[at])
 	return n.isDir && bits.OnesCount16(n.had) > 1
 }
 
-// replaced reports whether an inode that has stood at a name has none any more.
-func (s state) replaced(at slot) bool {
-	return slices.ContainsFunc(s.inodes, func(n inode) bool { return n.had&(1<<at) != 0 && s.links(n.id) == 0 })
+// hasReplacedInode reports whether an inode that has stood at a name has none any more.
+func (s state) hasReplacedInode(at slot) bool {
+	return slices.ContainsFunc(s.inodes, func(n inode) bool { return n.had&(1<<at) != 0 && s.linkCount(n.id) == 0 })
 }
 
-func (s state) empty(ino id) bool {
+func (s state) isEmptyDir(ino id) bool {
 	i := slices.Index(s.dirs[:], ino)
 	return i < 0 || s.names[i*perDir] == 0 && s.names[i*perDir+1] == 0 && s.names[i*perDir+2] == 0
 }
 
-func (s state) links(ino id) (n int) {
+func (s state) linkCount(ino id) (n int) {
 	for _, other := range s.names {
 		if other == ino {
 			n++
@@ -253,30 +253,30 @@ func (s state) rename(o op) (next []state) {
 	} else if o.meets && from != 0 && s.inode(from).had&(1<<o.to) != 0 {
 		next = append(next, s) // the same, where the new name was looked up first
 	}
-	if from == 0 || from == over || !s.alive(o.to.dir()) {
+	if from == 0 || from == over || !s.dirExists(o.to.dir()) {
 		return next
 	}
-	if over != 0 && (s.inode(from).isDir != s.inode(over).isDir || !s.empty(over)) {
+	if over != 0 && (s.inode(from).isDir != s.inode(over).isDir || !s.isEmptyDir(over)) {
 		return next
 	}
-	return append(next, s.put(o.at, 0).put(o.to, from))
+	return append(next, s.setName(o.at, 0).setName(o.to, from))
 }
 
 func (s state) link(o op) (next []state) {
-	if s.names[o.to] != 0 || !s.alive(o.to.dir()) {
+	if s.names[o.to] != 0 || !s.dirExists(o.to.dir()) {
 		return nil
 	}
 	for _, n := range s.inodes {
-		if !n.isDir && n.had&(1<<o.at) != 0 && s.links(n.id) > 0 {
+		if !n.isDir && n.had&(1<<o.at) != 0 && s.linkCount(n.id) > 0 {
 			// it need not stand there any more
-			next = append(next, s.put(o.to, n.id))
+			next = append(next, s.setName(o.to, n.id))
 		}
 	}
 	return next
 }
 
-func (s state) change(o op) []state {
-	i, ok := s.find(o.ino)
+func (s state) changeData(o op) []state {
+	i, ok := s.indexOf(o.ino)
 	if !ok {
 		return nil
 	}
@@ -295,14 +295,15 @@ func (s state) change(o op) []state {
 	return []state{s}
 }
 
-// look checks what was seen. A number that is seen for the first time becomes that of its inode.
-func (s state) look(o op) []state {
+// checkObservation checks what was seen. A number that is seen for the first time becomes that of
+// its inode.
+func (s state) checkObservation(o op) []state {
 	here := s.names[o.at]
 	n := s.inode(here)
 	ok := false
 	switch o.verb {
 	case saw:
-		return s.bind(o.at, o.ino)
+		return s.bindInodeNumber(o.at, o.ino)
 	case isFile:
 		ok = here != 0 && !n.isDir
 	case isDir:
@@ -310,20 +311,21 @@ func (s state) look(o op) []state {
 	case isTaken:
 		ok = here != 0
 	case isFull:
-		ok = here != 0 && n.isDir && !s.empty(here)
+		ok = here != 0 && n.isDir && !s.isEmptyDir(here)
 	case isRaced:
-		ok = here != 0 || len(s.look(op{verb: isStale, at: o.at, to: o.to})) > 0
+		ok = here != 0 || len(s.checkObservation(op{verb: isStale, at: o.at, to: o.to})) > 0
 	case isStale:
-		ok = !s.alive(o.at.dir()) || !s.alive(o.to.dir()) || s.strayed(o.at) || s.strayed(o.to) || s.replaced(o.at)
+		ok = !s.dirExists(o.at.dir()) || !s.dirExists(o.to.dir()) || s.hasMovedDir(o.at) || s.hasMovedDir(o.to) ||
+			s.hasReplacedInode(o.at)
 	case isLost:
-		ok = here == 0 || !s.alive(o.to.dir())
+		ok = here == 0 || !s.dirExists(o.to.dir())
 	case isGone:
-		ok = here == 0 || !s.alive(o.to.dir()) || s.replaced(o.at)
+		ok = here == 0 || !s.dirExists(o.to.dir()) || s.hasReplacedInode(o.at)
 	case counted:
-		i, known := s.find(o.ino)
-		ok = known && s.links(o.ino) == o.n && (o.size < 0 || len(s.inodes[i].data) == o.size)
+		i, known := s.indexOf(o.ino)
+		ok = known && s.linkCount(o.ino) == o.n && (o.size < 0 || len(s.inodes[i].data) == o.size)
 	case read:
-		i, known := s.find(o.ino)
+		i, known := s.indexOf(o.ino)
 		if ok = known && o.value < 0 && len(s.inodes[i].data) <= o.n; !ok {
 			ok = known && len(s.inodes[i].data) > o.n && int(s.inodes[i].data[o.n]) == o.value
 		}
@@ -333,13 +335,13 @@ func (s state) look(o op) []state {
 	case listed:
 		next := []state{s}
 		for i := 0; i < perDir && len(next) > 0; i++ {
-			next = next[0].bind(slot(o.at.dir()*perDir+i), o.names[i])
+			next = next[0].bindInodeNumber(slot(o.at.dir()*perDir+i), o.names[i])
 		}
 		return next
 	case sameTime:
 		next := []state{s}
 		for i := 0; i < len(o.parts) && len(next) > 0; i++ {
-			next = next[0].look(o.parts[i])
+			next = next[0].checkObservation(o.parts[i])
 		}
 		return next
 	}
@@ -349,16 +351,16 @@ func (s state) look(o op) []state {
 	return nil
 }
 
-func (s state) bind(at slot, ino id) []state {
+func (s state) bindInodeNumber(at slot, ino id) []state {
 	here := s.names[at]
 	if here == ino {
 		return []state{s}
 	}
-	j, known := s.find(ino)
+	j, known := s.indexOf(ino)
 	if here&made == 0 || ino == 0 || known {
 		return nil
 	}
-	i, _ := s.find(here)
+	i, _ := s.indexOf(here)
 	n := s.inodes[i]
 	n.id = ino
 	// made ones stand behind all others
@@ -371,14 +373,14 @@ func (s state) bind(at slot, ino id) []state {
 	return []state{s}
 }
 
-func equal(a, b any) bool {
+func equalStates(a, b any) bool {
 	s, t := a.(state), b.(state)
 	return s.names == t.names && slices.Equal(s.inodes, t.inodes)
 }
 
 var hashSeed = maphash.MakeSeed()
 
-func hash(a any) uint64 {
+func hashState(a any) uint64 {
 	s := a.(state)
 	h := maphash.Comparable(hashSeed, s.names)
 	for _, n := range s.inodes {

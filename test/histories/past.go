@@ -23,49 +23,50 @@ type snapshot struct {
 	event event // the taking, and what a first look has found
 }
 
-// take has a snapshot taken and looks at it, from a mount.
-func (h *History) take(p *Plan, client, mount int) *snapshot {
+// takeSnapshot has a snapshot taken and looks at it, from a mount.
+func (h *History) takeSnapshot(p *Plan, client, mount int) *snapshot {
 	s := &snapshot{event: event{client: client, began: h.now()}}
 	s.look, s.whole = p.Snapshot()
 	s.event.ended = h.now()
 	if s.look == nil {
 		return nil
 	}
-	seen, text := h.whole(s.look, mount)
+	seen, text := h.readWholeSnapshot(s.look, mount)
 	s.event.ops, s.event.text = []op{seen}, "snapshot = "+text
 	return s
 }
 
-// settle notes what a snapshot has, once everybody has finished: that was so at one moment of the
-// taking. A second look from another mount must find the same.
-func (h *History) settle(s *snapshot, mount int) {
+// recordSnapshot notes what a snapshot has, once everybody has finished: that was so at one moment
+// of the taking. A second look from another mount must find the same.
+func (h *History) recordSnapshot(s *snapshot, mount int) {
 	again := event{client: s.event.client, began: h.now(), ops: []op{{verb: never}}}
-	_, text := h.whole(s.look, mount)
+	_, text := h.readWholeSnapshot(s.look, mount)
 	again.ended, again.text = h.now(), "the same snapshot = "+text
 	if changed := "snapshot = "+text != s.event.text; changed {
 		h.add(s.event)
 		h.add(again)
-	} else if unread := s.event.ops[0].verb == never; unread || s.whole && !h.wentOn(s.event.began, s.event.ended) {
+	} else if unread := s.event.ops[0].verb == never; unread ||
+		s.whole && !h.hasSuccessiveChanges(s.event.began, s.event.ended) {
 		h.add(s.event)
 	}
 }
 
-// wentOn reports whether something was changed between two moments after another change had
-// returned there. A snapshot may have the later one alone; see doc.go.
-func (h *History) wentOn(began, ended int64) bool {
+// hasSuccessiveChanges reports whether something was changed between two moments after another
+// change had returned there. A snapshot may have the later one alone; see doc.go.
+func (h *History) hasSuccessiveChanges(began, ended int64) bool {
 	first := ended // change to return
 	for _, e := range h.events {
-		if e.changes() && e.ended > began {
+		if e.mayChange() && e.ended > began {
 			first = min(first, e.ended)
 		}
 	}
 	return slices.ContainsFunc(h.events, func(e event) bool {
-		return e.changes() && e.began > first && e.began < ended
+		return e.mayChange() && e.began > first && e.began < ended
 	})
 }
 
-// whole returns all that a snapshot has, as one op and as text.
-func (h *History) whole(look func(mount int) (Past, error), mount int) (op, string) {
+// readWholeSnapshot returns all that a snapshot has, as one op and as text.
+func (h *History) readWholeSnapshot(look func(mount int) (Past, error), mount int) (op, string) {
 	p, err := look(mount)
 	if err != nil {
 		return op{verb: never}, err.Error()
@@ -89,7 +90,7 @@ func (h *History) whole(look func(mount int) (Past, error), mount int) (op, stri
 		if all.parts[at.dir()].names[int(at)%perDir] == 0 {
 			continue
 		}
-		seen, what, err := thing(p, at)
+		seen, what, err := readSnapshotEntry(p, at)
 		if err != nil {
 			return op{verb: never}, fmt.Sprint(at, ": ", err)
 		}
@@ -98,8 +99,8 @@ func (h *History) whole(look func(mount int) (Past, error), mount int) (op, stri
 	return all, strings.Join(text, " ")
 }
 
-// thing returns what a snapshot has under a name.
-func thing(p Past, at slot) (seen []op, text string, err error) {
+// readSnapshotEntry returns what a snapshot has under a name.
+func readSnapshotEntry(p Past, at slot) (seen []op, text string, err error) {
 	st, err := p.Stat(at.dir(), at.name())
 	if err != nil {
 		return nil, "", err

@@ -36,7 +36,7 @@ func Run(p *Plan) *History {
 	for i, ino := range p.Dirs {
 		h.first.dirs[i] = id(ino)
 	}
-	h.first = beginning(h.first.dirs)
+	h.first = initialState(h.first.dirs)
 	clients := make([]*client, p.Mounts+p.Rand.IntN(3))
 	for i := range clients {
 		c := &client{History: h, sys: p.System(i % p.Mounts), number: i, writes: i < p.Mounts,
@@ -57,18 +57,18 @@ func Run(p *Plan) *History {
 				c.step()
 				made := calls.Add(1)
 				if made == taking && p.Snapshot != nil {
-					working.Go(func() { taken = h.take(p, len(clients)+1, p.survivor(0)) })
+					working.Go(func() { taken = h.takeSnapshot(p, len(clients)+1, p.survivingMount(0)) })
 				}
 				if made == moment && p.Strike != nil {
 					struck.Store(true)
 					working.Go(func() {
 						defer struck.Store(false)
-						h.strike(p, clients)
+						h.noteLostLocks(p, clients)
 					})
 				}
 				for c.mortal && struck.Load() && !c.dead { // it goes on with what it has in memory
 					time.Sleep(lookEvery)
-					c.stat(c.slot())
+					c.stat(c.randomSlot())
 				}
 			}
 		})
@@ -81,25 +81,25 @@ func Run(p *Plan) *History {
 	}
 	for _, c := range clients {
 		if c.writes && !(c.mortal && h.back == forever) {
-			c.lookAround()
+			c.readFinalState()
 		}
 	}
 	if taken != nil {
-		h.settle(taken, p.survivor(1))
+		h.recordSnapshot(taken, p.survivingMount(1))
 	}
 	return h
 }
 
-// survivor returns one of the mounts that are not struck, another one for each number.
-func (p *Plan) survivor(number int) int {
+// survivingMount returns one of the mounts that are not struck, another one for each number.
+func (p *Plan) survivingMount(number int) int {
 	if p.Victim < 0 {
 		return number % p.Mounts
 	}
 	return (p.Victim + 1 + number%(p.Mounts-1)) % p.Mounts
 }
 
-// strike notes that the victim's programs may have lost their locks.
-func (h *History) strike(p *Plan, clients []*client) {
+// noteLostLocks notes that the victim's programs may have lost their locks.
+func (h *History) noteLostLocks(p *Plan, clients []*client) {
 	h.struck = h.now()
 	if gone := p.Strike(); gone {
 		h.back = forever
@@ -109,7 +109,7 @@ func (h *History) strike(p *Plan, clients []*client) {
 	for _, c := range clients {
 		if c.mortal {
 			h.add(event{client: len(clients), began: h.struck, ended: h.back, text: "the end of locks",
-				ops: maybe([]op{{verb: unlock, by: c.number}})})
+				ops: markUncertain([]op{{verb: unlock, by: c.number}})})
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 	"lcfs/test/cluster"
 )
 
-// salvaged looks at what mounts had to undo of these histories. All of it has to be there and
+// checkSalvaged looks at what mounts had to undo of these histories. All of it has to be there and
 // readable, unless a mount has died while it wrote; then it can go.
-func salvaged(t *testing.T, c *cluster.Cluster, died bool) {
+func checkSalvaged(t *testing.T, c *cluster.Cluster, died bool) {
 	t.Helper()
 	home := filepath.Join(c.Mounts[0], "lost+found")
 	cluster.Wait(t, "lost+found to be finished", func() error {

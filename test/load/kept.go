@@ -18,14 +18,14 @@ func (p *Program) Kept(found ...map[string][]byte) error {
 		last = p.ops[len(p.ops)-1]
 	}
 	for name, f := range p.now {
-		if about(name, last.from) || about(name, last.to) {
+		if isAffectedBy(name, last.from) || isAffectedBy(name, last.to) {
 			continue
 		}
 		kept := false
 		for _, place := range found {
-			for _, name := range p.names(name) {
+			for _, name := range p.currentAndFormerNames(name) {
 				got, ok := place[name]
-				kept = kept || ok && (f == nil || f.had(got))
+				kept = kept || ok && (f == nil || f.matchesRecent(got))
 			}
 		}
 		if !kept {
@@ -35,11 +35,12 @@ func (p *Program) Kept(found ...map[string][]byte) error {
 	return nil
 }
 
-// names returns a name, and those that it had before changes that may have been undone.
-func (m *model) names(name string) []string {
+// currentAndFormerNames returns a name, and those that it had before changes that may have been
+// undone.
+func (m *model) currentAndFormerNames(name string) []string {
 	all := []string{name}
 	for _, o := range slices.Backward(m.ops[m.sure:]) {
-		if o.from != "" && about(name, o.to) {
+		if o.from != "" && isAffectedBy(name, o.to) {
 			name = o.from + name[len(o.to):]
 			all = append(all, name)
 		}
@@ -47,12 +48,12 @@ func (m *model) names(name string) []string {
 	return all
 }
 
-func about(name, changed string) bool {
+func isAffectedBy(name, changed string) bool {
 	return changed != "" && (name == changed || strings.HasPrefix(name, changed+"/"))
 }
 
-// had reports whether got is what the file had, with the last write or without.
-func (f *file) had(got []byte) bool {
+// matchesRecent reports whether got is what the file had, with the last write or without.
+func (f *file) matchesRecent(got []byte) bool {
 	before := file{synced: f.synced, writes: f.writes[:max(0, len(f.writes)-1)]}
 	return bytes.Equal(got, f.content()) || bytes.Equal(got, before.content())
 }

@@ -69,14 +69,14 @@ func (o op) apply(names map[string]*file) {
 	}
 }
 
-// will notes a change of names that is about to be made.
-func (m *model) will(o op) {
+// notePendingOp notes a change of names that is about to be made.
+func (m *model) notePendingOp(o op) {
 	m.ops = append(m.ops, o)
 	o.apply(m.now)
 }
 
-// synced notes that an fsync has returned, of f or, if that is nil, of a directory.
-func (m *model) synced(f *file) {
+// noteSync notes that an fsync has returned, of f or, if that is nil, of a directory.
+func (m *model) noteSync(f *file) {
 	m.sure = len(m.ops)
 	for _, other := range m.now {
 		if other != nil && (other == f || other.whole > 0) {
@@ -94,19 +94,19 @@ func (f *file) content() []byte {
 	return p
 }
 
-// check returns why found cannot be what a power cut has left.
-func (m *model) check(found map[string][]byte) error {
+// checkAfterPowerCut returns why found cannot be what a power cut has left.
+func (m *model) checkAfterPowerCut(found map[string][]byte) error {
 	names := maps.Clone(m.base)
 	for _, o := range m.ops[:m.sure] {
 		o.apply(names)
 	}
 	first := m.compare(found, names, m.sure)
-	if first == nil || m.after(names, found) {
+	if first == nil || m.matchesLastChange(names, found) {
 		return nil
 	}
 	for i, o := range m.ops[m.sure:] {
 		o.apply(names)
-		if m.compare(found, names, m.sure+i+1) == nil || m.after(names, found) {
+		if m.compare(found, names, m.sure+i+1) == nil || m.matchesLastChange(names, found) {
 			return nil
 		}
 	}
@@ -114,8 +114,8 @@ func (m *model) check(found map[string][]byte) error {
 		m.compare(found, names, len(m.ops)))
 }
 
-// after reports whether found is names with the last change alone.
-func (m *model) after(names map[string]*file, found map[string][]byte) bool {
+// matchesLastChange reports whether found is names with the last change alone.
+func (m *model) matchesLastChange(names map[string]*file, found map[string][]byte) bool {
 	if !m.late || len(m.ops) == 0 {
 		return false
 	}
@@ -150,7 +150,7 @@ func (f *file) check(got []byte, whole bool) error {
 		return nil
 	}
 	if whole || len(f.writes) == 0 || len(got) < len(f.synced) || len(got) > len(last) {
-		return fmt.Errorf("%d bytes, want %d; the first other one is at %d", len(got), len(last), differs(got, last))
+		return fmt.Errorf("%d bytes, want %d; the first other one is at %d", len(got), len(last), firstDifference(got, last))
 	}
 	for i, b := range got {
 		ok := i < len(f.synced) && b == f.synced[i] || i >= len(f.synced) && b == 0
@@ -164,7 +164,7 @@ func (f *file) check(got []byte, whole bool) error {
 	return nil
 }
 
-func differs(a, b []byte) int {
+func firstDifference(a, b []byte) int {
 	for i := range min(len(a), len(b)) {
 		if a[i] != b[i] {
 			return i

@@ -83,7 +83,7 @@ func (p *Program) Check(fs FS) error {
 	if err != nil {
 		return err
 	}
-	if err := p.check(found); err != nil {
+	if err := p.checkAfterPowerCut(found); err != nil {
 		return Wrong{fmt.Errorf("%s, after %d fsyncs: %w", p.dir, p.syncs, err)}
 	}
 	p.model, p.doubts = newModel(p.dir, found), false
@@ -122,16 +122,16 @@ func (p *Program) Step() error {
 	if _, ok := p.now[p.dir]; !ok {
 		return p.mkdir(p.dir)
 	}
-	f := p.pick(func(f *file) bool { return f != nil && f.whole == 0 })
-	d := p.pick(func(f *file) bool { return f == nil })
+	f := p.pickName(func(f *file) bool { return f != nil && f.whole == 0 })
+	d := p.pickName(func(f *file) bool { return f == nil })
 	do := p.rnd.IntN(14)
 	switch {
 	case len(p.now) > most || do == 0 && f != "":
 		return p.remove()
 	case f == "" || do <= 2:
-		return p.create(p.name(d), p.size())
+		return p.create(p.newName(d), p.randomSize())
 	case do <= 4: // append
-		return p.write(f, len(p.now[f].content()), p.size())
+		return p.write(f, len(p.now[f].content()), p.randomSize())
 	case do == 5: // change in place
 		if n := len(p.now[f].content()); n > 0 {
 			off := p.rnd.IntN(n)
@@ -139,20 +139,20 @@ func (p *Program) Step() error {
 		}
 		return nil
 	case do <= 7:
-		return p.replace(f)
+		return p.replaceByRename(f)
 	case do == 8:
-		return p.mkdir(p.name(d))
+		return p.mkdir(p.newName(d))
 	case do == 9 && d != p.dir:
-		return p.rename(d, p.name(p.dir))
+		return p.rename(d, p.newName(p.dir))
 	case do == 10:
-		return p.rename(f, p.name(p.dir))
+		return p.rename(f, p.newName(p.dir))
 	case do == 11:
-		return p.read(f)
+		return p.checkContent(f)
 	case do == 12:
 		if c, ok := p.fs.(Copier); ok {
-			return p.copy(c, f, p.name(d))
+			return p.copy(c, f, p.newName(d))
 		}
-		return p.read(f)
+		return p.checkContent(f)
 	default:
 		return p.sync(d, nil)
 	}
@@ -161,8 +161,8 @@ func (p *Program) Step() error {
 // Sync makes all names durable.
 func (p *Program) Sync() error { return p.sync(p.dir, nil) }
 
-// pick draws one of the names that fit, "" if there is none.
-func (p *Program) pick(fits func(*file) bool) string {
+// pickName draws one of the names that fit, "" if there is none.
+func (p *Program) pickName(fits func(*file) bool) string {
 	var names []string
 	for _, name := range slices.Sorted(maps.Keys(p.now)) {
 		if fits(p.now[name]) {
@@ -175,12 +175,12 @@ func (p *Program) pick(fits func(*file) bool) string {
 	return names[p.rnd.IntN(len(names))]
 }
 
-func (p *Program) name(dir string) string {
+func (p *Program) newName(dir string) string {
 	p.serial++
 	return filepath.Join(dir, fmt.Sprint(p.serial))
 }
 
-func (p *Program) size() int {
+func (p *Program) randomSize() int {
 	if p.rnd.IntN(10) == 0 {
 		return 1 + p.rnd.IntN(p.large)
 	}
@@ -188,35 +188,35 @@ func (p *Program) size() int {
 }
 
 func (p *Program) mkdir(name string) error {
-	p.will(op{to: name})
+	p.notePendingOp(op{to: name})
 	return p.fs.Mkdir(name)
 }
 
 func (p *Program) rename(from, to string) error {
-	p.will(op{from: from, to: to})
+	p.notePendingOp(op{from: from, to: to})
 	return p.fs.Rename(from, to)
 }
 
 // remove takes a file or an empty directory.
 func (p *Program) remove() error {
-	name := p.pick(func(f *file) bool { return f != nil })
+	name := p.pickName(func(f *file) bool { return f != nil })
 	for dir := range p.now {
 		if p.now[dir] == nil && dir != p.dir && !slices.ContainsFunc(slices.Collect(maps.Keys(p.now)),
 			func(n string) bool { return filepath.Dir(n) == dir }) {
 			name = dir
 		}
 	}
-	p.will(op{from: name})
+	p.notePendingOp(op{from: name})
 	return p.fs.Remove(name)
 }
 
 func (p *Program) create(name string, size int) error {
-	p.will(op{to: name, file: &file{}})
+	p.notePendingOp(op{to: name, file: &file{}})
 	return p.write(name, 0, size)
 }
 
 func (p *Program) copy(c Copier, from, to string) error {
-	p.will(op{to: to, file: &file{writes: []write{{0, p.now[from].content()}}}})
+	p.notePendingOp(op{to: to, file: &file{writes: []write{{0, p.now[from].content()}}}})
 	return c.Copy(from, to)
 }
 
@@ -240,20 +240,20 @@ func (p *Program) write(name string, off, size int) error {
 	return errors.Join(err, f.Close())
 }
 
-// read finds what was written.
-func (p *Program) read(name string) error {
+// checkContent compares a file with what was written.
+func (p *Program) checkContent(name string) error {
 	got, err := p.fs.Read(name)
 	if want := p.now[name].content(); err == nil && !bytes.Equal(got, want) {
 		return Wrong{fmt.Errorf("%s: read %d bytes, want %d; the first other one is at %d", name, len(got), len(want),
-			differs(got, want))}
+			firstDifference(got, want))}
 	}
 	return err
 }
 
-// replace puts a new file in the place of another, as editors do.
-func (p *Program) replace(name string) error {
-	next := p.name(p.dir)
-	if err := p.create(next, p.size()); err != nil {
+// replaceByRename puts a new file in the place of another, as editors do.
+func (p *Program) replaceByRename(name string) error {
+	next := p.newName(p.dir)
+	if err := p.create(next, p.randomSize()); err != nil {
 		return err
 	}
 	p.now[next].whole = len(p.ops) + 1
@@ -273,7 +273,7 @@ func (p *Program) sync(name string, f File) error {
 		return err
 	}
 	if p.syncs++; !p.doubts {
-		p.synced(p.now[name])
+		p.noteSync(p.now[name])
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"lcfs/test/harness/machine"
 )
 
-// until returns a script that repeats a command until it succeeds.
-func until(command string) string {
+// retryScript returns a script that repeats a command until it succeeds.
+func retryScript(command string) string {
 	return "for ((i = 0; ; i++)); do " + command + " && break; [ $i -lt 120 ]; sleep 1; done\n"
 }
 
@@ -27,21 +27,21 @@ func TestBrokenMachines(t *testing.T) {
 	const whole = "seq 1000000 | cmp - /mnt/team/file; lcfs verify /mnt/team"
 
 	a.CutPower(t)
-	b.Run(t, until("lcfs status | grep 'chunkserver-1 *dead'"))
+	b.Run(t, retryScript("lcfs status | grep 'chunkserver-1 *dead'"))
 	b.Run(t, "lcfs server remove master-1; lcfs server remove chunkserver-1")
 	join(b.Run(t, "lcfs token create"), d)
-	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+until("lcfs status")+whole)
+	b.Run(t, "echo secret | lcfs key restore lcfs-recovery.txt; lcfs mount /mnt/team;"+retryScript("lcfs status")+whole)
 	wantServers(t, b, "HEALTHY master-2 master-3 master-4 chunkserver-2 chunkserver-3 chunkserver-4")
 
 	b.ExpectsUndo = true // its mount outlives the masters
 	c.CutPower(t)
 	d.CutPower(t)
-	b.Run(t, until("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]
+	b.Run(t, retryScript("lcfs status | grep ^UNAVAILABLE")+`lcfs backup /root/lcfs.backup || [ $? = 3 ]
 systemctl stop lcfs-master; mv /var/lib/lcfs/master /var/lib/lcfs/master.old
 echo secret | lcfs restore /root/lcfs.backup --id master-2 --key lcfs-recovery.txt; systemctl start lcfs-master
-`+until("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
+`+retryScript("lcfs status | grep 'chunkserver-2 *alive'")+"lcfs server remove chunkserver-3; lcfs server remove chunkserver-4")
 	join(b.Run(t, "lcfs token create --role chunkserver"), e)
 	b.Run(t, "lcfs set replicas=2")
-	e.Run(t, until("lcfs status")) // with no identity but its chunkserver's
+	e.Run(t, retryScript("lcfs status")) // with no identity but its chunkserver's
 	b.Run(t, whole)
 }

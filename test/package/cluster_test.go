@@ -84,7 +84,7 @@ func TestThreeCommands(t *testing.T) {
 	a.Run(t, add.FindString(failsWith(t, b, "lcfs mount /mnt/team", "this machine has no key", "then mount again")))
 	b.Run(t, "lcfs mount /mnt/team; grep hello /mnt/team/hello; lcfs umount /mnt/team")
 
-	refusals(t, d, token)
+	checkRefusals(t, d, token)
 	d.WriteFile(t, "/root/token", []byte(token+"\r\n"))
 	d.Run(t, `chmod 600 token; lcfs cluster join --token-file token --disk /srv/new/lcfs --zone cellar
 test -s /srv/new/lcfs/VERSION; test ! -e /var/lib/lcfs/master; systemctl is-enabled lcfs-chunkserver
@@ -114,8 +114,8 @@ lcfs status --json | grep '"zone": *"cellar"'`)
 	}
 }
 
-// refusals tries mistakes on a machine that has not joined. None of them changes the machine.
-func refusals(t *testing.T, m *machine.Machine, token string) {
+// checkRefusals tries mistakes on a machine that has not joined. None of them changes the machine.
+func checkRefusals(t *testing.T, m *machine.Machine, token string) {
 	const files = "find /etc/lcfs /var/lib/lcfs /srv -type f | sort | xargs md5sum"
 	m.Run(t, "mkdir /srv/full /srv/closed; touch /srv/full/photo; chmod 700 /srv/closed")
 	before, join := m.Run(t, files), "echo "+token+" | lcfs cluster join"

@@ -36,17 +36,17 @@ func TestPackage(t *testing.T) {
 	b.Run(t, "echo "+token+" | lcfs mount --join - /mnt/team; echo hello > /mnt/team/hello; lcfs umount /mnt/team")
 
 	a.Run(t, "lcfs server remove chunkserver-3")
-	services(t, a, b)
+	checkServices(t, a, b)
 	// This takes half a minute, so it begins here and ends in waiting. No master runs on c.
 	a.Run(t, `echo 'master = "c:9400"' >> /etc/lcfs/lcfs.toml; systemctl restart --no-block lcfs-chunkserver`)
-	fstab(t, b)
-	removal(t, b, files)
-	waiting(t, a, machines[2])
+	checkFstabMount(t, b)
+	checkRemoval(t, b, files)
+	checkWaitingServices(t, a, machines[2])
 }
 
-// removal takes the package away from b, where somebody has made a mount by hand. The command files
-// lists all that is there.
-func removal(t *testing.T, b *machine.Machine, files string) {
+// checkRemoval takes the package away from b, where somebody has made a mount by hand. The command
+// files lists all that is there.
+func checkRemoval(t *testing.T, b *machine.Machine, files string) {
 	b.Run(t, "test -s /usr/share/doc/lcfs/README.md; test -s /usr/share/doc/lcfs/docs/OPERATIONS.md")
 	b.Run(t, "mkdir '/mnt/by hand'; lcfs mount '/mnt/by hand'")
 	const end = "umount '/mnt/by hand'"
@@ -65,8 +65,8 @@ func removal(t *testing.T, b *machine.Machine, files string) {
 var stays = regexp.MustCompile(`^(/var/lib/lcfs(/chunkserver(/.*)?)?|/etc/lcfs(/keys(/.*)?)?|/etc/(passwd|group|g?shadow|sub.id)-|` +
 	`/mnt/team|/root/lcfs.deb)$`)
 
-// services starts, stops and upgrades what runs on a and b.
-func services(t *testing.T, a, b *machine.Machine) {
+// checkServices starts, stops and upgrades what runs on a and b.
+func checkServices(t *testing.T, a, b *machine.Machine) {
 	b.Run(t, `echo 'master = "a:9400"' >> /etc/lcfs/lcfs.toml
 systemctl enable --now lcfs@mnt-team && grep hello /mnt/team/hello
 systemctl show -p StatusText lcfs@mnt-team lcfs-chunkserver | sort -u`)
@@ -96,9 +96,9 @@ systemctl restart lcfs-chunkserver; test -s /srv/two/VERSION`)
 	b.Run(t, "systemctl restart lcfs-chunkserver lcfs@mnt-team; grep hello /mnt/team/hello")
 }
 
-// waiting has services that cannot serve, as those of c, whose chunkserver was removed: none keeps
-// its machine from going on, and each says what is the matter.
-func waiting(t *testing.T, a, c *machine.Machine) {
+// checkWaitingServices has services that cannot serve, as those of c, whose chunkserver was
+// removed: none keeps its machine from going on, and each says what is the matter.
+func checkWaitingServices(t *testing.T, a, c *machine.Machine) {
 	said := c.Run(t, `! systemctl start lcfs-master; systemctl show -p StatusText lcfs-master; systemctl stop lcfs-master`)
 	if !strings.Contains(said, "has no master's data") {
 		t.Errorf("a master without data says %s", said)
@@ -115,8 +115,8 @@ systemctl show -p ActiveState -p ExecMainStatus -p StatusText lcfs-chunkserver`)
 	}
 }
 
-// fstab mounts with a line in /etc/fstab, by hand and as systemd does it.
-func fstab(t *testing.T, b *machine.Machine) {
+// checkFstabMount mounts with a line in /etc/fstab, by hand and as systemd does it.
+func checkFstabMount(t *testing.T, b *machine.Machine) {
 	b.Run(t, `systemctl disable --now lcfs@mnt-team
 echo 'a:/ /mnt/team lcfs _netdev,noatime 0 0' >> /etc/fstab
 mount -a; grep hello /mnt/team/hello

@@ -37,8 +37,9 @@ ExecStop=/bin/sh -c 'sleep 2; echo %s >"%s/%[2]s"'
 	m.Run(t, "systemctl start "+name)
 }
 
-// reboot fails the test if the shutdown or the boot had an ordering cycle, or ran into a timeout.
-func reboot(t *testing.T, m *machine.Machine) {
+// rebootCleanly fails the test if the shutdown or the boot had an ordering cycle, or ran into a
+// timeout.
+func rebootCleanly(t *testing.T, m *machine.Machine) {
 	t.Helper()
 	m.Reboot(t)
 	if said := m.Run(t, "journalctl -o cat _PID=1 | grep -iE 'cycle|timed out' || true"); said != "" {
@@ -74,7 +75,7 @@ systemctl daemon-reload; systemctl start mnt-boot.mount mnt-busy.mount
 	startWriter(t, m, "hand", "/mnt/by hand", `RequiresMountsFor="/mnt/by hand"`)
 	// Like a session, this service is not ordered after a mount with nofail, and keeps it busy.
 	startWriter(t, m, "busy", "/mnt/busy", "After=remote-fs.target\n[Service]\nStandardOutput=file:/mnt/busy/log")
-	reboot(t, m)
+	rebootCleanly(t, m)
 	wantFiles(t, m, "/mnt/boot", "boot", "all", "hand", "busy")
 
 	said := m.Run(t, "echo 'a:/ /mnt/early lcfs defaults 0 0' >> /etc/fstab; mkdir /mnt/early; mount /mnt/early 2>&1")
@@ -103,7 +104,7 @@ systemctl daemon-reload
 `+inSession+"mount -a\n"+byHand)
 	startWriter(t, m, "data", "/mnt/data", "") // local mounts outlast all ordinary services
 	startWriter(t, m, "hand", "/mnt/hand", "")
-	reboot(t, m)
+	rebootCleanly(t, m)
 	m.Run(t, byHand)
 	wantFiles(t, m, "/mnt/data", "data")
 	wantFiles(t, m, "/mnt/hand", "hand")

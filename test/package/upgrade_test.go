@@ -151,7 +151,7 @@ func wantWorker(t *testing.T, m *machine.Machine, point, program string) {
 // reason must contain why.
 func wantTakeover(t *testing.T, m *machine.Machine, point string, count uint32, cause, why string) {
 	t.Helper()
-	m.Run(t, until(fmt.Sprintf("lcfs events --mount %s | grep 'a:%[1]s was replaced %s .*%s.*: takeover %d$'", point,
+	m.Run(t, retryScript(fmt.Sprintf("lcfs events --mount %s | grep 'a:%[1]s was replaced %s .*%s.*: takeover %d$'", point,
 		cause, why, count)))
 	var s status.Cluster
 	if err := json.Unmarshal([]byte(m.Run(t, "lcfs status --json "+point+" || true")), &s); err != nil {

@@ -22,8 +22,8 @@ type browser struct {
 	calls   int
 }
 
-// chromium returns the path of Chromium. Without Chromium, the test is skipped outside CI.
-func chromium(t testing.TB) string {
+// findChromium returns the path of Chromium. Without Chromium, the test is skipped outside CI.
+func findChromium(t testing.TB) string {
 	t.Helper()
 	program, err := exec.LookPath("chromium")
 	if err != nil && os.Getenv("CI") != "true" {
@@ -35,8 +35,8 @@ func chromium(t testing.TB) string {
 	return program
 }
 
-// browse starts a browser and opens a URL of this machine in it.
-func browse(t testing.TB, program, url string) *browser {
+// openInBrowser starts a browser and opens a URL of this machine in it.
+func openInBrowser(t testing.TB, program, url string) *browser {
 	t.Helper()
 	theirs, to, err := os.Pipe()
 	if err != nil {

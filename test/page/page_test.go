@@ -15,8 +15,8 @@ import (
 
 var picture = flag.Bool("picture", false, "write a screenshot of the page to docs/dashboard.png")
 
-// run runs lcfs for the cluster and returns its output.
-func run(t *testing.T, c *cluster.Cluster, args ...string) string {
+// runLcfs runs lcfs for the cluster and returns its output.
+func runLcfs(t *testing.T, c *cluster.Cluster, args ...string) string {
 	t.Helper()
 	out, err := c.Command(args...).Output()
 	if err != nil {
@@ -40,17 +40,17 @@ func (b *browser) shows(element, words string) {
 // TestPage watches the page while a chunkserver and then the master die and come back. The page
 // must show HTML in a mount point's name as text.
 func TestPage(t *testing.T) {
-	program := chromium(t)
+	program := findChromium(t)
 	c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 3, Replicas: 2, Mounts: 1})
 	c.Up(t, "--mount", filepath.Join(c.Dir, "mnt", "<i>two"))
 	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, 1<<20), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	b := browse(t, program, run(t, c, "dashboard"))
+	b := openInBrowser(t, program, runLcfs(t, c, "dashboard"))
 	b.shows("h1", "All is well.")
 	b.shows("#mounts", "/<i>two")
 	b.shows("#chunkservers", "chunkserver-3")
-	run(t, c, "mount", "--replace", c.Mounts[0])
+	runLcfs(t, c, "mount", "--replace", c.Mounts[0])
 	b.shows("#mounts", "on request (version")
 	showsProjects(t, c, b)
 
@@ -69,26 +69,26 @@ func TestPage(t *testing.T) {
 // showsProjects makes two projects, fills the second, and deletes both.
 func showsProjects(t *testing.T, c *cluster.Cluster, b *browser) {
 	plain, films := filepath.Join(c.Mounts[0], "plain"), filepath.Join(c.Mounts[0], "films")
-	run(t, c, "project", "create", plain)
-	run(t, c, "project", "create", films, "--quota", "1M", "--files", "2", "--label", "<b>films")
+	runLcfs(t, c, "project", "create", plain)
+	runLcfs(t, c, "project", "create", films, "--quota", "1M", "--files", "2", "--label", "<b>films")
 	if err := os.WriteFile(filepath.Join(films, "file"), make([]byte, 1<<19), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run(t, c, "project", "list", films) // commits the write at once
+	runLcfs(t, c, "project", "list", films) // commits the write at once
 	b.shows("#projects td", "<b>films")
 	b.shows("#projects td:nth-child(2)", "512 KiB of 1 MiB\n50 %")
 	b.shows("#projects td:nth-child(3)", "2 of 2\nfull")
 	b.shows("#events", `"<b>films" is full`)
 	b.shows("h1", "All is well.")
-	run(t, c, "project", "delete", plain)
-	run(t, c, "project", "delete", films)
+	runLcfs(t, c, "project", "delete", plain)
+	runLcfs(t, c, "project", "delete", films)
 	b.shows("#quotas[hidden]", "Projects")
 }
 
 // TestThreeMasters checks the page of the cluster that docs/INSTALL.md sets up. It also makes the
 // picture in the README: go test ./test/page -run TestThreeMasters -picture
 func TestThreeMasters(t *testing.T) {
-	program := chromium(t)
+	program := findChromium(t)
 	c := cluster.New(t, cluster.Config{Masters: 3, Chunkservers: 3, Replicas: 3, Mounts: 1})
 	size := 1 << 20
 	if *picture {
@@ -97,8 +97,8 @@ func TestThreeMasters(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(c.Mounts[0], "file"), make([]byte, size), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	run(t, c, "snapshot", "create", "before-the-upgrade")
-	b := browse(t, program, run(t, c, "dashboard"))
+	runLcfs(t, c, "snapshot", "create", "before-the-upgrade")
+	b := openInBrowser(t, program, runLcfs(t, c, "dashboard"))
 	b.shows("#masters", "leads")
 	b.shows("#masters", "follows")
 	b.shows("#masters", status.ThisHost()+" · 127.")

@@ -19,11 +19,11 @@ func TestAborted(t *testing.T) {
 	h := newHome(t)
 	point := h.path("@/mnt")
 	cmd, said := h.mountInForeground(t, point)
-	abort(t, point)
+	abortConnection(t, point)
 	_ = cmd.Wait()
-	if cmd.ProcessState.ExitCode() != 1 || mounted(t, point) ||
+	if cmd.ProcessState.ExitCode() != 1 || isMounted(t, point) ||
 		!strings.Contains(said.String(), "the kernel has aborted the connection") {
-		t.Fatalf("%v, still mounted: %v; it said %s", cmd.ProcessState, mounted(t, point), said)
+		t.Fatalf("%v, still mounted: %v; it said %s", cmd.ProcessState, isMounted(t, point), said)
 	}
 
 	cmd, said = h.mountInForeground(t, point)
@@ -43,14 +43,14 @@ func TestAbortedService(t *testing.T) {
 	h.env = append(h.env, "NOTIFY_SOCKET="+manager.LocalAddr().String())
 	service, _ := h.mountInForeground(t, point)
 	manager.hears(t, "READY=1")
-	abort(t, point)
+	abortConnection(t, point)
 	manager.hears(t, "READY=1")
 	wantContent(t, point+"/file", "written")
 	must(t, errors.Join(service.Process.Signal(unix.SIGTERM), service.Wait()))
 }
 
-// abort ends the connection of a mount while a program writes there.
-func abort(t *testing.T, point string) {
+// abortConnection ends the connection of a mount while a program writes there.
+func abortConnection(t *testing.T, point string) {
 	t.Helper()
 	f, err := os.Create(point + "/file")
 	must(t, err)
@@ -70,7 +70,7 @@ func (h *home) mountInForeground(t *testing.T, point string) (cmd *exec.Cmd, sai
 	cmd.Stderr = said
 	must(t, cmd.Start())
 	cluster.Wait(t, "the mount", func() error {
-		if !mounted(t, point) {
+		if !isMounted(t, point) {
 			return os.ErrNotExist
 		}
 		return nil

@@ -24,7 +24,7 @@ func TestNoCoreDump(t *testing.T) {
 	mount.Dir, mount.Env = h.dir, append(h.command().Environ(), "GOTRACEBACK=crash")
 	must(t, mount.Start())
 	cluster.Wait(t, "the mount", func() error {
-		if !mounted(t, point) {
+		if !isMounted(t, point) {
 			return os.ErrNotExist
 		}
 		return nil
@@ -45,7 +45,7 @@ func TestNoCoreDumpWithoutLimit(t *testing.T) {
 	point := h.point(t, "mnt")
 	h.as = append(h.as, "prlimit", "--core=0:0")
 	h.run(t, "mount", point)
-	running := processes(t, h)
+	running := mountPIDs(t, h)
 	if len(running) == 0 {
 		t.Fatal("no process is found")
 	}

@@ -96,7 +96,7 @@ func TestTable(t *testing.T) {
 	if line, err := said.ReadString('\n'); !strings.HasPrefix(line, "no master answers yet, trying for 2m0s") {
 		t.Errorf("without a network it says %q, %v", line, err)
 	}
-	forward(t, addr, h.master(t))
+	forwardConnections(t, addr, h.master(t))
 	rest, err := io.ReadAll(said)
 	if err := errors.Join(err, cmd.Wait()); err != nil || len(rest) > 0 {
 		t.Fatalf("mount -a: %v\n%s", err, rest)
@@ -157,8 +157,8 @@ func TestUsersTable(t *testing.T) {
 	}
 }
 
-// forward has connections to one address go to another.
-func forward(t *testing.T, from, to string) {
+// forwardConnections has connections to one address go to another.
+func forwardConnections(t *testing.T, from, to string) {
 	t.Helper()
 	l, err := net.Listen("tcp", from)
 	must(t, err)

@@ -26,7 +26,7 @@ func TestGrow(t *testing.T) {
 	want, err := cluster.Manifest(first)
 	must(t, err)
 	h.run(t, "umount", first)
-	cluster.Wait(t, "the cluster to end with its mount", func() error { return errors.Join(busy(processes(t, h))...) })
+	cluster.Wait(t, "the cluster to end with its mount", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 	chunks := chunkFiles(t, h.path("@/data/chunkserver-1"))
 
 	master := h.serve(t, "master-1", "master", "--data-dir", "@/data/master")
@@ -82,7 +82,7 @@ func TestGrow(t *testing.T) {
 	h.run(t, "umount", first)
 }
 
-func busy(pids []int) (errs []error) {
+func stillRunningErrors(pids []int) (errs []error) {
 	for _, pid := range pids {
 		errs = append(errs, fmt.Errorf("process %d is still there", pid))
 	}

@@ -162,8 +162,8 @@ func wantContent(t *testing.T, path, want string) {
 	}
 }
 
-// only returns the one file that matches.
-func only(t *testing.T, pattern string) string {
+// onlyMatch returns the one file that matches.
+func onlyMatch(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	if err != nil || len(found) != 1 {

@@ -29,7 +29,7 @@ func letIn(t *testing.T, h *home, owner, name string, options ...string) (point 
 	return point
 }
 
-func slots(t *testing.T, h *home, owner string) map[string]fs.Slot {
+func keySlots(t *testing.T, h *home, owner string) map[string]fs.Slot {
 	t.Helper()
 	var list []fs.Slot
 	must(t, json.Unmarshal([]byte(h.run(t, "key", "list", "--json", "--mount", owner)), &list))
@@ -61,7 +61,7 @@ func TestTakeAway(t *testing.T) {
 	must(t, os.WriteFile(owner+"/old", []byte("old"), 0o644))
 	friend, laptop := letIn(t, h, owner, "friend"), letIn(t, h, owner, "laptop")
 	wantContent(t, laptop+"/old", "old")
-	s := slots(t, h, owner)["laptop"]
+	s := keySlots(t, h, owner)["laptop"]
 	if len(s.Mounts) != 1 || s.Mounts[0].Mount != laptop || s.Since == nil || time.Since(*s.Since) > time.Hour {
 		t.Errorf("the laptop: %+v", s)
 	}
@@ -100,7 +100,7 @@ func TestTakeAway(t *testing.T) {
 	wantContent(t, friend+"/old", "old")
 	h.run(t, "key", "rotate", "--mount", owner)
 	wantContent(t, friend+"/new", "new")
-	if _, there := slots(t, h, owner)["laptop"]; there {
+	if _, there := keySlots(t, h, owner)["laptop"]; there {
 		t.Error("the laptop still has a slot")
 	}
 	_ = log.Close() // it has heard that something is lost
@@ -108,7 +108,7 @@ func TestTakeAway(t *testing.T) {
 	wantContent(t, letIn(t, h, owner, "laptop")+"/old", "old")
 	h.run(t, "umount", laptop)
 	h.run(t, "umount", friend)
-	if last := slots(t, h, owner)["friend"].Last; last == nil || last.Mount != friend {
+	if last := keySlots(t, h, owner)["friend"].Last; last == nil || last.Mount != friend {
 		t.Errorf("the friend was last at %v", last)
 	}
 }
@@ -125,7 +125,7 @@ func shutOut(t *testing.T, h *home, laptop string) {
 		t.Errorf("a mount where the old one is: %q", said)
 	}
 	_ = h.command("umount", laptop).Run() // says that something is lost
-	if mounted(t, laptop) {
+	if isMounted(t, laptop) {
 		t.Error("it cannot be unmounted")
 	}
 	for _, args := range [][]string{again, {"status"}, {"events"}, {"snapshot", "list"}, {"snapshot", "create", "his"}} {
@@ -159,7 +159,7 @@ func TestReader(t *testing.T) {
 		string(address)); !strings.Contains(said, "may only read") {
 		t.Errorf("a snapshot: %q", said)
 	}
-	if s := slots(t, h, owner); !s["reader"].ReadOnly || s["creator"].ReadOnly {
+	if s := keySlots(t, h, owner); !s["reader"].ReadOnly || s["creator"].ReadOnly {
 		t.Errorf("listed are %+v", s)
 	}
 	if said := h.run(t, "key", "list", "--mount", owner); !strings.Contains(said, "(may only read)") {

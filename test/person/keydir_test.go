@@ -40,7 +40,7 @@ func TestKeysFrom(t *testing.T) {
 	b := h.mount(t, "b", "--keys-from", "@/secret", "--state-dir", "@/keys-b")
 	must(t, os.WriteFile(a+"/file", []byte("content"), 0o644))
 	wantContent(t, b+"/file", "content")
-	if s := slots(t, h, owner)["nodes"]; len(s.Mounts) != 2 {
+	if s := keySlots(t, h, owner)["nodes"]; len(s.Mounts) != 2 {
 		t.Errorf("the member has the mounts %v", s.Mounts)
 	}
 	if files, _ := filepath.Glob(h.path("@/secret/*")); len(files) != 3 {

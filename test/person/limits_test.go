@@ -31,8 +31,8 @@ func TestFullDisk(t *testing.T) {
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, size))
 	must(t, os.Mkdir(disk, 0o755))
-	command(t, "mkfs.ext4", "-q", "-m", "0", image)
-	command(t, "mount", "-o", "loop", image, disk)
+	mustRun(t, "mkfs.ext4", "-q", "-m", "0", image)
+	mustRun(t, "mount", "-o", "loop", image, disk)
 	point := h.mount(t, "mnt", "--data-dir", "@/disk/data", "--replicas", "1")
 	must(t, os.WriteFile(point+"/before", []byte("before"), 0o644))
 
@@ -95,13 +95,13 @@ func TestOthersFillDisk(t *testing.T) {
 	point := h.mount(t, "mnt", "--data-dir", disk+"/data")
 	t.Cleanup(func() {
 		_ = h.command("umount", point).Run() // fails, as it tells of what was lost meanwhile
-		cluster.Wait(t, "the process to end", func() error { return errors.Join(busy(processes(t, h))...) })
+		cluster.Wait(t, "the process to end", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 	})
 	must(t, os.WriteFile(point+"/before", []byte("before"), 0o644))
 	h.run(t, "sync", point)
 	for _, round := range []string{"first", "second"} {
 		free := disktest.Fill(t, disk)
-		if waits := full(t, point+"/"+round); !waits {
+		if waits := fillWithDirs(t, point+"/"+round); !waits {
 			wantContent(t, point+"/before", "before")
 		}
 		free()
@@ -111,7 +111,7 @@ func TestOthersFillDisk(t *testing.T) {
 		})
 		wantContent(t, after, round)
 		wantContent(t, point+"/before", "before")
-		command(t, "btrfs", "subvolume", "snapshot", disk, disk+"/"+round)
+		mustRun(t, "btrfs", "subvolume", "snapshot", disk, disk+"/"+round)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestOthersFillExt4(t *testing.T) {
 	point := h.mount(t, "mnt", "--data-dir", disk+"/data")
 	t.Cleanup(func() {
 		_ = h.command("umount", point).Run() // fails if something was lost meanwhile
-		cluster.Wait(t, "the process to end", func() error { return errors.Join(busy(processes(t, h))...) })
+		cluster.Wait(t, "the process to end", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 	})
 	must(t, os.WriteFile(point+"/before", []byte("before"), 0o644))
 	h.run(t, "sync", point)
@@ -144,9 +144,9 @@ func TestOthersFillExt4(t *testing.T) {
 	wantContent(t, point+"/after", "after")
 }
 
-// full makes directories until there is no room. waits: the masters' log was being written to when
-// others took the last of it, so that all has to wait until there is some.
-func full(t *testing.T, path string) (waits bool) {
+// fillWithDirs makes directories until there is no room. waits: the masters' log was being written
+// to when others took the last of it, so that all has to wait until there is some.
+func fillWithDirs(t *testing.T, path string) (waits bool) {
 	t.Helper()
 	cluster.Wait(t, "an error for want of room", func() error {
 		made := make(chan error, 1)
@@ -190,8 +190,8 @@ func TestFileSizeLimit(t *testing.T) {
 		return nil
 	}
 	must(t, write("/file"))
-	for _, pid := range processes(t, h) {
-		command(t, "prlimit", soft, "--pid", fmt.Sprint(pid))
+	for _, pid := range mountPIDs(t, h) {
+		mustRun(t, "prlimit", soft, "--pid", fmt.Sprint(pid))
 	}
 	// it may fit into several chunks that are smaller than others
 	if err := write("/other"); err != nil && !strings.Contains(err.Error(), "No space left on device") {
@@ -216,23 +216,23 @@ func TestLostDisk(t *testing.T) {
 	must(t, os.WriteFile(image, nil, 0o600))
 	must(t, os.Truncate(image, 700<<20))
 	must(t, os.Mkdir(disk, 0o755))
-	command(t, "mkfs.ext4", "-q", image)
-	command(t, "mount", "-o", "loop", image, disk)
+	mustRun(t, "mkfs.ext4", "-q", image)
+	mustRun(t, "mount", "-o", "loop", image, disk)
 	point := h.mount(t, "mnt", "--data-dir", "@/disk/data")
 	must(t, os.WriteFile(point+"/before", []byte("before"), 0o644))
 	h.run(t, "sync", point)
-	command(t, "mount", "-o", "remount,abort", disk) // as after an I/O error
+	mustRun(t, "mount", "-o", "remount,abort", disk) // as after an I/O error
 	cluster.Wait(t, "the process to end without its disk", func() error {
 		_ = os.WriteFile(point+"/more", []byte("secret"), 0o644)
-		return errors.Join(busy(processes(t, h))...)
+		return errors.Join(stillRunningErrors(mountPIDs(t, h))...)
 	})
 	if err := os.WriteFile(point+"/after", []byte("secret"), 0o644); !errors.Is(err, syscall.ENOTCONN) {
 		t.Errorf("written without a disk: %v", err)
 	}
-	command(t, "umount", disk)
+	mustRun(t, "umount", disk)
 	// Another test's mount namespace may keep the aborted filesystem, and mount would reuse it.
-	command(t, "cp", image, image+".copy")
-	command(t, "mount", "-o", "loop", image+".copy", disk)
+	mustRun(t, "cp", image, image+".copy")
+	mustRun(t, "mount", "-o", "loop", image+".copy", disk)
 	h.run(t, "mount", point, "--data-dir", "@/disk/data")
 	wantContent(t, point+"/before", "before")
 }

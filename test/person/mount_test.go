@@ -25,7 +25,7 @@ func TestComeAndGo(t *testing.T) {
 	must(t, os.WriteFile(first+"/a", []byte("a"), 0o600))
 	second := h.mount(t, "second")
 	wantContent(t, second+"/a", "a")
-	if n := len(processes(t, h)); n != 2 { // a holder and its worker
+	if n := len(mountPIDs(t, h)); n != 2 { // a holder and its worker
 		t.Errorf("two mounts of one data directory have %d processes", n)
 	}
 	h.run(t, "umount", first)
@@ -46,14 +46,14 @@ func TestComeAndGo(t *testing.T) {
 		t.Errorf("%d mounts at one place succeeded", fine)
 	}
 	h.run(t, "umount", first)
-	if mounted(t, first) {
+	if isMounted(t, first) {
 		t.Error("something is mounted there still")
 	}
 
 	big := bytes.Repeat([]byte("0123456789abcdef"), 4<<20)
 	must(t, os.WriteFile(second+"/big", big, 0o600))
 	// tells nobody: the process flushes what is pending, and the next mount waits for it
-	command(t, "umount", second)
+	mustRun(t, "umount", second)
 	h.mount(t, "first")
 	wantContent(t, first+"/a", "a")
 	if got, err := os.ReadFile(first + "/big"); err != nil || !bytes.Equal(got, big) {
@@ -70,7 +70,7 @@ func TestComeAndGo(t *testing.T) {
 	must(t, used.Close())
 	h.run(t, "umount", first)
 	cluster.Wait(t, "the process to end with its last mount", func() error {
-		if left := processes(t, h); len(left) > 0 {
+		if left := mountPIDs(t, h); len(left) > 0 {
 			return fmt.Errorf("%v", left)
 		}
 		return nil
@@ -82,7 +82,7 @@ func TestComeAndGo(t *testing.T) {
 func TestDataElsewhere(t *testing.T) {
 	h := newHome(t)
 	h.run(t, "umount", h.mount(t, "m"))
-	key := filepath.Dir(only(t, h.dir+"/keys/*/volume.key"))
+	key := filepath.Dir(onlyMatch(t, h.dir+"/keys/*/volume.key"))
 	must(t, os.Rename(h.dir+"/data", h.dir+"/away"))
 	out, err := h.command("mount", "@/m").CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "its key in "+key) {
@@ -131,7 +131,7 @@ func TestDeadProcess(t *testing.T) {
 	wantContent(t, point+"/a", "a")
 	kill()
 	h.run(t, "umount", point)
-	if mounted(t, point) {
+	if isMounted(t, point) {
 		t.Error("something is mounted there still")
 	}
 }
@@ -168,14 +168,14 @@ func TestForeground(t *testing.T) {
 		must(t, cmd.Start())
 		name := fmt.Sprint(point, "/", i)
 		cluster.Wait(t, "the mount", func() error {
-			if !mounted(t, point) {
+			if !isMounted(t, point) {
 				return os.ErrNotExist
 			}
 			return os.WriteFile(name, []byte("x"), 0o600)
 		})
 		must(t, cmd.Process.Signal(end))
-		if err := cmd.Wait(); err != nil || mounted(t, point) {
-			t.Errorf("after %v: %v, still mounted: %v\n%s", end, err, mounted(t, point), log.String())
+		if err := cmd.Wait(); err != nil || isMounted(t, point) {
+			t.Errorf("after %v: %v, still mounted: %v\n%s", end, err, isMounted(t, point), log.String())
 		}
 	}
 	h.mount(t, "mnt")
@@ -215,7 +215,7 @@ func TestSecondMachine(t *testing.T) {
 	text, err := recovery.Output()
 	must(t, err)
 	h.write(t, "recovery", string(text))
-	must(t, os.Remove(only(t, h.path("@/keys2/*/volume.key"))))
+	must(t, os.Remove(onlyMatch(t, h.path("@/keys2/*/volume.key"))))
 	h.refused(t, 1, again...)
 	restore := h.command("key", "restore", "@/recovery", "--state-dir", "@/keys2")
 	restore.Stdin = strings.NewReader("correct horse\n")
@@ -226,14 +226,14 @@ func TestSecondMachine(t *testing.T) {
 	wantContent(t, second+"/b", "b")
 }
 
-func command(t *testing.T, name string, args ...string) {
+func mustRun(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 }
 
-func mounted(t *testing.T, point string) bool {
+func isMounted(t *testing.T, point string) bool {
 	t.Helper()
 	b, err := os.ReadFile("/proc/mounts")
 	must(t, err)
@@ -244,16 +244,16 @@ func mounted(t *testing.T, point string) bool {
 func killMounts(t *testing.T, h *home) {
 	t.Helper()
 	cluster.Wait(t, "the death of the mounts' processes", func() error {
-		left := processes(t, h)
+		left := mountPIDs(t, h)
 		for _, pid := range left {
 			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
 		}
-		return errors.Join(busy(left)...)
+		return errors.Join(stillRunningErrors(left)...)
 	})
 }
 
-// processes lists the holders and workers of the mounts in this home.
-func processes(t *testing.T, h *home) []int {
+// mountPIDs lists the holders and workers of the mounts in this home.
+func mountPIDs(t *testing.T, h *home) []int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc")
 	must(t, err)

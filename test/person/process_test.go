@@ -37,7 +37,7 @@ func TestAgainAndAgain(t *testing.T) {
 		must(t, os.WriteFile(name, []byte(name), 0o600))
 		// to flush this takes as long as a mount, or less
 		must(t, os.WriteFile(point+"/big", make([]byte, round%8<<20), 0o600))
-		command(t, "umount", point)
+		mustRun(t, "umount", point)
 		shells := make([]*exec.Cmd, 1+round%4/3)
 		said := make([]strings.Builder, len(shells))
 		for i := range shells {
@@ -61,7 +61,7 @@ func TestAgainAndAgain(t *testing.T) {
 			name := fmt.Sprint(point, "/", old)
 			wantContent(t, name, name)
 		}
-		if shows, ends := asked(t, h, point); !shows || ends {
+		if shows, ends := askProcesses(t, h, point); !shows || ends {
 			t.Fatalf("round %d: the process behind the mount knows of it: %v; it is ending: %v", round, shows, ends)
 		}
 	}
@@ -91,8 +91,8 @@ func TestOnePlace(t *testing.T) {
 		}
 	}
 	h.run(t, "umount", point)
-	if fine != 1 || mounted(t, point) {
-		t.Errorf("%d mounts at one place; after umount there is still one: %v", fine, mounted(t, point))
+	if fine != 1 || isMounted(t, point) {
+		t.Errorf("%d mounts at one place; after umount there is still one: %v", fine, isMounted(t, point))
 	}
 }
 
@@ -145,7 +145,7 @@ func TestLink(t *testing.T) {
 	h.run(t, "mount", link)
 	h.run(t, "sync", link)
 	h.run(t, "umount", link)
-	if mounted(t, point) {
+	if isMounted(t, point) {
 		t.Error("it is still mounted")
 	}
 }
@@ -155,7 +155,7 @@ func TestInterruptMount(t *testing.T) {
 	h := newHome(t)
 	first, second := h.mount(t, "first"), h.path("@/second")
 	must(t, os.Mkdir(second, 0o755))
-	owners := processes(t, h)
+	owners := mountPIDs(t, h)
 	for _, pid := range owners {
 		cluster.Stop(t, pid)
 	}
@@ -180,11 +180,11 @@ func TestInterruptMount(t *testing.T) {
 	h.run(t, "umount", first)
 }
 
-// asked asks the processes in a home whether one has a mount at point, and whether
+// askProcesses asks the processes in a home whether one has a mount at point, and whether
 // that one is about to end.
-func asked(t *testing.T, h *home, point string) (shows, ends bool) {
+func askProcesses(t *testing.T, h *home, point string) (shows, ends bool) {
 	t.Helper()
-	for _, pid := range processes(t, h) {
+	for _, pid := range mountPIDs(t, h) {
 		sockets, err := filepath.Glob(fmt.Sprint("/run/lcfs/", pid, "-*.sock"))
 		must(t, err)
 		for _, socket := range sockets {
@@ -242,7 +242,7 @@ func TestStopInUse(t *testing.T) {
 	waited := make(chan error)
 	go func() { waited <- syscall.Flock(int(waits.Fd()), syscall.LOCK_EX) }()
 
-	running := processes(t, h)
+	running := mountPIDs(t, h)
 	// at the last moment: a program that is started closes its copy of the file, and with that
 	// the kernel writes it back
 	copy(memory, "saved")
@@ -252,7 +252,7 @@ func TestStopInUse(t *testing.T) {
 	if err := <-waited; err == nil {
 		t.Error("a lock was given that another program holds")
 	}
-	cluster.Wait(t, "the process to end", func() error { return errors.Join(busy(processes(t, h))...) })
+	cluster.Wait(t, "the process to end", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 	for _, f := range written {
 		if _, err := f.WriteString("more"); err == nil {
 			t.Errorf("%s can be written when its mount has gone", f.Name())
@@ -281,7 +281,7 @@ func TestStopCutOff(t *testing.T) {
 	mount.Stderr = &said
 	must(t, mount.Start())
 	cluster.Wait(t, "the mount", func() error {
-		if !mounted(t, point) {
+		if !isMounted(t, point) {
 			return os.ErrNotExist
 		}
 		return nil
@@ -295,7 +295,7 @@ func TestStopCutOff(t *testing.T) {
 	_ = mount.Wait()
 	want := regexp.MustCompile(`\nlcfs: flush ` + point +
 		`: the servers have not taken the last changes in time, up to \d{3} KiB of data among them; changes that were not synced are lost; see the log\n$`)
-	if !want.MatchString(said.String()) || mount.ProcessState.ExitCode() != 1 || mounted(t, point) {
-		t.Errorf("%v, still mounted: %v; it said %s", mount.ProcessState, mounted(t, point), said.String())
+	if !want.MatchString(said.String()) || mount.ProcessState.ExitCode() != 1 || isMounted(t, point) {
+		t.Errorf("%v, still mounted: %v; it said %s", mount.ProcessState, isMounted(t, point), said.String())
 	}
 }

@@ -79,7 +79,7 @@ func convertAll(t *testing.T, h *home, in string) {
 	before := describeTree(t, dir)
 	h.says(t, h.project("create", dir), 2, "stop all programs that use it", "--yes")
 	answering := func(answer string) *exec.Cmd {
-		person, program := terminal(t)
+		person, program := openTerminal(t)
 		_, err := person.WriteString(answer)
 		must(t, err)
 		cmd := h.project("create", dir, "--quota", "1", "--files", "2")

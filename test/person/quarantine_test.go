@@ -30,7 +30,7 @@ func TestBackFromQuarantine(t *testing.T) {
 	disk := h.path("@/data/chunkserver-1")
 	restore := func(backup string) {
 		h.run(t, "umount", point)
-		cluster.Wait(t, "the cluster to end", func() error { return errors.Join(busy(processes(t, h))...) })
+		cluster.Wait(t, "the cluster to end", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 		must(t, os.Rename(h.path("@/data/master"), h.path("@/before-"+backup)))
 		h.run(t, "restore", h.path("@/"+backup), "--data-dir", h.path("@/data/master"))
 	}

@@ -23,7 +23,7 @@ type refusal struct {
 	status     int // 0 means 1
 }
 
-func refusals(master, taken string) []refusal {
+func listRefusals(master, taken string) []refusal {
 	return []refusal{
 		{"mount @/none", "mount at @/none: no such file or directory; make the directory first: mkdir -p @/none", 0},
 		{"mount @/file", "mount at @/file: not a directory; choose a directory", 0},
@@ -139,7 +139,7 @@ func refusedTokens(tokens map[string]string, expiry time.Time) []refusal {
 // is in use; "@" is compared without it.
 func TestRefused(t *testing.T) {
 	h := newHome(t)
-	master, tokens := prepare(t, h)
+	master, tokens := prepareRefusals(t, h)
 	expired, err := pki.ParseToken(tokens["expired"])
 	must(t, err)
 	expiry := expired.Expiry
@@ -153,17 +153,17 @@ func TestRefused(t *testing.T) {
 	must(t, err)
 	defer l.Close()
 	_, taken, _ := net.SplitHostPort(l.Addr().String())
-	names, before := h.names(t), state(t, h)
-	for _, c := range append(refusals(master, taken), refusedTokens(tokens, expiry)...) {
+	names, before := h.names(t), describeHome(t, h)
+	for _, c := range append(listRefusals(master, taken), refusedTokens(tokens, expiry)...) {
 		got := h.refused(t, max(1, c.status), strings.Fields(c.args)...)
 		if want := "lcfs: " + names.Replace(c.want); got != want {
 			t.Errorf("lcfs %s\n got %s\nwant %s", c.args, got, want)
 		}
-		if after := state(t, h); !maps.Equal(before, after) {
+		if after := describeHome(t, h); !maps.Equal(before, after) {
 			t.Errorf("lcfs %s has changed files", c.args)
 			maps.DeleteFunc(after, func(name, was string) bool { return before[name] == was })
 			t.Log(after)
-			before = state(t, h)
+			before = describeHome(t, h)
 		}
 	}
 	got := h.refused(t, 1, "chunkserver", "--disk", "@/stopped/chunkserver-1", "--listen", "127.0.0.1:"+taken)
@@ -173,8 +173,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// state describes all that lies in the home but what a running process has.
-func state(t *testing.T, h *home) map[string]string {
+// describeHome describes all that lies in the home but what a running process has.
+func describeHome(t *testing.T, h *home) map[string]string {
 	t.Helper()
 	all := map[string]string{}
 	must(t, filepath.WalkDir(h.dir, func(path string, d os.DirEntry, err error) error {
@@ -190,9 +190,9 @@ func state(t *testing.T, h *home) map[string]string {
 	return all
 }
 
-// prepare makes a filesystem that runs, another that does not, and copies of the latter and
+// prepareRefusals makes a filesystem that runs, another that does not, and copies of the latter and
 // of keys that are not right.
-func prepare(t *testing.T, h *home) (master string, tokens map[string]string) {
+func prepareRefusals(t *testing.T, h *home) (master string, tokens map[string]string) {
 	t.Helper()
 	h.mount(t, "other/mnt", "--data-dir", "@/other/data", "--state-dir", "@/foreign")
 	h.run(t, "umount", "@/other/mnt")
@@ -211,15 +211,15 @@ func prepare(t *testing.T, h *home) (master string, tokens map[string]string) {
 	h.run(t, "umount", "@/third/mnt")
 	copyTree(t, h.path("@/third/data/master"), h.path("@/mixed/master"))
 	copyTree(t, h.path("@/live/keys"), h.path("@/keyless"))
-	must(t, os.Remove(only(t, h.path("@/keyless/*/volume.key"))))
+	must(t, os.Remove(onlyMatch(t, h.path("@/keyless/*/volume.key"))))
 	copyTree(t, h.path("@/live/keys"), h.path("@/open"))
-	must(t, os.Chmod(only(t, h.path("@/open/*/volume.key")), 0o644))
+	must(t, os.Chmod(onlyMatch(t, h.path("@/open/*/volume.key")), 0o644))
 	copyTree(t, h.path("@/live/keys"), h.path("@/wrongkey"))
-	key, err := os.ReadFile(only(t, h.path("@/foreign/*/volume.key")))
+	key, err := os.ReadFile(onlyMatch(t, h.path("@/foreign/*/volume.key")))
 	must(t, err)
-	must(t, os.WriteFile(only(t, h.path("@/wrongkey/*/volume.key")), key, 0o600))
+	must(t, os.WriteFile(onlyMatch(t, h.path("@/wrongkey/*/volume.key")), key, 0o600))
 
-	b, err := os.ReadFile(only(t, h.path("@/live/keys/*/masters")))
+	b, err := os.ReadFile(onlyMatch(t, h.path("@/live/keys/*/masters")))
 	must(t, err)
 	tokens = map[string]string{}
 	for name, args := range map[string]string{"used": "--role client", "chunkserver": "--role chunkserver",
@@ -236,11 +236,11 @@ func (h *home) names(t *testing.T) *strings.Replacer {
 	volume := func(keys string) string {
 		return strings.Fields(strings.Split(h.run(t, "key", "show", "--state-dir", keys), "\n")[1])[1]
 	}
-	keyless := only(t, h.path("@/keyless/*"))
+	keyless := onlyMatch(t, h.path("@/keyless/*"))
 	return strings.NewReplacer("KEYLESS", strings.Replace(keyless, h.dir, "@", 1),
-		"OPEN", strings.Replace(only(t, h.path("@/open/*")), h.dir, "@", 1), "LIVE", volume("@/live/keys"),
+		"OPEN", strings.Replace(onlyMatch(t, h.path("@/open/*")), h.dir, "@", 1), "LIVE", volume("@/live/keys"),
 		"FOREIGN", volume("@/foreign"),
-		"OTHER", filepath.Base(only(t, h.path("@/foreign/*"))), "THIRD", filepath.Base(only(t, h.path("@/third/keys/*"))),
+		"OTHER", filepath.Base(onlyMatch(t, h.path("@/foreign/*"))), "THIRD", filepath.Base(onlyMatch(t, h.path("@/third/keys/*"))),
 		"CLUSTER", filepath.Base(keyless))
 }
 

@@ -37,7 +37,7 @@ func TestRestore(t *testing.T) {
 		must(t, f.Close())
 		must(t, os.WriteFile(point+"/later", later, 0o600))
 		h.run(t, "umount", point)
-		cluster.Wait(t, "the cluster to end", func() error { return errors.Join(busy(processes(t, h))...) })
+		cluster.Wait(t, "the cluster to end", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h))...) })
 		before := chunkSums(t, h)
 		must(t, os.Rename(h.path("@/data/master"), h.path(fmt.Sprint("@/lost", round))))
 

@@ -92,7 +92,7 @@ func interruptQuestion(t *testing.T, h *home, args ...string) {
 	t.Helper()
 	cmd := h.command(args...)
 	var stderr strings.Builder
-	_, cmd.Stdin = terminal(t)
+	_, cmd.Stdin = openTerminal(t)
 	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	must(t, err)
@@ -107,8 +107,8 @@ func interruptQuestion(t *testing.T, h *home, args ...string) {
 	}
 }
 
-// terminal returns both ends of a terminal, that of a person and that of a program.
-func terminal(t *testing.T) (person, program *os.File) {
+// openTerminal returns both ends of a terminal, that of a person and that of a program.
+func openTerminal(t *testing.T) (person, program *os.File) {
 	t.Helper()
 	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	must(t, err)
@@ -140,7 +140,7 @@ func TestRestoreFilesElsewhere(t *testing.T) {
 	must(t, os.Remove(his+"/file"))
 
 	cmd := h.command("restore-files", his, "--from", "before")
-	person, program := terminal(t)
+	person, program := openTerminal(t)
 	cmd.Stdin = program
 	out, err := cmd.StdoutPipe()
 	must(t, err)

@@ -26,7 +26,7 @@ func (h held) pair(t *testing.T) (holder, worker int) {
 	t.Helper()
 	cluster.Wait(t, "a holder and its worker", func() error {
 		holder, worker = 0, 0
-		all := processes(t, h.home)
+		all := mountPIDs(t, h.home)
 		for _, pid := range all {
 			name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
 			if string(name) == "lcfs-holder\n" {
@@ -67,7 +67,7 @@ func (h held) awaitLog(t *testing.T, text string, do func()) {
 
 // hideKey moves the volume's key away, so that no worker can start.
 func (h held) hideKey(t *testing.T) (restore func()) {
-	key := only(t, h.path("@/keys/*/volume.key"))
+	key := onlyMatch(t, h.path("@/keys/*/volume.key"))
 	must(t, os.Rename(key, key+".away"))
 	return func() { must(t, os.Rename(key+".away", key)) }
 }
@@ -99,7 +99,8 @@ func TestTakeover(t *testing.T) {
 	}
 	h.write(t, "lcfs.toml", "broken")
 	h.write(t, "first/a", "a")
-	for _, step := range []func(*testing.T, held, string){commandsInPause, serviceOfOther, replacements, holderDies} {
+	steps := []func(*testing.T, held, string){commandsInPause, serviceOfOther, checkReplacements, holderDies}
+	for _, step := range steps {
 		step(t, h, first)
 		wantContent(t, first+"/a", "a")
 	}
@@ -110,8 +111,8 @@ func TestTakeover(t *testing.T) {
 	cluster.Stop(t, holder) // it tries only a few more workers after the signal
 	end()
 	must(t, errors.Join(syscall.Kill(holder, syscall.SIGTERM), syscall.Kill(holder, syscall.SIGCONT)))
-	cluster.Wait(t, "the end after SIGTERM in a pause", func() error { return errors.Join(busy(processes(t, h.home))...) })
-	if mounted(t, first) {
+	cluster.Wait(t, "the end after SIGTERM in a pause", func() error { return errors.Join(stillRunningErrors(mountPIDs(t, h.home))...) })
+	if isMounted(t, first) {
 		t.Error("the mount is still there")
 	}
 	wantContent(t, h.mount(t, "first")+"/last", "not synced")
@@ -137,8 +138,8 @@ func commandsInPause(t *testing.T, h held, first string) {
 			t.Errorf("%v: %v\n%s", cmd.Args[1:], err, said[i].String())
 		}
 	}
-	if mounted(t, second) || len(socketsOf(dead)) > 0 {
-		t.Errorf("the second mount is there: %v; sockets of the dead worker: %q", mounted(t, second), socketsOf(dead))
+	if isMounted(t, second) || len(socketsOf(dead)) > 0 {
+		t.Errorf("the second mount is there: %v; sockets of the dead worker: %q", isMounted(t, second), socketsOf(dead))
 	}
 	wantContent(t, third+"/a", "a")
 	h.run(t, "umount", third)
@@ -155,15 +156,15 @@ func serviceOfOther(t *testing.T, h held, _ string) {
 	must(t, syscall.Kill(worker, syscall.SIGKILL))
 	wantContent(t, point+"/a", "a")
 	must(t, service.Process.Signal(syscall.SIGTERM))
-	if err := service.Wait(); err != nil || mounted(t, point) {
-		t.Errorf("the service has ended with %v; its mount is there: %v", err, mounted(t, point))
+	if err := service.Wait(); err != nil || isMounted(t, point) {
+		t.Errorf("the service has ended with %v; its mount is there: %v", err, isMounted(t, point))
 	}
 }
 
-// replacements has a replacement that works, and some that fail at each step.
-func replacements(t *testing.T, h held, first string) {
+// checkReplacements has a replacement that works, and some that fail at each step.
+func checkReplacements(t *testing.T, h held, first string) {
 	copyTo := func(dir string) string {
-		command(t, "cp", "../../bin/lcfs", dir)
+		mustRun(t, "cp", "../../bin/lcfs", dir)
 		return dir + "/lcfs"
 	}
 	replaceWith := func(program, want string) {
@@ -187,7 +188,7 @@ func replacements(t *testing.T, h held, first string) {
 	restore := h.hideKey(t)
 	replaceWith(next, "the new worker has failed: read the volume's key")
 	restore()
-	if !slices.Contains(processes(t, h.home), worker) {
+	if !slices.Contains(mountPIDs(t, h.home), worker) {
 		t.Error("the old worker has left for a binary that does not start")
 	}
 	old := runs()

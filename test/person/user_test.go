@@ -86,14 +86,15 @@ func TestRunDirectory(t *testing.T) {
 		set(c.comes)
 		h.run(t, "sync", point)
 		if c.comes == "" {
-			strangers(t)
+			checkOtherUsersGetNoAnswer(t)
 		}
 		h.run(t, "umount", point)
 	}
 }
 
-// strangers tries the addresses of the user's processes as another user, and expects no answer.
-func strangers(t *testing.T) {
+// checkOtherUsersGetNoAnswer tries the addresses of the user's processes as another user, and
+// expects no answer.
+func checkOtherUsersGetNoAnswer(t *testing.T) {
 	t.Helper()
 	b, err := os.ReadFile("/proc/net/unix")
 	must(t, err)
@@ -126,7 +127,7 @@ func TestRunDirectoryOfOthers(t *testing.T) {
 	first, second := h.point(t, "first"), h.point(t, "second")
 	h.run(t, "mount", first) // makes the cluster
 	h.run(t, "umount", first)
-	cid := filepath.Base(only(t, h.path("@/.config/lcfs/keys/*")))
+	cid := filepath.Base(onlyMatch(t, h.path("@/.config/lcfs/keys/*")))
 	run := fmt.Sprint(h.dir, "/lcfs-", nobody)
 	must(t, os.RemoveAll(run))
 	dir := filepath.Join(run, "sessions", cid)
@@ -173,7 +174,7 @@ func TestJoinedElsewhere(t *testing.T) {
 	h.serve(t, "master", "master", "--init", "--data-dir", "@/master")
 	h.run(t, "mount", "--join", h.run(t, "token", "create", "--role", "client", "--data-dir", "@/master"), point)
 	h.run(t, "umount", point)
-	b, err := os.ReadFile(only(t, h.path("@/.config/lcfs/keys/*/masters")))
+	b, err := os.ReadFile(onlyMatch(t, h.path("@/.config/lcfs/keys/*/masters")))
 	must(t, err)
 	cluster := "mount --master " + strings.TrimSpace(string(b)) + " @/mnt"
 	const own = "mount --data-dir @/.local/share/lcfs @/mnt"

@@ -35,7 +35,7 @@ func TestVerify(t *testing.T) {
 	h.run(t, "set", "replicas=2")
 	h.run(t, "verify", point) // one chunkserver cannot have more
 
-	chunk := only(t, h.path("@/data/chunkserver-1/chunks/*/*.chunk"))
+	chunk := onlyMatch(t, h.path("@/data/chunkserver-1/chunks/*/*.chunk"))
 	b, err := os.ReadFile(chunk)
 	must(t, err)
 	b[len(b)/2]++

@@ -102,7 +102,7 @@ func TestTwoIdentities(t *testing.T) {
 func TestRecoveryNote(t *testing.T) {
 	h := newHome(t)
 	h.run(t, "umount", h.mount(t, "mnt"))
-	key, err := os.ReadFile(only(t, h.path("@/keys/*/volume.key")))
+	key, err := os.ReadFile(onlyMatch(t, h.path("@/keys/*/volume.key")))
 	must(t, err)
 	recovery := func(args ...string) string {
 		cmd := h.command(append([]string{"key", "recovery"}, args...)...)

@@ -26,13 +26,13 @@ func newCluster(t *testing.T) (*cluster.Cluster, *rig) {
 // is there.
 func (r *rig) outage(c *cluster.Cluster, over <-chan struct{}, why string) {
 	r.Helper()
-	r.work(over, func() {
+	r.runUntilCut(over, func() {
 		c.KillAll(r)
-		r.disk.Lose(r.loss())
+		r.disk.Lose(r.lossSeed())
 	})
-	r.Logf("power cut at %s, after %d fsyncs", why, r.syncs())
+	r.Logf("power cut at %s, after %d fsyncs", why, r.countSyncs())
 	c.Up(r)
-	if err := r.check(); err != nil {
+	if err := r.checkMount(); err != nil {
 		r.Fatal(err)
 	}
 }
@@ -60,7 +60,7 @@ func (r *rig) sound(c *cluster.Cluster) {
 func TestCluster(t *testing.T) {
 	c, r := newCluster(t)
 	for range number(t, "LCFS_TEST_MOMENTS", 1) {
-		moment := r.moment(1, 10000)
+		moment := r.randomChangeCount(1, 10000)
 		r.outage(c, r.disk.FailAfter(moment), fmt.Sprint("change ", moment))
 	}
 	r.sound(c)

@@ -35,25 +35,25 @@ func TestJournals(t *testing.T) {
 			if err := os.Truncate(image, imageSize); err != nil {
 				t.Fatal(err)
 			}
-			run(t, "mkfs."+kind, "-q", image)
-			run(t, "sync", image, disk.Dir) // this is not about whether the image is there
-			run(t, "mount", "-o", "loop", image, disk.Guest)
+			mustRun(t, "mkfs."+kind, "-q", image)
+			mustRun(t, "sync", image, disk.Dir) // this is not about whether the image is there
+			mustRun(t, "mount", "-o", "loop", image, disk.Guest)
 			c := cluster.New(t, cluster.Config{Masters: 1, Chunkservers: 2, Replicas: 2, Mounts: 1, Data: disk.Guest,
 				Set: []string{"snapshot-bytes=1000000"}})
 			c.ExpectUndo(t, "mount-1") // the servers get errors from their disk before the mount is killed
 			r := newRig(t, disk, c.Mounts[0])
 			for range number(t, "LCFS_TEST_MOMENTS", 1) {
-				moment := r.moment(1, 10000)
-				r.work(disk.FailAfter(moment), func() {
+				moment := r.randomChangeCount(1, 10000)
+				r.runUntilCut(disk.FailAfter(moment), func() {
 					c.KillAll(t)
 					// returns when the disk does
 					go func() { _ = unix.Unmount(disk.Guest, unix.MNT_DETACH) }()
-					disk.Lose(r.loss())
+					disk.Lose(r.lossSeed())
 				})
-				t.Logf("power cut at change %d, after %d fsyncs", moment, r.syncs())
-				run(t, "mount", "-o", "loop", image, disk.Guest)
+				t.Logf("power cut at change %d, after %d fsyncs", moment, r.countSyncs())
+				mustRun(t, "mount", "-o", "loop", image, disk.Guest)
 				c.Up(t)
-				if err := r.check(); err != nil {
+				if err := r.checkMount(); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -62,7 +62,7 @@ func TestJournals(t *testing.T) {
 	}
 }
 
-func run(t *testing.T, name string, args ...string) {
+func mustRun(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
 		t.Fatal(fmt.Errorf("%s: %w: %s", name, err, out))

@@ -31,7 +31,7 @@ type lcfs struct {
 	ended chan struct{} // closed with the process
 }
 
-func command(disk *lossfs.Disk, args ...string) *exec.Cmd {
+func lcfsCommand(disk *lossfs.Disk, args ...string) *exec.Cmd {
 	cmd := exec.Command("../../bin/lcfs", args...)
 	for _, v := range os.Environ() {
 		if !strings.HasPrefix(v, "LCFS_") {
@@ -50,7 +50,7 @@ func startMount(t *testing.T, disk *lossfs.Disk, env ...string) *lcfs {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	l := &lcfs{cmd: command(disk, "mount", "-f", "--replicas", "1", disk.Guest), log: f.Name(),
+	l := &lcfs{cmd: lcfsCommand(disk, "mount", "-f", "--replicas", "1", disk.Guest), log: f.Name(),
 		ended: make(chan struct{})}
 	l.cmd.Env = append(l.cmd.Env, env...)
 	l.cmd.Stderr = f
@@ -76,9 +76,9 @@ func (l *lcfs) ready(t *testing.T, over <-chan struct{}) (ok bool) {
 	t.Helper()
 	cluster.Wait(t, "the mount", func() error {
 		switch {
-		case closed(over):
+		case isClosed(over):
 			return nil
-		case closed(l.ended):
+		case isClosed(l.ended):
 			if over != nil && l.wasKilled() { // at a fault point; over follows
 				return nil
 			}
@@ -95,14 +95,14 @@ func (l *lcfs) ready(t *testing.T, over <-chan struct{}) (ok bool) {
 // wasKilled reports whether the process has ended by SIGKILL. A holder ends as its first worker
 // does if that dies before it has mounted.
 func (l *lcfs) wasKilled() bool {
-	if !closed(l.ended) {
+	if !isClosed(l.ended) {
 		return false
 	}
 	s := l.cmd.ProcessState.Sys().(syscall.WaitStatus)
 	return s.Signaled() && s.Signal() == syscall.SIGKILL
 }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true
@@ -116,7 +116,7 @@ func (l *lcfs) workerDeath() <-chan struct{} {
 	died := make(chan struct{})
 	go func() {
 		defer close(died)
-		for !closed(l.ended) && !strings.Contains(l.said(), "worker has ended") {
+		for !isClosed(l.ended) && !strings.Contains(l.said(), "worker has ended") {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}()
@@ -125,7 +125,7 @@ func (l *lcfs) workerDeath() <-chan struct{} {
 
 // kill kills the holder and its worker. wait returns when both have ended.
 func (l *lcfs) kill() (wait func(testing.TB)) {
-	if closed(l.ended) {
+	if isClosed(l.ended) {
 		return func(testing.TB) {}
 	}
 	both := cluster.KillProcess(l.cmd.Process.Pid)
@@ -141,12 +141,12 @@ func (r *rig) life(l *lcfs, over <-chan struct{}, why string) {
 	r.Helper()
 	kill := func() {
 		wait := l.kill()
-		r.disk.Lose(r.loss())
+		r.disk.Lose(r.lossSeed())
 		wait(r)
 	}
 	unmount := func() {
 		_ = unix.Unmount(r.disk.Guest, unix.MNT_DETACH) // if it was mounted
-		r.Logf("power cut at %s, after %d fsyncs", why, r.syncs())
+		r.Logf("power cut at %s, after %d fsyncs", why, r.countSyncs())
 	}
 	cut := func() { kill(); unmount() }
 	if !l.ready(r.T, over) {
@@ -154,7 +154,7 @@ func (r *rig) life(l *lcfs, over <-chan struct{}, why string) {
 		return
 	}
 	checked := make(chan error, 1)
-	go func() { checked <- r.check() }()
+	go func() { checked <- r.checkMount() }()
 	select {
 	case <-over:
 		kill() // it may wait for a disk without power
@@ -166,8 +166,8 @@ func (r *rig) life(l *lcfs, over <-chan struct{}, why string) {
 	case err := <-checked:
 		switch {
 		case err == nil:
-			r.work(over, cut)
-		case load.IsWrong(err) || !soon(over):
+			r.runUntilCut(over, cut)
+		case load.IsWrong(err) || !endsSoon(over):
 			r.Fatal(err)
 		default:
 			cut()
@@ -180,12 +180,12 @@ func (r *rig) end() {
 	r.Helper()
 	l := startMount(r.T, r.disk)
 	l.ready(r.T, nil)
-	if err := r.check(); err != nil {
+	if err := r.checkMount(); err != nil {
 		r.Fatal(err)
 	}
 	for _, args := range [][]string{{"verify", r.mount}, {"status"}} {
 		cluster.Wait(r, strings.Join(args, " "), func() error {
-			out, err := command(r.disk, args...).CombinedOutput()
+			out, err := lcfsCommand(r.disk, args...).CombinedOutput()
 			if err != nil {
 				err = errors.New(string(out))
 			}
@@ -207,7 +207,7 @@ func TestMount(t *testing.T) {
 	disk := lossfs.Mount(t)
 	r := newRig(t, disk, disk.Guest)
 	for range number(t, "LCFS_TEST_MOMENTS", 3) {
-		moment := r.moment(1, 5000)
+		moment := r.randomChangeCount(1, 5000)
 		over := disk.FailAfter(moment)
 		r.life(startMount(t, disk), over, fmt.Sprint("change ", moment))
 	}
@@ -223,13 +223,13 @@ func TestPoints(t *testing.T) {
 	r := newRig(t, disk, disk.Guest)
 	l := startMount(t, disk)
 	l.ready(t, nil)
-	if out, err := command(disk, "set", "erase-after=0s").CombinedOutput(); err != nil {
+	if out, err := lcfsCommand(disk, "set", "erase-after=0s").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	l.kill()(t)
 	_ = unix.Unmount(disk.Guest, unix.MNT_DETACH)
 	passed := slices.DeleteFunc(r.shuffled(points), func(p point) bool { return p.hits == 0 })
-	for _, p := range passed[:min(few(), len(passed))] {
+	for _, p := range passed[:min(pointsToTry(), len(passed))] {
 		fault := fmt.Sprintf("%s=kill@%d", p.name, 1+r.rnd.IntN(p.hits))
 		// no successor may touch the disk before the power is cut
 		l := startMount(t, disk, "LCFS_FAULT="+fault+",takeover.start=fail")

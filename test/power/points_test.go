@@ -62,8 +62,8 @@ var convertPoints = []string{"convert.created", "convert.filled", "convert.excha
 // csiPoints are passed by 'lcfs csi'; test/csi kills the driver there.
 var csiPoints = []string{"csi.drafted", "csi.copied", "csi.filled", "csi.published", "csi.trashed"}
 
-// few is how many points a test tries: all for a long one.
-func few() int {
+// pointsToTry is how many points a test tries: all for a long one.
+func pointsToTry() int {
 	if os.Getenv("LCFS_TEST_MOMENTS") != "" {
 		return len(points)
 	}
@@ -113,7 +113,7 @@ func TestProcesses(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for i, p := range r.shuffled(points) {
-		if i < few() || !c.Passed(p.name) {
+		if i < pointsToTry() || !c.Passed(p.name) {
 			r.strike(c, p)
 		}
 	}
@@ -126,7 +126,7 @@ func TestProcesses(t *testing.T) {
 func (r *rig) strike(c *cluster.Cluster, p point) {
 	r.Helper()
 	up := c.UpLater(r)
-	ended := r.start()
+	ended := r.startPrograms()
 	time.Sleep(time.Duration(r.rnd.IntN(500)) * time.Millisecond) // any moment will do
 	c.Arm(r, p.name)
 	if p.provoke != nil {
@@ -141,7 +141,7 @@ func (r *rig) strike(c *cluster.Cluster, p point) {
 	case n == 0:
 		power = "lost by all"
 		c.KillAll(r)
-		r.disk.Lose(r.loss())
+		r.disk.Lose(r.lossSeed())
 	case n == 1 && !mount:
 		power = "lost by its disk"
 		r.unplug(victim)
@@ -164,8 +164,8 @@ func (r *rig) strike(c *cluster.Cluster, p point) {
 	for range cap(ended) {
 		<-ended
 	}
-	r.Logf("%s died at %s, power %s, after %d fsyncs", victim, p.name, power, r.syncs())
-	if err := r.check(); err != nil {
+	r.Logf("%s died at %s, power %s, after %d fsyncs", victim, p.name, power, r.countSyncs())
+	if err := r.checkMount(); err != nil {
 		r.Fatal(err)
 	}
 }
@@ -174,7 +174,7 @@ func (r *rig) strike(c *cluster.Cluster, p point) {
 func (r *rig) unplug(server string) {
 	r.Helper()
 	name := filepath.Join("data", server)
-	r.disk.Clone(name, name+".new", false, r.loss())
+	r.disk.Clone(name, name+".new", false, r.lossSeed())
 	path := filepath.Join(r.disk.Dir, name)
 	if err := errors.Join(removeAll(path), os.Rename(path+".new", path), disk.SyncDir(filepath.Dir(path))); err != nil {
 		r.Fatal(err)

@@ -44,19 +44,19 @@ func number(t *testing.T, name string, otherwise uint64) uint64 {
 	return n
 }
 
-// moment is a number of changes of the disk, small ones as likely as large ones.
-func (r *rig) moment(least, most int) int {
+// randomChangeCount is a number of changes of the disk, small ones as likely as large ones.
+func (r *rig) randomChangeCount(least, most int) int {
 	for range r.rnd.IntN(10) {
 		most = max(least+1, most*2/3)
 	}
 	return least + r.rnd.IntN(most-least)
 }
 
-// loss is a seed for Disk.Lose: one in three loses all.
-func (r *rig) loss() uint64 { return r.rnd.Uint64() * r.rnd.Uint64N(3) }
+// lossSeed is a seed for Disk.Lose: one in three loses all.
+func (r *rig) lossSeed() uint64 { return r.rnd.Uint64() * r.rnd.Uint64N(3) }
 
-// check compares what is in the mount with what has to be there. From then on it is certain.
-func (r *rig) check() error {
+// checkMount compares what is in the mount with what has to be there. From then on it is certain.
+func (r *rig) checkMount() error {
 	for _, p := range r.programs {
 		if err := p.Check(load.Dir(r.mount)); err != nil {
 			return err
@@ -68,8 +68,8 @@ func (r *rig) check() error {
 // patience is longer than anything takes on a loaded machine.
 const patience = 5 * time.Minute
 
-// start runs the programs. Each sends why it has ended.
-func (r *rig) start() (ended chan error) {
+// startPrograms runs the programs. Each sends why it has ended.
+func (r *rig) startPrograms() (ended chan error) {
 	ended = make(chan error, len(r.programs))
 	for _, p := range r.programs {
 		go func() { ended <- p.Run() }()
@@ -77,17 +77,17 @@ func (r *rig) start() (ended chan error) {
 	return ended
 }
 
-// work runs the programs until it is over, then calls cut, which has to end the mount: they wait
-// for it.
-func (r *rig) work(over <-chan struct{}, cut func()) {
+// runUntilCut runs the programs until it is over, then calls cut, which has to end the mount: they
+// wait for it.
+func (r *rig) runUntilCut(over <-chan struct{}, cut func()) {
 	r.Helper()
-	ended, left := r.start(), len(r.programs)
+	ended, left := r.startPrograms(), len(r.programs)
 	var early error
 	select {
 	case <-over:
 	case early = <-ended:
 		left--
-		if !load.IsWrong(early) && soon(over) {
+		if !load.IsWrong(early) && endsSoon(over) {
 			early = nil
 		}
 	case <-time.After(patience):
@@ -102,8 +102,8 @@ func (r *rig) work(over <-chan struct{}, cut func()) {
 	}
 }
 
-// soon reports whether it is over. A program may notice the end before the test does.
-func soon(over <-chan struct{}) bool {
+// endsSoon reports whether it is over. A program may notice the end before the test does.
+func endsSoon(over <-chan struct{}) bool {
 	select {
 	case <-over:
 		return true
@@ -112,7 +112,7 @@ func soon(over <-chan struct{}) bool {
 	}
 }
 
-func (r *rig) syncs() (n int) {
+func (r *rig) countSyncs() (n int) {
 	for _, p := range r.programs {
 		n += p.Syncs()
 	}

@@ -44,10 +44,10 @@ func snapshotBytes(step string) string {
 
 func (r *rig) join(c *cluster.Cluster, step string) {
 	up := c.UpLater(r, "--masters", "2")
-	ended := r.start()
+	ended := r.startPrograms()
 	cluster.Wait(r, "programs to sync past raft", func() error {
-		if !c.Passed("consensus.lone.catchup") || r.syncs() < 20 {
-			return fmt.Errorf("%d syncs", r.syncs())
+		if !c.Passed("consensus.lone.catchup") || r.countSyncs() < 20 {
+			return fmt.Errorf("%d syncs", r.countSyncs())
 		}
 		return nil
 	})
@@ -76,8 +76,8 @@ func (r *rig) join(c *cluster.Cluster, step string) {
 	for range cap(ended) {
 		<-ended
 	}
-	r.disk.Lose(r.loss())
-	r.Logf("%s died at %s, after %d fsyncs", victim, step, r.syncs())
+	r.disk.Lose(r.lossSeed())
+	r.Logf("%s died at %s, after %d fsyncs", victim, step, r.countSyncs())
 	// scripts/cluster-up notes a join only once the master serves
 	if _, err := os.Stat(filepath.Join(r.disk.Dir, "data", "master-2", "id")); err == nil {
 		if err := os.WriteFile(filepath.Join(c.Dir, "run", "master-2.joined"), nil, 0o600); err != nil {
@@ -85,7 +85,7 @@ func (r *rig) join(c *cluster.Cluster, step string) {
 		}
 	}
 	c.Up(r, "--masters", "2")
-	if err := r.check(); err != nil {
+	if err := r.checkMount(); err != nil {
 		r.Fatal(err)
 	}
 	cluster.Wait(r, "two masters", func() error {

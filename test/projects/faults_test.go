@@ -69,7 +69,7 @@ func TestTakeover(t *testing.T) {
 	const step = 2*mib + 13
 	r := newRig(t)
 	r.project("create", "p", "--quota", step)
-	c := r.newCrew(4, mixed)
+	c := r.newCrew(4, mixedLayout)
 	for i, left := range []int64{step / 2, 200 * kib, 1} {
 		quota := int64(i+1) * step
 		r.project("set", "p", "--quota", quota)
@@ -113,7 +113,7 @@ func TestLeaderKilled(t *testing.T) {
 	})
 	r.project("create", "p", "--quota", quota)
 	r.put(0, "p/old", old)
-	c := r.newCrew(4, mixed)
+	c := r.newCrew(4, mixedLayout)
 	c.strikeAt, c.victim = quota-old-mib, r.Worker(t, r.Leader())
 	defer r.Up(t)
 	c.fillTo(quota - old)

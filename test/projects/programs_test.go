@@ -34,8 +34,8 @@ type program struct {
 	count  string // checks the data, and prints the number of commits
 }
 
-// sqlite has small pages, so that the index of its log soon grows through the mapping.
-func sqlite(mode string) program {
+// sqliteProgram has small pages, so that the index of its log soon grows through the mapping.
+func sqliteProgram(mode string) program {
 	return program{name: "sqlite-" + mode, needs: "sqlite3",
 		prepare: "sqlite3 db 'pragma page_size=512; pragma journal_mode=" + mode + "; create table t(b)'",
 		commit:  `yes "insert into t values(randomblob(262144)); select 'committed';" | head -n $N | sqlite3 -bail db`,
@@ -44,7 +44,7 @@ func sqlite(mode string) program {
 }
 
 func sqliteWithReader() program {
-	p := sqlite("wal")
+	p := sqliteProgram("wal")
 	p.reader = `(echo 'begin; select count(*) from t;'; cat) | sqlite3 db`
 	return p
 }
@@ -55,7 +55,7 @@ const (
 	postgresLine = asNobody + "postgres --single -D data -c exit_on_error=on postgres"
 )
 
-var programs = []program{sqlite("delete"), sqliteWithReader(), {
+var programs = []program{sqliteProgram("delete"), sqliteWithReader(), {
 	name: "postgres", needs: "initdb",
 	prepare: asNobody + `initdb -D data -U test --no-sync --locale=C --wal-segsize=1
 		echo 'create table t(b text); alter table t alter b set storage external' | ` + postgresLine,

@@ -125,7 +125,7 @@ func TestSetUnderWriters(t *testing.T) {
 	const quota = 4*mib + 5
 	r := newRig(t)
 	r.project("create", "p")
-	c := r.newCrew(4, mixed)
+	c := r.newCrew(4, mixedLayout)
 	c.trickle(func() { r.project("set", "p", "--quota", quota) })
 	c.refill(quota)
 
@@ -155,7 +155,7 @@ func TestDeleteUnderWriters(t *testing.T) {
 	r.project("create", "o", "--quota", outer)
 	r.project("create", "o/p", "--quota", inner)
 	c := r.newCrew(4, func(i int) (string, int) {
-		name, flags := mixed(i)
+		name, flags := mixedLayout(i)
 		return "o/" + name, flags
 	})
 	r.put(0, "o/p/moved", 0)

@@ -50,13 +50,13 @@ func (r *rig) wantReports(want numbers) {
 		"the page": func() numbers {
 			var now struct{ Status status.Cluster }
 			r.Must(json.Unmarshal(r.get(page+"/now.json"), &now))
-			return find(now.Status, p)
+			return projectNumbers(now.Status, p)
 		},
 		"status": func() numbers {
 			var s status.Cluster
 			out, _ := r.Command("status", "--json").Output() // the exit status is the health
 			r.Must(json.Unmarshal(out, &s))
-			return find(s, p)
+			return projectNumbers(s, p)
 		},
 	} {
 		cluster.Wait(r, fmt.Sprintf("%s to show %+v", name, want), func() error {
@@ -92,7 +92,7 @@ func parseMetrics(text []byte, p status.Project) (n numbers) {
 	return n
 }
 
-func find(s status.Cluster, p status.Project) numbers {
+func projectNumbers(s status.Cluster, p status.Project) numbers {
 	i := slices.IndexFunc(s.Projects, func(other status.Project) bool { return other.ID == p.ID })
 	if i < 0 {
 		return numbers{}

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 
 // rig is a test's directory in a cluster. All names are relative to that directory.
 type rig struct {
-	*heal.Ward
+	*heal.CheckedCluster
 	dir string
 }
 
@@ -42,7 +42,7 @@ func newRig(t *testing.T) *rig { return newRigIn(t, shared) }
 func newRigIn(t *testing.T, c *cluster.Cluster) *rig {
 	random := rand.New(rand.NewPCG(heal.Number(t, "LCFS_TEST_SEED", 1), 0))
 	dir, err := os.MkdirTemp(c.Mounts[0], filepath.Base(t.Name()))
-	r := &rig{&heal.Ward{T: t, Cluster: c, Rand: random}, filepath.Base(dir)}
+	r := &rig{&heal.CheckedCluster{T: t, Cluster: c, Rand: random}, filepath.Base(dir)}
 	r.Must(err)
 	return r
 }

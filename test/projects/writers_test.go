@@ -23,8 +23,10 @@ func ownDirs(writer int) (string, int)   { return fmt.Sprintf("p/%d/file", write
 func sharedDir(writer int) (string, int) { return fmt.Sprint("p/file", writer), 0 }
 func oneLog(int) (string, int)           { return "p/log", os.O_APPEND }
 
-// mixed gives each layout to some writers.
-func mixed(writer int) (string, int) { return []layout{ownDirs, sharedDir, oneLog}[writer%3](writer) }
+// mixedLayout gives each layout to some writers.
+func mixedLayout(writer int) (string, int) {
+	return []layout{ownDirs, sharedDir, oneLog}[writer%3](writer)
+}
 
 // writer is a program with one open file. The top three bits of its bytes are its number.
 type writer struct {

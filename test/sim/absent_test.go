@@ -13,12 +13,12 @@ func TestAbsent(t *testing.T) {
 	for _, masters := range []int{1, 3} {
 		t.Run(fmt.Sprint(masters, " masters"), func(t *testing.T) {
 			disk := newDisk(t)
-			bubble(t, func(t *testing.T) { absent(t, newCluster(t, disk, 1, masters, 1, 1)) })
+			inVirtualTime(t, func(t *testing.T) { checkAbsentMount(t, newCluster(t, disk, 1, masters, 1, 1)) })
 		})
 	}
 }
 
-func absent(t *testing.T, c *cluster) {
+func checkAbsentMount(t *testing.T, c *cluster) {
 	s := newSimulation(c, 1, 2)
 	time.Sleep(time.Minute) // until all masters vote
 	here, away := s.workers[0].mount, s.workers[1].mount
@@ -41,7 +41,7 @@ func absent(t *testing.T, c *cluster) {
 		leader.kill(false, 0)
 		if len(c.masters) == 1 {
 			leader.start()
-			leader.up()
+			leader.awaitServing()
 		}
 		began := time.Now()
 		must(t, here.Mkdir(fmt.Sprint("shared/", i)))
@@ -50,10 +50,10 @@ func absent(t *testing.T, c *cluster) {
 		}
 		if len(c.masters) > 1 {
 			leader.start()
-			leader.up()
+			leader.awaitServing()
 		}
 	}
-	s.net.set(func() { clear(s.net.cut) })
+	s.net.changeLinks(func() { clear(s.net.cut) })
 	there, err := away.Look("shared")
 	must(t, err)
 	if len(there) != 3 {
@@ -76,7 +76,7 @@ func TestSuccessor(t *testing.T) {
 	for _, leads := range []bool{false, true} {
 		t.Run(fmt.Sprint("another leader ", leads), func(t *testing.T) {
 			disk := newDisk(t)
-			bubble(t, func(t *testing.T) {
+			inVirtualTime(t, func(t *testing.T) {
 				c := newCluster(t, disk, 1, 1, 1, 1)
 				s := newSimulation(c, 1, 0)
 				other, err := c.mountAt("10.0.3.2")
@@ -100,11 +100,11 @@ func TestSuccessor(t *testing.T) {
 				if leads {
 					c.masters[0].kill(false, 0)
 					c.masters[0].start()
-					c.masters[0].up()
+					c.masters[0].awaitServing()
 				} else {
 					must(t, next.volume.Close(bg))
 				}
-				s.empty()
+				s.awaitEmptyDisks()
 				must(t, next.volume.Close(bg))
 				must(t, other.volume.Close(bg))
 				s.stop()
@@ -118,7 +118,7 @@ func TestSuccessor(t *testing.T) {
 // election.
 func TestNobodyRunsToTheDead(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 3, 1, 1)
 		s := newSimulation(c, 1, 1)
 		time.Sleep(time.Minute) // until all masters vote
@@ -140,7 +140,7 @@ func TestNobodyRunsToTheDead(t *testing.T) {
 // Another mount goes on in its own directory before the session of that one has ended.
 func TestMachineWithLeaderAndMount(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 3, 1, 1)
 		s := newSimulation(c, 1, 2)
 		time.Sleep(time.Minute) // until all masters vote

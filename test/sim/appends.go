@@ -33,16 +33,16 @@ func (s *simulation) addLines(w *worker) error {
 	}
 	if err == nil && w.rnd.IntN(2) == 0 {
 		if err = f.Sync(); err == nil {
-			s.each(func(l *line) { l.synced = l.synced || l.by == w.mount })
+			s.forEachLine(func(l *line) { l.synced = l.synced || l.by == w.mount })
 		}
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		s.each(func(l *line) { l.closed = l.closed || l.by == w.mount })
+		s.forEachLine(func(l *line) { l.closed = l.closed || l.by == w.mount })
 	}
 	return err
 }
 
-func (s *simulation) each(f func(*line)) {
+func (s *simulation) forEachLine(f func(*line)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.lines {
@@ -71,7 +71,7 @@ func (s *simulation) newLine(w *worker) string {
 // readLines finds every line of mounts that live and have closed the file.
 func (s *simulation) readLines(w *worker) error {
 	var want []*line
-	s.each(func(l *line) {
+	s.forEachLine(func(l *line) {
 		if l.closed {
 			want = append(want, l)
 		}
@@ -81,7 +81,7 @@ func (s *simulation) readLines(w *worker) error {
 		return err
 	}
 	for _, l := range want {
-		if l.by.keeps() && !strings.Contains(string(b), l.text) {
+		if l.by.canFlush() && !strings.Contains(string(b), l.text) {
 			s.Errorf("%s does not see line %.20q", w.ip, l.text)
 		}
 	}

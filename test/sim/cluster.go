@@ -63,19 +63,19 @@ func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, 
 	}
 	c.log = slog.New(witness{c.log.Handler(), c})
 	for i := range masters {
-		c.masters = append(c.masters, c.process("master", i, 1, runMaster))
+		c.masters = append(c.masters, c.newProcess("master", i, 1, runMaster))
 	}
 	for i := range servers {
-		c.servers = append(c.servers, c.process("chunkserver", i, 2, runServer))
+		c.servers = append(c.servers, c.newProcess("chunkserver", i, 2, runServer))
 		if len(zones) > 0 {
 			c.servers[i].zone = zones[i%len(zones)]
 		}
 	}
-	t.Cleanup(c.abandon)
+	t.Cleanup(c.killLeftovers)
 	first := c.masters[0]
 	must(t, master.Init(bg, c.masterConfig(first)))
 	first.start()
-	first.up()
+	first.awaitServing()
 	token := func(r lcfs.Role) string {
 		s, err := first.master.CreateToken(r, time.Hour)
 		must(t, err)
@@ -84,17 +84,17 @@ func newCluster(t *testing.T, disk *lossfs.Disk, seed uint64, masters, servers, 
 	for _, p := range c.masters[1:] {
 		must(t, master.Join(bg, c.masterConfig(p), token(lcfs.RoleMaster)))
 		p.start()
-		p.up()
+		p.awaitServing()
 	}
 	for _, p := range c.servers {
 		must(t, chunkserver.Join(bg, c.serverConfig(p), token(lcfs.RoleChunkserver)))
 		p.start()
-		p.up()
+		p.awaitServing()
 	}
 	join, err := pki.ParseToken(token(lcfs.RoleClient))
 	must(t, err)
-	h := c.net.host("10.0.3.1")
-	c.client, _, err = h.network().Enrol(bg, join, lcfs.RoleClient, "", "", "")
+	h := c.net.newHost("10.0.3.1")
+	c.client, _, err = h.clientNetwork().Enrol(bg, join, lcfs.RoleClient, "", "", "")
 	must(t, err)
 	c.keys, err = keys.NewIdentity()
 	must(t, err)
@@ -128,16 +128,16 @@ func (w witness) Handle(ctx context.Context, r slog.Record) error {
 	return w.Handler.Handle(ctx, r)
 }
 
-func (c *cluster) process(role string, i, net int, life func(*process) run) *process {
+func (c *cluster) newProcess(role string, i, net int, life func(*process) run) *process {
 	name := fmt.Sprintf("%s-%d", role, i+1)
 	ip := fmt.Sprintf("10.0.%d.%d", net, i+1)
-	return &process{c: c, name: name, ip: ip, life: life, host: c.net.host(ip)}
+	return &process{c: c, name: name, ip: ip, life: life, host: c.net.newHost(ip)}
 }
 
 func (c *cluster) volumeConfig(h *host) fs.Config {
 	start := time.Now()
 	cfg := fs.Config{Identity: c.client, Keys: c.keys, Name: "/" + h.name, Host: h.name, Log: c.log.With("at", h.name),
-		Network: h.network(), Clock: func() time.Duration { return time.Since(start) }}
+		Network: h.clientNetwork(), Clock: func() time.Duration { return time.Since(start) }}
 	if c.remains != "" {
 		cfg.Remains = filepath.Join(c.remains, h.name)
 	}
@@ -158,8 +158,8 @@ func (c *cluster) stop() {
 	c.zombies.Wait()
 }
 
-// abandon ends all that a test that has failed has left.
-func (c *cluster) abandon() {
+// killLeftovers ends all that a test that has failed has left.
+func (c *cluster) killLeftovers() {
 	if !c.Failed() {
 		return
 	}

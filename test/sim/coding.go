@@ -38,39 +38,40 @@ func newCoding(s *simulation) *coding {
 	return c
 }
 
-// begin has a first chunk converted in peace. If it stays whole, the simulation would be in vain.
-func (c *coding) begin() {
+// convertFirstChunk has a first chunk converted in peace. If it stays whole, the simulation would
+// be in vain.
+func (c *coding) convertFirstChunk() {
 	c.Helper()
-	c.eventually("set", func() error { return c.set("coding-after", "2s") })
-	c.add(true)
+	c.eventually("set", func() error { return c.changeSetting("coding-after", "2s") })
+	c.addArchiveFile(true)
 	if c.rots {
 		c.spoilShard()
 	}
-	c.settle()
-	if !strings.Contains(c.describe(), "parity") {
+	c.awaitChunksAtRest()
+	if !strings.Contains(c.describeLargeChunks(), "parity") {
 		c.Fatal("no chunk has become shards")
 	}
 }
 
-func (c *coding) set(name, value string) error {
-	err := c.admin(func(ctx context.Context, a wire.AdminClient) error {
+func (c *coding) changeSetting(name, value string) error {
+	err := c.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 		_, err := a.Set(ctx, &wire.SetRequest{Values: map[string]string{name: value}})
 		return err
 	})
-	c.note("set %s=%s: %v", name, value, err)
+	c.addToTrace("set %s=%s: %v", name, value, err)
 	return err
 }
 
-// tell gives the masters the setting.
-func (c *coding) tell() error {
+// applyCodingSetting gives the masters the setting.
+func (c *coding) applyCodingSetting() error {
 	if c.on {
-		return c.set("coding", "on")
+		return c.changeSetting("coding", "on")
 	}
-	return c.set("coding", "off")
+	return c.changeSetting("coding", "off")
 }
 
-// add writes a file to the archive, in place of the oldest one if the archive is full.
-func (c *coding) add(closed bool) {
+// addArchiveFile writes a file to the archive, in place of the oldest one if the archive is full.
+func (c *coding) addArchiveFile(closed bool) {
 	c.Helper()
 	m := c.workers[c.rnd.IntN(len(c.workers))].mount
 	if old := fmt.Sprint("archive", c.written-archiveSize); c.archive[old] != nil {
@@ -93,10 +94,10 @@ func (c *coding) add(closed bool) {
 	}
 }
 
-// read reads a file of the archive. The mount's rows of its chunks may be minutes old.
-func (c *coding) read(m *mount, name string) {
+// readArchiveFile reads a file of the archive. The mount's rows of its chunks may be minutes old.
+func (c *coding) readArchiveFile(m *mount, name string) {
 	switch got, err := m.Read(name); {
-	case err != nil && m.keeps():
+	case err != nil && m.canFlush():
 		c.Errorf("%s cannot read %s: %v", m.ip, name, err)
 	case err == nil && !bytes.Equal(got, c.archive[name]):
 		c.Errorf("%s reads other bytes from %s than were written", m.ip, name)
@@ -106,7 +107,7 @@ func (c *coding) read(m *mount, name string) {
 func (c *coding) readAll() {
 	for _, w := range c.workers {
 		for _, name := range slices.Sorted(maps.Keys(c.archive)) {
-			c.read(w.mount, name)
+			c.readArchiveFile(w.mount, name)
 		}
 	}
 	if c.Failed() {
@@ -114,49 +115,49 @@ func (c *coding) readAll() {
 	}
 }
 
-// prepare gives the leader work for the next round. It comes before the victims are chosen.
-func (c *coding) prepare() {
+// prepareRound gives the leader work for the next round. It comes before the victims are chosen.
+func (c *coding) prepareRound() {
 	c.Helper()
 	if c.rots && c.rnd.IntN(2) == 0 {
-		c.scatterRot()
+		c.corruptScatteredShards()
 	}
 	switch n := c.rnd.IntN(6); {
 	case n == 0 && len(c.servers) > 4:
 		c.replicas = 5 - c.replicas
-		c.eventually("set", func() error { return c.set("replicas", fmt.Sprint(c.replicas)) })
-		c.settle() // the faults of the round may use the new margin
+		c.eventually("set", func() error { return c.changeSetting("replicas", fmt.Sprint(c.replicas)) })
+		c.awaitChunksAtRest() // the faults of the round may use the new margin
 	case n <= 2 && len(c.servers) > c.replicas+1:
-		c.drain(c.servers[c.rnd.IntN(len(c.servers))])
+		c.startDrain(c.servers[c.rnd.IntN(len(c.servers))])
 	}
-	c.add(true)
+	c.addArchiveFile(true)
 	c.on = c.rnd.IntN(4) > 0
-	c.eventually("set", c.tell)
+	c.eventually("set", c.applyCodingSetting)
 }
 
-// browse reads the archive for a while. A round lasts at least that long.
-func (c *coding) browse(working *sync.WaitGroup, w *worker) {
+// readArchive reads the archive for a while. A round lasts at least that long.
+func (c *coding) readArchive(working *sync.WaitGroup, w *worker) {
 	names := slices.Sorted(maps.Keys(c.archive))
 	working.Go(func() {
 		for i := 0; i < 20 && !c.Failed(); i++ {
 			time.Sleep(2 * time.Second)
-			if w.mount.keeps() {
-				c.read(w.mount, names[i%len(names)])
+			if w.mount.canFlush() {
+				c.readArchiveFile(w.mount, names[i%len(names)])
 			}
 		}
 	})
 }
 
-// drain begins to drain a server, which no fault hits from now on.
-func (c *coding) drain(p *process) {
-	c.note("%s is to leave", p.name)
+// startDrain begins to drain a server, which no fault hits from now on.
+func (c *coding) startDrain(p *process) {
+	c.addToTrace("%s is to leave", p.name)
 	c.servers = slices.DeleteFunc(c.servers, func(other *process) bool { return other == p })
 	c.leaving = append(c.leaving, p)
 	p.leaves.Store(true)
-	drained, wait := make(chan struct{}), c.some(5*time.Second)
+	drained, wait := make(chan struct{}), c.randomDuration(5*time.Second)
 	c.drained = drained
 	c.zombies.Go(func() {
-		for pause(c.Context(), wait) {
-			err := c.admin(func(ctx context.Context, a wire.AdminClient) error {
+		for sleepUnlessDone(c.Context(), wait) {
+			err := c.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 				progress, err := a.Drain(ctx, &wire.DrainRequest{Server: p.name})
 				for done := false; err == nil && !done; {
 					var now *wire.DrainProgress
@@ -165,7 +166,7 @@ func (c *coding) drain(p *process) {
 				}
 				return err
 			})
-			c.note("%s is drained: %v", p.name, err)
+			c.addToTrace("%s is drained: %v", p.name, err)
 			if err == nil || lcfs.KindOf(err) == lcfs.NotFound {
 				p.host.kill(true)
 				p.cancel()
@@ -176,48 +177,48 @@ func (c *coding) drain(p *process) {
 	})
 }
 
-// goBack starts the only master from a copy of its disk that was made before chunks changed their
-// form. A snapshot keeps merged chunks from being erased, so nothing may be lost.
-func (c *coding) goBack() {
+// rollBackMaster starts the only master from a copy of its disk that was made before chunks changed
+// their form. A snapshot keeps merged chunks from being erased, so nothing may be lost.
+func (c *coding) rollBackMaster() {
 	c.Helper()
-	c.add(c.rnd.IntN(2) == 0)
-	must(c.T, c.admin(func(ctx context.Context, a wire.AdminClient) error {
+	c.addArchiveFile(c.rnd.IntN(2) == 0)
+	must(c.T, c.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 		_, err := a.TakeSnapshot(ctx, &wire.TakeSnapshotRequest{Name: "backup"})
 		return err
 	}))
 	master := c.masters[0]
-	old := master.home() + "-old"
-	pause(bg, c.some(2*time.Second))
-	c.disk.Clone(master.home(), old, true, 0)
-	c.note("the disk of %s is copied:\n%s", master.name, c.describe())
+	old := master.dirOnDisk() + "-old"
+	sleepUnlessDone(bg, c.randomDuration(2*time.Second))
+	c.disk.Clone(master.dirOnDisk(), old, true, 0)
+	c.addToTrace("the disk of %s is copied:\n%s", master.name, c.describeLargeChunks())
 	c.closeChunks()
 	if !c.on || c.rnd.IntN(3) == 0 {
 		c.on = !c.on
-		c.eventually("set", c.tell)
+		c.eventually("set", c.applyCodingSetting)
 	}
 	for _, w := range c.workers {
 		w.mount.kill(false)
 	}
 	c.chooseVictims()
-	c.breakFor(c.some(15 * time.Second))
-	c.note("%s starts with the copy, and forgets:\n%s", master.name, c.describe())
-	master.killTo(old, true, 0)
+	c.injectFaultsFor(c.randomDuration(15 * time.Second))
+	c.addToTrace("%s starts with the copy, and forgets:\n%s", master.name, c.describeLargeChunks())
+	master.killAndRevertTo(old, true, 0)
 	master.start()
-	c.breakFor(c.some(5 * time.Second))
-	c.mend(c.rnd.IntN(2) == 0)
-	c.check()
-	c.mend(false)
-	c.sound()
+	c.injectFaultsFor(c.randomDuration(5 * time.Second))
+	c.endFaults(c.rnd.IntN(2) == 0)
+	c.checkAllFiles()
+	c.endFaults(false)
+	c.awaitVerifiedReplicas()
 }
 
-func (c *coding) breakFor(d time.Duration) {
+func (c *coding) injectFaultsFor(d time.Duration) {
 	ctx, cancel := context.WithTimeout(bg, d)
 	defer cancel()
-	c.breakThings(ctx)
+	c.injectFaults(ctx)
 }
 
-// end removes the archive.
-func (c *coding) end() {
+// removeArchive removes the archive.
+func (c *coding) removeArchive() {
 	c.Helper()
 	for name := range c.archive {
 		must(c.T, c.workers[0].Remove(name))

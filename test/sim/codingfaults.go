@@ -16,19 +16,19 @@ import (
 // points are the fault points that a chunkserver passes while a replica changes its form.
 var points = []string{"store.copy", "store.place", "store.replace", "store.leaves", "store.erase"}
 
-// interfere adds faults to those of breakThings. It returns when it is time for one of those: in
-// half of the cases, right after a chunk's row has changed.
-func (c *coding) interfere(ctx context.Context, victim *process) {
+// injectCodingFaults adds faults to those of injectFaults. It returns when it is time for one of
+// those: in half of the cases, right after a chunk's row has changed.
+func (c *coding) injectCodingFaults(ctx context.Context, victim *process) {
 	n := c.rnd.IntN(10)
 	if n < 3 || c.rnd.IntN(4) == 0 { // so there is always something to convert
 		c.on = !c.on
-		_ = c.tell() // settle repeats it
+		_ = c.applyCodingSetting() // settle repeats it
 	}
 	switch {
 	case n < 2:
 		c.killAtPoint(ctx, victim)
 	case n < 3:
-		c.note("the disk of %s is full for a moment", victim.name)
+		c.addToTrace("the disk of %s is full for a moment", victim.name)
 		c.failAt(victim, syscall.ENOSPC)
 	case n < 4 && c.rots:
 		c.replaceDisk(ctx, victim)
@@ -41,9 +41,10 @@ func (c *coding) interfere(ctx context.Context, victim *process) {
 
 // awaitChanges waits for the rows of closed chunks to change n times, but not for long.
 func (c *coding) awaitChanges(ctx context.Context, n int) {
-	was := c.describe()
-	for end := time.Now().Add(3 * time.Second); n > 0 && time.Now().Before(end) && pause(ctx, 3*time.Millisecond); {
-		if is := c.describe(); is != was {
+	was := c.describeLargeChunks()
+	end := time.Now().Add(3 * time.Second)
+	for n > 0 && time.Now().Before(end) && sleepUnlessDone(ctx, 3*time.Millisecond) {
+		if is := c.describeLargeChunks(); is != was {
 			was, n = is, n-1
 		}
 	}
@@ -52,14 +53,14 @@ func (c *coding) awaitChanges(ctx context.Context, n int) {
 // killAtPoint kills a chunkserver, or cuts its power, when it next passes one of some fault points.
 func (c *coding) killAtPoint(ctx context.Context, p *process) {
 	some := slices.DeleteFunc(slices.Clone(points), func(string) bool { return c.rnd.IntN(2) == 0 })
-	reached, release := c.trap([]*process{p}, some...)
+	reached, release := c.trapAtPoints([]*process{p}, some...)
 	select {
 	case at := <-reached:
 		power := c.rnd.IntN(2) == 0
-		c.note("%s is killed at %s, power stays %v", p.name, at.point, power)
-		p.kill(power, c.loss())
+		c.addToTrace("%s is killed at %s, power stays %v", p.name, at.point, power)
+		p.kill(power, c.lossSeed())
 		release()
-		c.comeBack(ctx, p)
+		c.restartLater(ctx, p)
 	case <-time.After(3 * time.Second):
 		release()
 	}
@@ -71,9 +72,9 @@ type trapped struct {
 	point string
 }
 
-// trap stops chunkservers at their next pass of fault points, until release is called. They may
-// hold locks there, so virtual time must not pass between reached and release.
-func (c *coding) trap(servers []*process, points ...string) (reached <-chan trapped, release func()) {
+// trapAtPoints stops chunkservers at their next pass of fault points, until release is called. They
+// may hold locks there, so virtual time must not pass between reached and release.
+func (c *coding) trapAtPoints(servers []*process, points ...string) (reached <-chan trapped, release func()) {
 	all := make(chan trapped, len(servers)*len(points))
 	ctx, release := context.WithCancel(c.Context())
 	for _, p := range servers {
@@ -97,20 +98,20 @@ func (c *coding) trap(servers []*process, points ...string) (reached <-chan trap
 // that before the last whole replica goes, without a scrub or a read.
 func (c *coding) spoilShard() {
 	c.Helper()
-	reached, release := c.trap(c.servers, "store.place")
-	c.eventually("set", c.tell)
+	reached, release := c.trapAtPoints(c.servers, "store.place")
+	c.eventually("set", c.applyCodingSetting)
 	select {
 	case p := <-reached:
 		files, err := filepath.Glob(filepath.Join(p.dir(), "tmp", "*.shard"))
 		must(c.T, err)
-		c.note("%s writes a wrong byte into a shard: %v", p.name, c.flip(files[0]))
+		c.addToTrace("%s writes a wrong byte into a shard: %v", p.name, c.flipRandomByte(files[0]))
 	case <-time.After(patience):
 		c.Fatal("no chunk has become shards")
 	}
 	release()
 	var ids []lcfs.ChunkID
-	c.eventually("converted", func() (err error) { ids, err = c.atRest(); return err })
-	must(c.T, c.verify(ids))
+	c.eventually("converted", func() (err error) { ids, err = c.checkChunksAtRest(); return err })
+	must(c.T, c.verifyReplicas(ids))
 }
 
 // failAt makes one of a chunkserver's next copies fail.
@@ -120,35 +121,35 @@ func (c *coding) failAt(p *process, err error) {
 
 // replaceDisk makes a chunkserver's disk fail. The server comes back without its replicas.
 func (c *coding) replaceDisk(ctx context.Context, p *process) {
-	c.note("the disk of %s fails", p.name)
+	c.addToTrace("the disk of %s fails", p.name)
 	c.failAt(p, syscall.EIO)
-	pause(ctx, c.some(4*time.Second))
-	c.note("%s gets an empty disk", p.name)
+	sleepUnlessDone(ctx, c.randomDuration(4*time.Second))
+	c.addToTrace("%s gets an empty disk", p.name)
 	p.kill(false, 0)
-	for _, file := range append(c.chunks(p), filepath.Join(p.dir(), "failed")) {
+	for _, file := range append(c.replicaFiles(p), filepath.Join(p.dir(), "failed")) {
 		must(c.T, os.RemoveAll(file))
 		must(c.T, disk.SyncDir(filepath.Dir(file)))
 	}
-	c.comeBack(ctx, p)
+	c.restartLater(ctx, p)
 }
 
 // revertDisk takes a chunkserver's disk back to an earlier state, whose replicas may have other
 // forms and epochs.
 func (c *coding) revertDisk(ctx context.Context, p *process) {
-	old := p.home() + "-old"
-	c.disk.Clone(p.home(), old, true, 0)
-	c.note("the disk of %s is copied", p.name)
+	old := p.dirOnDisk() + "-old"
+	c.disk.Clone(p.dirOnDisk(), old, true, 0)
+	c.addToTrace("the disk of %s is copied", p.name)
 	c.awaitChanges(ctx, 1+c.rnd.IntN(12))
-	c.note("%s is killed and goes back", p.name)
-	p.killTo(old, true, 0)
-	c.comeBack(ctx, p)
+	c.addToTrace("%s is killed and goes back", p.name)
+	p.killAndRevertTo(old, true, 0)
+	c.restartLater(ctx, p)
 }
 
-// scatterRot damages more shards of each chunk than the chunk may lose, but each at another offset.
-// Every leaf can still be decoded.
-func (c *coding) scatterRot() {
+// corruptScatteredShards damages more shards of each chunk than the chunk may lose, but each at
+// another offset. Every leaf can still be decoded.
+func (c *coding) corruptScatteredShards() {
 	c.Helper()
-	for _, k := range c.rows() {
+	for _, k := range c.chunkRows() {
 		leaves := c.rnd.Perm(int(k.Length / lcfs.LeafSize))
 		for _, p := range c.servers {
 			r := k.Replica(lcfs.ServerID(p.name))
@@ -157,12 +158,12 @@ func (c *coding) scatterRot() {
 			}
 			inShard := func(leaf int) bool { return int64(leaf)*lcfs.LeafSize < k.Size(r.Shard) }
 			if i := slices.IndexFunc(leaves, inShard); i >= 0 {
-				c.note("leaf %d of chunk %s rots on %s: %v", leaves[i], k.ID, p.name,
-					c.flipAt(p.file(k.ID, ".shard"), func(int64) int64 { return int64(leaves[i]) * lcfs.LeafSize }))
+				c.addToTrace("leaf %d of chunk %s rots on %s: %v", leaves[i], k.ID, p.name,
+					c.flipByteAt(p.replicaPath(k.ID, ".shard"), func(int64) int64 { return int64(leaves[i]) * lcfs.LeafSize }))
 				leaves = slices.Delete(leaves, i, i+1)
 			}
 		}
 	}
 	c.readAll()
-	c.settle()
+	c.awaitChunksAtRest()
 }

@@ -13,14 +13,14 @@ import (
 	"lcfs/pkg/meta"
 )
 
-// rows returns all chunks, from the running master that is furthest ahead.
-func (c *cluster) rows() []master.Chunk {
+// chunkRows returns all chunks, from the running master that is furthest ahead.
+func (c *cluster) chunkRows() []master.Chunk {
 	var best *master.Master
 	var newest uint64
 	for _, p := range c.masters {
 		select {
 		case <-p.ready:
-			if index, _ := master.StateSum(p.master); !p.dead && !ended(p) && index >= newest {
+			if index, _ := master.StateSum(p.master); !p.dead && !hasEnded(p) && index >= newest {
 				best, newest = p.master, index
 			}
 		default:
@@ -32,18 +32,18 @@ func (c *cluster) rows() []master.Chunk {
 	return master.Chunks(best)
 }
 
-// describe lists the replicas of the chunks that are large enough for shards.
-func (c *cluster) describe() string {
+// describeLargeChunks lists the replicas of the chunks that are large enough for shards.
+func (c *cluster) describeLargeChunks() string {
 	var all strings.Builder
-	for _, k := range c.rows() {
+	for _, k := range c.chunkRows() {
 		if k.Length >= codingLeast && k.State != meta.ChunkDoomed {
-			fmt.Fprintln(&all, describe(k))
+			fmt.Fprintln(&all, describeChunk(k))
 		}
 	}
 	return all.String()
 }
 
-func describe(k master.Chunk) string {
+func describeChunk(k master.Chunk) string {
 	text := fmt.Sprintf("chunk %s, %s, code %s", k.ID, k.State, k.Code.Code)
 	for _, r := range k.Replicas {
 		text += fmt.Sprintf("; %s: %s %s", r.Server, r.State, k.Code.Name(r.Shard))
@@ -53,7 +53,7 @@ func describe(k master.Chunk) string {
 
 // closeChunks has each mount close its open chunks, as a verification does.
 func (c *coding) closeChunks() {
-	for _, k := range c.rows() {
+	for _, k := range c.chunkRows() {
 		for _, w := range c.workers {
 			if k.State == meta.ChunkOpen {
 				_, _ = w.mount.volume.Verify(bg, []lcfs.ChunkID{k.ID}) // settle looks at the result
@@ -62,47 +62,48 @@ func (c *coding) closeChunks() {
 	}
 }
 
-// settle waits until every chunk, also of snapshots, is at rest in the form that it should have.
-func (c *coding) settle() {
+// awaitChunksAtRest waits until every chunk, also of snapshots, is at rest in the form that it
+// should have.
+func (c *coding) awaitChunksAtRest() {
 	c.Helper()
-	c.eventually("set", c.tell)
+	c.eventually("set", c.applyCodingSetting)
 	c.eventually("drained", func() error {
 		select {
 		case <-c.drained:
 		default:
 			if c.drained != nil {
-				return errors.New(c.describe())
+				return errors.New(c.describeLargeChunks())
 			}
 		}
 		return nil
 	})
 	c.closeChunks()
 	c.eventually("at rest", func() error {
-		ids, err := c.atRest()
+		ids, err := c.checkChunksAtRest()
 		if err != nil {
 			return err
 		}
-		return c.verify(ids)
+		return c.verifyReplicas(ids)
 	})
-	c.note("all chunks are at rest:\n%s", c.describe())
+	c.addToTrace("all chunks are at rest:\n%s", c.describeLargeChunks())
 }
 
-// atRest returns the closed chunks, or an error if one of them is not as it should be.
-func (c *coding) atRest() (ids []lcfs.ChunkID, err error) {
-	for _, k := range c.rows() {
+// checkChunksAtRest returns the closed chunks, or an error if one of them is not as it should be.
+func (c *coding) checkChunksAtRest() (ids []lcfs.ChunkID, err error) {
+	for _, k := range c.chunkRows() {
 		if k.State != meta.ChunkClosed {
 			continue
 		}
-		if err := errors.Join(c.hasForm(k), c.isOnDisks(k)); err != nil {
-			return nil, fmt.Errorf("%w: %s; %d of %d bytes are needed", err, describe(k), k.Live+k.Kept, k.Length)
+		if err := errors.Join(c.checkForm(k), c.checkOnDisks(k)); err != nil {
+			return nil, fmt.Errorf("%w: %s; %d of %d bytes are needed", err, describeChunk(k), k.Live+k.Kept, k.Length)
 		}
 		ids = append(ids, k.ID)
 	}
 	return ids, nil
 }
 
-// verify has all replicas of the chunks read from their disks.
-func (c *coding) verify(ids []lcfs.ChunkID) error {
+// verifyReplicas has all replicas of the chunks read from their disks.
+func (c *coding) verifyReplicas(ids []lcfs.ChunkID) error {
 	v, err := c.workers[0].mount.volume.Verify(bg, ids)
 	if err == nil && len(v.Faults) > 0 {
 		err = fmt.Errorf("%+v", *v)
@@ -110,9 +111,9 @@ func (c *coding) verify(ids []lcfs.ChunkID) error {
 	return err
 }
 
-// hasForm returns an error unless a chunk has just the wanted whole replicas, or each shard once.
+// checkForm returns an error unless a chunk has just the wanted whole replicas, or each shard once.
 // It does not use the product's margin.
-func (c *coding) hasForm(k master.Chunk) error {
+func (c *coding) checkForm(k master.Chunk) error {
 	var have []erasure.Shard
 	zones := map[string]uint8{}
 	for _, r := range k.Replicas {
@@ -141,14 +142,14 @@ func (c *coding) hasForm(k master.Chunk) error {
 		return errors.New("coding is off")
 	case k.Coded() && int(k.Code.Parity) < c.replicas-1:
 		return errors.New("too few parity shards")
-	case !k.Coded() && c.on && c.allowsCode() && k.Length >= codingLeast && k.Live >= int64(k.Length)*95/100:
+	case !k.Coded() && c.on && c.hasServersForCode() && k.Length >= codingLeast && k.Live >= int64(k.Length)*95/100:
 		return errors.New("it should be shards")
 	}
 	return nil
 }
 
-// allowsCode reports whether there are servers for two data shards, the parity, and a spare.
-func (c *coding) allowsCode() bool {
+// hasServersForCode reports whether there are servers for two data shards, the parity, and a spare.
+func (c *coding) hasServersForCode() bool {
 	n, zones := 0, map[string]int{}
 	for _, p := range c.servers {
 		if zones[p.zone]++; p.zone == "" || zones[p.zone] < c.replicas {
@@ -158,11 +159,11 @@ func (c *coding) allowsCode() bool {
 	return n >= c.replicas+2
 }
 
-// isOnDisks returns an error unless the servers have the files that a chunk's row names, and no
+// checkOnDisks returns an error unless the servers have the files that a chunk's row names, and no
 // others.
-func (c *coding) isOnDisks(k master.Chunk) error {
+func (c *coding) checkOnDisks(k master.Chunk) error {
 	for _, p := range c.servers {
-		files, err := filepath.Glob(p.file(k.ID, ".*"))
+		files, err := filepath.Glob(p.replicaPath(k.ID, ".*"))
 		must(c.T, err)
 		var have, want []string
 		for _, file := range files {

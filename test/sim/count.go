@@ -12,8 +12,9 @@ import (
 	"lcfs/pkg/lcfs"
 )
 
-// share gives the closed files and the directories to the mounts that work in the next round.
-func (s *projects) share(busy []*tenant) {
+// distributeFiles gives the closed files and the directories to the mounts that work in the next
+// round.
+func (s *projects) distributeFiles(busy []*tenant) {
 	for _, d := range s.documents {
 		if d.open == nil {
 			d.owner = busy[s.rnd.IntN(len(busy))]
@@ -26,30 +27,30 @@ func (s *projects) share(busy []*tenant) {
 	}
 }
 
-// rest ends all faults, and replaces the mounts that may have lost changes. The other mounts must
-// commit all that they have accepted, and return their room. Then rest counts.
-func (s *projects) rest() {
+// settleAfterFaults ends all faults, and replaces the mounts that may have lost changes. The other
+// mounts must commit all that they have accepted, and return their room. Then rest counts.
+func (s *projects) settleAfterFaults() {
 	s.Helper()
-	s.net.set(func() { clear(s.net.cut) })
+	s.net.changeLinks(func() { clear(s.net.cut) })
 	for _, p := range s.processes() {
-		p.up()
+		p.awaitServing()
 	}
 	lost := map[*worker]bool{}
 	for _, w := range s.workers {
-		if w.mount.keeps() {
+		if w.mount.canFlush() {
 			must(s.T, w.mount.volume.Sync(bg))
 			continue
 		}
-		time.Sleep(s.some(recovery)) // a mount that is back may commit its changes, or save them
+		time.Sleep(s.randomDuration(recovery)) // a mount that is back may commit its changes, or save them
 		s.remount(w)
 		lost[w] = true
 	}
 	time.Sleep(max(10*time.Second, time.Until(s.steady)))
-	s.checkIdle()
-	s.recount(lost)
+	s.checkNoReservations()
+	s.rebuildModel(lost)
 	s.checkTotals()
 	s.doubts = nil
-	s.note("all totals are right")
+	s.addToTrace("all totals are right")
 }
 
 // remount kills a mount. The next one on its machine reports the death, which ends the session.
@@ -62,45 +63,47 @@ func (s *projects) remount(w *worker) {
 	must(s.T, err)
 }
 
-// checkIdle checks that no mount holds room.
-func (s *projects) checkIdle() {
+// checkNoReservations checks that no mount holds room.
+func (s *projects) checkNoReservations() {
 	s.Helper()
-	s.eventually("the same in all masters", forgetting{s.simulation}.sameState)
+	s.eventually("the same in all masters", rollbacks{s.simulation}.checkSameState)
 	if held := master.Reservations(s.masters[0].master); len(held) > 0 {
 		s.Fatalf("idle mounts hold reservations: %+v", held)
 	}
 }
 
-// recount reads all files through the manager's mount, and makes them the model. The files of a
-// mount that has lost no change must be as in the old model.
-func (s *projects) recount(lost map[*worker]bool) {
+// rebuildModel reads all files through the manager's mount, and makes them the model. The files of
+// a mount that has lost no change must be as in the old model.
+func (s *projects) rebuildModel(lost map[*worker]bool) {
 	s.Helper()
 	old := s.documents
 	s.documents, s.folders = nil, nil
-	s.walk(lcfs.RootIno, nil)
+	s.addTreeToModel(lcfs.RootIno, nil)
 	order := func(a, b name) int { return cmp.Compare(a.name, b.name) }
 	for _, d := range old {
 		if lost[d.owner.worker] {
 			continue
 		}
-		found := s.document(d.ino, d.in)
+		found := s.documentOf(d.ino, d.in)
 		if len(d.names) == 0 {
-			found.content = s.read(d.owner.mount, *d.open)
+			found.content = s.readFile(d.owner.mount, *d.open)
 		}
 		slices.SortFunc(d.names, order)
 		slices.SortFunc(found.names, order)
 		if !slices.Equal(found.names, d.names) || !bytes.Equal(found.content, d.content) {
 			s.Fatalf("inode %d has the names %v and %d bytes of %d; %s has given it %v and %d of %d", d.ino, found.names,
-				stored(found.content), len(found.content), d.owner.ip, d.names, stored(d.content), len(d.content))
+				countNonZero(found.content), len(found.content), d.owner.ip, d.names,
+				countNonZero(d.content), len(d.content))
 		}
 		found.owner, found.open = d.owner, d.open
 	}
 }
 
-// walk adds a directory and all below it to the model. Only its place decides a file's project.
-func (s *projects) walk(dir lcfs.Ino, in *project) {
+// addTreeToModel adds a directory and all below it to the model. Only its place decides a file's
+// project.
+func (s *projects) addTreeToModel(dir lcfs.Ino, in *project) {
 	s.Helper()
-	if p, ok := find(s.all, func(p *project) bool { return p.top == dir }); ok {
+	if p, ok := findFirst(s.all, func(p *project) bool { return p.top == dir }); ok {
 		in = p
 	}
 	s.folders = append(s.folders, &folder{ino: dir, in: in})
@@ -112,20 +115,20 @@ func (s *projects) walk(dir lcfs.Ino, in *project) {
 		switch {
 		case e.Name == lostFound:
 		case a.IsDir():
-			s.walk(a.Ino, in)
+			s.addTreeToModel(a.Ino, in)
 		default:
 			f, err := s.manager.files.Open(bg, a.Ino, false)
 			must(s.T, err)
-			d := s.document(a.Ino, in)
-			d.names, d.content = append(d.names, name{dir, e.Name}), s.read(s.manager, f)
+			d := s.documentOf(a.Ino, in)
+			d.names, d.content = append(d.names, name{dir, e.Name}), s.readFile(s.manager, f)
 			s.manager.files.Release(a.Ino)
 		}
 	}
 }
 
-// document returns the model of a file, and adds it if it is missing.
-func (s *projects) document(ino lcfs.Ino, in *project) *document {
-	d, ok := find(s.documents, func(d *document) bool { return d.ino == ino })
+// documentOf returns the model of a file, and adds it if it is missing.
+func (s *projects) documentOf(ino lcfs.Ino, in *project) *document {
+	d, ok := findFirst(s.documents, func(d *document) bool { return d.ino == ino })
 	if !ok {
 		d = &document{ino: ino, in: in}
 		s.documents = append(s.documents, d)
@@ -133,7 +136,7 @@ func (s *projects) document(ino lcfs.Ino, in *project) *document {
 	return d
 }
 
-func (s *projects) read(m *mount, f fs.File) []byte {
+func (s *projects) readFile(m *mount, f fs.File) []byte {
 	s.Helper()
 	a, err := m.files.GetAttr(bg, f.Ino)
 	must(s.T, err)
@@ -149,14 +152,14 @@ func (s *projects) checkTotals() {
 	list, err := s.manager.volume.Projects(bg)
 	must(s.T, err)
 	for _, p := range s.all {
-		got, listed := find(list, func(got fs.Project) bool { return got.ID == p.id })
+		got, listed := findFirst(list, func(got fs.Project) bool { return got.ID == p.id })
 		if listed == p.deleted {
 			s.Fatalf("project %s is listed: %v", p.id, listed)
 		}
 		if p.deleted {
 			continue
 		}
-		want := s.used(p)
+		want := s.usageOf(p)
 		df, err := s.manager.files.StatFSOf(bg, p.top)
 		must(s.T, err)
 		if shown := (lcfs.Amount{Bytes: int64(df.Capacity - df.Free), Files: int64(df.Inodes)}); usedBy(got) != want ||
@@ -170,8 +173,8 @@ func (s *projects) checkTotals() {
 	}
 }
 
-// end removes everything, waits until no project is left, and stops the cluster.
-func (s *projects) end() {
+// removeAllAndStop removes everything, waits until no project is left, and stops the cluster.
+func (s *projects) removeAllAndStop() {
 	s.Helper()
 	for _, w := range s.workers {
 		must(s.T, w.mount.volume.Close(bg))
@@ -179,7 +182,7 @@ func (s *projects) end() {
 	found, err := s.manager.Look(".")
 	must(s.T, err)
 	delete(found, ".")
-	s.remove(s.manager, found)
+	s.removeNames(s.manager, found)
 	s.eventually("without projects", func() error {
 		list, err := s.manager.volume.Projects(bg)
 		if len(list) > 0 {

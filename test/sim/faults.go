@@ -6,58 +6,58 @@ import (
 	"time"
 )
 
-// breakThings breaks one thing after another until ctx ends: no more chunkservers in a round than a
-// cluster has to bear, one master at a time, or everything at once.
-func (s *simulation) breakThings(ctx context.Context) {
+// injectFaults breaks one thing after another until ctx ends: no more chunkservers in a round than
+// a cluster has to bear, one master at a time, or everything at once.
+func (s *simulation) injectFaults(ctx context.Context) {
 	if s.rnd.IntN(2) == 0 {
 		s.rekey(ctx, s.workers[s.rnd.IntN(len(s.workers))])
 	}
-	forgetting{s}.befall(ctx)
-	for pause(ctx, s.some(time.Second)) {
+	rollbacks{s}.maybeRollBack(ctx)
+	for sleepUnlessDone(ctx, s.randomDuration(time.Second)) {
 		master := s.masters[s.rnd.IntN(len(s.masters))]
 		victim := s.victims[s.rnd.IntN(len(s.victims))]
 		i := s.rnd.IntN(len(s.workers))
 		worker, other := s.workers[i], s.workers[(i+1)%len(s.workers)]
 		if s.coding != nil {
-			s.coding.interfere(ctx, victim)
+			s.coding.injectCodingFaults(ctx, victim)
 		}
 		switch n := s.rnd.IntN(100); {
 		case n < 20:
-			s.outage(ctx, victim)
+			s.crashAndRestart(ctx, victim)
 		case n < 35:
-			s.outage(ctx, master)
+			s.crashAndRestart(ctx, master)
 		case n < 43:
-			s.isolate(ctx, victim.ip, 10*time.Second)
+			s.isolateFor(ctx, victim.ip, 10*time.Second)
 		case n < 51 && len(s.masters) > 1:
-			s.isolate(ctx, master.ip, 10*time.Second)
+			s.isolateFor(ctx, master.ip, 10*time.Second)
 		case n < 51: // for longer it would take the mounts for dead
-			s.isolate(ctx, master.ip, time.Second)
+			s.isolateFor(ctx, master.ip, time.Second)
 		case n < 59:
-			s.delay(ctx, victim.ip)
+			s.slowDownMachine(ctx, victim.ip)
 		case n < 69:
-			s.rot(victim)
+			s.corruptFiles(victim)
 		case n < 73:
-			s.isolate(ctx, worker.ip, time.Second)
+			s.isolateFor(ctx, worker.ip, time.Second)
 		case n < 93:
-			s.strand(ctx, worker, other)
+			s.isolateUntilSessionEnds(ctx, worker, other)
 		case n < 98:
 			if silent := s.rnd.IntN(2) == 0; worker.mount.ctx.Err() == nil {
-				s.note("mount %s dies, silently %v", worker.ip, silent)
+				s.addToTrace("mount %s dies, silently %v", worker.ip, silent)
 				worker.mount.kill(silent)
 			}
 		default:
-			s.blackout(ctx)
+			s.cutAllPower(ctx)
 		}
 	}
 }
 
-// some is a random duration, about d, and at most four times that.
-func (s *simulation) some(d time.Duration) time.Duration {
+// randomDuration is a random duration, about d, and at most four times that.
+func (s *simulation) randomDuration(d time.Duration) time.Duration {
 	return time.Duration(min(4, s.rnd.ExpFloat64()) * float64(d))
 }
 
-// pause reports whether time has passed without ctx ending.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleepUnlessDone reports whether time has passed without ctx ending.
+func sleepUnlessDone(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
@@ -66,22 +66,22 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// loss is a seed for lossfs: one power cut in three loses all that was not synced, the others a
+// lossSeed is a seed for lossfs: one power cut in three loses all that was not synced, the others a
 // part.
-func (s *simulation) loss() uint64 { return s.rnd.Uint64() * s.rnd.Uint64N(3) }
+func (s *simulation) lossSeed() uint64 { return s.rnd.Uint64() * s.rnd.Uint64N(3) }
 
-// outage kills a process, or cuts its power, and starts it again later.
-func (s *simulation) outage(ctx context.Context, p *process) {
+// crashAndRestart kills a process, or cuts its power, and starts it again later.
+func (s *simulation) crashAndRestart(ctx context.Context, p *process) {
 	power := s.rnd.IntN(2) == 0
-	s.note("%s is killed, power stays %v", p.name, power)
-	p.kill(power, s.loss())
-	s.comeBack(ctx, p)
+	s.addToTrace("%s is killed, power stays %v", p.name, power)
+	p.kill(power, s.lossSeed())
+	s.restartLater(ctx, p)
 }
 
-// comeBack starts a process again after a while.
-func (s *simulation) comeBack(ctx context.Context, p *process) {
-	pause(ctx, s.some(8*time.Second))
-	s.note("%s starts", p.name)
+// restartLater starts a process again after a while.
+func (s *simulation) restartLater(ctx context.Context, p *process) {
+	sleepUnlessDone(ctx, s.randomDuration(8*time.Second))
+	s.addToTrace("%s starts", p.name)
 	p.start()
 	select {
 	case <-p.ready:
@@ -90,9 +90,9 @@ func (s *simulation) comeBack(ctx context.Context, p *process) {
 	}
 }
 
-// blackout cuts the power of everything at once.
-func (s *simulation) blackout(ctx context.Context) {
-	s.note("the power fails everywhere")
+// cutAllPower cuts the power of all machines at once.
+func (s *simulation) cutAllPower(ctx context.Context) {
+	s.addToTrace("the power fails everywhere")
 	for _, w := range s.workers {
 		if w.mount.ctx.Err() == nil {
 			w.mount.kill(true)
@@ -103,22 +103,22 @@ func (s *simulation) blackout(ctx context.Context) {
 	}
 	for _, p := range s.processes() {
 		if !p.dead {
-			p.kill(false, s.loss())
+			p.kill(false, s.lossSeed())
 		}
 	}
-	pause(ctx, s.some(time.Minute))
-	s.note("the power is back")
+	sleepUnlessDone(ctx, s.randomDuration(time.Minute))
+	s.addToTrace("the power is back")
 	for _, p := range s.processes() {
 		p.start()
 	}
 }
 
-// isolate cuts a machine off for a while.
-func (s *simulation) isolate(ctx context.Context, ip string, about time.Duration) {
+// isolateFor cuts a machine off for a while.
+func (s *simulation) isolateFor(ctx context.Context, ip string, about time.Duration) {
 	s.cutOff(ip)
-	pause(ctx, s.some(about))
-	s.note("%s is back", ip)
-	s.net.set(func() { clear(s.net.cut) })
+	sleepUnlessDone(ctx, s.randomDuration(about))
+	s.addToTrace("%s is back", ip)
+	s.net.changeLinks(func() { clear(s.net.cut) })
 }
 
 // rekey changes the volume's key. All mounts here may, and all that live seal again what is there,
@@ -128,32 +128,32 @@ func (s *simulation) rekey(ctx context.Context, w *worker) {
 		return
 	}
 	// it may go on without anybody who waits
-	ctx, cancel := context.WithTimeout(ctx, s.some(10*time.Second))
+	ctx, cancel := context.WithTimeout(ctx, s.randomDuration(10*time.Second))
 	defer cancel()
-	s.note("%s changes the key: %v", w.ip, w.mount.volume.Rotate(ctx))
+	s.addToTrace("%s changes the key: %v", w.ip, w.mount.volume.Rotate(ctx))
 }
 
-// strand cuts a mount off until another one has been given what this one had leases on, which ends
-// its session. Its programs go on for a while with what it knows. They are taken for dead before it
-// hears of the end: they would have to find out what was lost.
-func (s *simulation) strand(ctx context.Context, w, other *worker) {
-	if !w.mount.keeps() || !other.mount.keeps() {
+// isolateUntilSessionEnds cuts a mount off until another one has been given what this one had
+// leases on, which ends its session. Its programs go on for a while with what it knows. They are
+// taken for dead before it hears of the end: they would have to find out what was lost.
+func (s *simulation) isolateUntilSessionEnds(ctx context.Context, w, other *worker) {
+	if !w.mount.canFlush() || !other.mount.canFlush() {
 		return
 	}
 	w.mount.doubted.Store(true)
 	s.cutOff(w.ip)
-	pause(ctx, s.some(2*time.Second))
+	sleepUnlessDone(ctx, s.randomDuration(2*time.Second))
 	_, err := other.mount.Look(w.Dir())
-	s.note("%s has looked at what %s is doing: %v", other.ip, w.ip, err)
+	s.addToTrace("%s has looked at what %s is doing: %v", other.ip, w.ip, err)
 	w.mount.stranded.Store(true)
-	pause(ctx, s.some(5*time.Second))
-	s.note("%s is back", w.ip)
-	s.net.set(func() { clear(s.net.cut) })
+	sleepUnlessDone(ctx, s.randomDuration(5*time.Second))
+	s.addToTrace("%s is back", w.ip)
+	s.net.changeLinks(func() { clear(s.net.cut) })
 }
 
 func (s *simulation) cutOff(ip string) {
-	s.note("%s is cut off", ip)
-	s.net.set(func() {
+	s.addToTrace("%s is cut off", ip)
+	s.net.changeLinks(func() {
 		for _, other := range s.processes() {
 			s.net.cut[[2]string{ip, other.ip}], s.net.cut[[2]string{other.ip, ip}] = true, true
 		}
@@ -163,33 +163,33 @@ func (s *simulation) cutOff(ip string) {
 	})
 }
 
-// delay makes a machine slow for a while.
-func (s *simulation) delay(ctx context.Context, ip string) {
-	s.note("%s is slow", ip)
-	s.net.set(func() { s.net.slow[ip] = s.some(500 * time.Millisecond) })
-	pause(ctx, s.some(8*time.Second))
-	s.net.set(func() { clear(s.net.slow) })
+// slowDownMachine makes a machine slow for a while.
+func (s *simulation) slowDownMachine(ctx context.Context, ip string) {
+	s.addToTrace("%s is slow", ip)
+	s.net.changeLinks(func() { s.net.slow[ip] = s.randomDuration(500 * time.Millisecond) })
+	sleepUnlessDone(ctx, s.randomDuration(8*time.Second))
+	s.net.changeLinks(func() { clear(s.net.slow) })
 }
 
-// rot changes a byte in each of some files on a chunkserver's disk.
-func (s *simulation) rot(p *process) {
+// corruptFiles changes a byte in each of some files on a chunkserver's disk.
+func (s *simulation) corruptFiles(p *process) {
 	if p.dead || !s.rots {
 		return
 	}
 	n := 0
-	for _, file := range s.chunks(p) {
-		if s.rnd.IntN(2) != 0 && s.flip(file) {
+	for _, file := range s.replicaFiles(p) {
+		if s.rnd.IntN(2) != 0 && s.flipRandomByte(file) {
 			n++
 		}
 	}
-	s.note("%d files rot on %s", n, p.name)
+	s.addToTrace("%d files rot on %s", n, p.name)
 }
 
-// flip changes a random byte of a file, and reports whether it could.
-func (s *simulation) flip(file string) bool { return s.flipAt(file, s.rnd.Int64N) }
+// flipRandomByte changes a random byte of a file, and reports whether it could.
+func (s *simulation) flipRandomByte(file string) bool { return s.flipByteAt(file, s.rnd.Int64N) }
 
-// flipAt is flip for the byte that offset chooses, given the file's size.
-func (s *simulation) flipAt(file string, offset func(size int64) int64) bool {
+// flipByteAt is flipRandomByte for the byte that offset chooses, given the file's size.
+func (s *simulation) flipByteAt(file string, offset func(size int64) int64) bool {
 	f, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return false // removed meanwhile

@@ -27,16 +27,16 @@ func (s *projects) newFilling(quota fs.ProjectChange) *filling {
 	var err error
 	f.id, err = s.manager.volume.CreateProject(bg, lcfs.RootIno, outer, 0o755, fs.Caller{}, quota)
 	must(s.T, err)
-	top, _, err := s.manager.find(outer)
+	top, _, err := s.manager.resolvePath(outer)
 	must(s.T, err)
 	_, err = s.manager.volume.CreateProject(bg, top, "inner", 0o755, fs.Caller{}, fs.ProjectChange{})
 	must(s.T, err)
 	return f
 }
 
-// together repeats a step in each mount until the step fails, which it must do at the quota. A
-// master dies meanwhile if outage is set. together returns the sum of the steps' results.
-func (f *filling) together(outage bool, step func(i int, t *tenant) (int, error)) int64 {
+// fillFromAllMounts repeats a step in each mount until the step fails, which it must do at the
+// quota. A master dies meanwhile if outage is set. It returns the sum of the steps' results.
+func (f *filling) fillFromAllMounts(outage bool, step func(i int, t *tenant) (int, error)) int64 {
 	var sum atomic.Int64
 	var all sync.WaitGroup
 	for i, t := range f.tenants {
@@ -54,13 +54,13 @@ func (f *filling) together(outage bool, step func(i int, t *tenant) (int, error)
 		})
 	}
 	if outage {
-		time.Sleep(f.some(50 * time.Millisecond))
+		time.Sleep(f.randomDuration(50 * time.Millisecond))
 		p := f.masters[f.rnd.IntN(len(f.masters))]
-		f.note("%s is killed", p.name)
+		f.addToTrace("%s is killed", p.name)
 		p.kill(false, 0)
 		time.Sleep(time.Second)
 		p.start()
-		p.up()
+		p.awaitServing()
 	}
 	all.Wait()
 	return sum.Load()
@@ -77,20 +77,20 @@ func (f *file) writeSome(off int64, length int) (int, error) {
 	return f.m.files.WriteSome(bg, f.open, off, bytes.Repeat([]byte{1}, length))
 }
 
-// end checks the use of the project, and removes the project.
-func (f *filling) end(want lcfs.Amount) {
+// checkAndRemove checks the use of the project, and removes the project.
+func (f *filling) checkAndRemove(want lcfs.Amount) {
 	f.Helper()
 	for _, t := range f.tenants {
 		must(f.T, t.mount.volume.Sync(bg))
 	}
 	list, err := f.manager.volume.Projects(bg)
 	must(f.T, err)
-	if got, _ := find(list, func(p fs.Project) bool { return p.ID == f.id }); usedBy(got) != want {
+	if got, _ := findFirst(list, func(p fs.Project) bool { return p.ID == f.id }); usedBy(got) != want {
 		f.Fatalf("the full project uses %v, want %v", usedBy(got), want)
 	}
 	found, err := f.manager.Look(f.dirs[0])
 	must(f.T, err)
-	f.remove(f.manager, found)
+	f.removeNames(f.manager, found)
 }
 
 // fillBytes has all mounts write at once, to their own files or to the end of one file. They must
@@ -98,7 +98,7 @@ func (f *filling) end(want lcfs.Amount) {
 func (s *projects) fillBytes() {
 	s.Helper()
 	quota, shared := 200_000+s.rnd.Int64N(400_000), s.rnd.IntN(3) == 0
-	s.note("all mounts write %d bytes, to one file: %v", quota, shared)
+	s.addToTrace("all mounts write %d bytes, to one file: %v", quota, shared)
 	f := s.newFilling(fs.ProjectChange{Bytes: &quota})
 	const ballast = 50_000
 	old := f.open(s.tenants[0].mount, path.Join(f.dirs[0], "old"), false)
@@ -117,30 +117,30 @@ func (s *projects) fillBytes() {
 		ends[i] += int64(n)
 		return n, err
 	}
-	if got := f.together(s.rnd.IntN(2) == 0, write); got != quota-ballast {
+	if got := f.fillFromAllMounts(s.rnd.IntN(2) == 0, write); got != quota-ballast {
 		s.Fatalf("the mounts have accepted %d bytes, with room for %d", got, quota-ballast)
 	}
 	must(s.T, s.tenants[0].Remove(path.Join(f.dirs[0], "old")))
 	time.Sleep(journalDelay)
-	if got := f.together(false, write); got != ballast {
+	if got := f.fillFromAllMounts(false, write); got != ballast {
 		s.Fatalf("the mounts have accepted %d bytes, after a file of %d was removed", got, ballast)
 	}
 	for _, file := range files {
 		must(s.T, file.Close())
 	}
-	f.end(lcfs.Amount{Bytes: quota, Files: int64(2 + count)})
+	f.checkAndRemove(lcfs.Amount{Bytes: quota, Files: int64(2 + count)})
 }
 
 // fillFiles has all mounts create files at once, each in its own directory.
 func (s *projects) fillFiles() {
 	s.Helper()
 	quota := 20 + s.rnd.Int64N(100)
-	s.note("all mounts create %d files", quota)
+	s.addToTrace("all mounts create %d files", quota)
 	f := s.newFilling(fs.ProjectChange{Files: &quota})
 	for i, t := range s.tenants {
 		must(s.T, t.Mkdir(path.Join(f.dirs[i%2], fmt.Sprint(i))))
 	}
-	got := f.together(s.rnd.IntN(2) == 0, func(i int, t *tenant) (int, error) {
+	got := f.fillFromAllMounts(s.rnd.IntN(2) == 0, func(i int, t *tenant) (int, error) {
 		if err := t.Mkdir(path.Join(f.dirs[i%2], fmt.Sprint(i), fmt.Sprint(t.rnd.Uint64()))); err != nil {
 			return 0, err
 		}
@@ -149,12 +149,12 @@ func (s *projects) fillFiles() {
 	if room := quota - int64(2+len(s.tenants)); got != room {
 		s.Fatalf("the mounts have created %d files, with room for %d", got, room)
 	}
-	f.end(lcfs.Amount{Files: quota})
+	f.checkAndRemove(lcfs.Amount{Files: quota})
 }
 
-// fillBesideSilence cuts off a mount that holds room and goes on writing. Another mount must get
-// all room, and the silent mount must accept no byte after that.
-func (s *projects) fillBesideSilence() {
+// fillBesideIsolatedMount cuts off a mount that holds room and goes on writing. Another mount must
+// get all room, and the silent mount must accept no byte after that.
+func (s *projects) fillBesideIsolatedMount() {
 	s.Helper()
 	quota := int64(100_000)
 	f := s.newFilling(fs.ProjectChange{Bytes: &quota})
@@ -172,7 +172,7 @@ func (s *projects) fillBesideSilence() {
 	var writing sync.WaitGroup
 	var last time.Time
 	writing.Go(func() {
-		for pause(ctx, time.Second) && silent.files.Write(ctx, slow.open, 1, []byte{1}) == nil {
+		for sleepUnlessDone(ctx, time.Second) && silent.files.Write(ctx, slow.open, 1, []byte{1}) == nil {
 			last = time.Now()
 		}
 	})
@@ -189,13 +189,13 @@ func (s *projects) fillBesideSilence() {
 			err, last.Sub(taken))
 	}
 	must(s.T, fast.Close())
-	s.net.set(func() { clear(s.net.cut) })
+	s.net.changeLinks(func() { clear(s.net.cut) })
 	if err := slow.Sync(); lcfs.KindOf(err) != lcfs.Quota && !last.IsZero() {
 		s.Fatalf("the silent mount's byte has no room, but fsync returns: %v", err)
 	}
 	_ = slow.Close() // it may report the loss again, and so may the first Sync
 	_ = silent.volume.Sync(bg)
-	f.end(lcfs.Amount{Bytes: quota, Files: 4})
+	f.checkAndRemove(lcfs.Amount{Bytes: quota, Files: 4})
 }
 
 // fillAndDie sets a quota while a mount holds spare room. The mount must stop at the quota. Then it
@@ -213,12 +213,12 @@ func (s *projects) fillAndDie() {
 		s.Fatalf("after the quota was set, a mount has accepted %d bytes, with room for %d: %v", n, quota-1, err)
 	}
 	s.remount(w)
-	s.checkIdle()
+	s.checkNoReservations()
 	content, err := s.manager.Look(f.dirs[0])
 	must(s.T, err)
 	want := lcfs.Amount{Files: 3}
 	for _, p := range content {
-		want.Bytes += stored(p)
+		want.Bytes += countNonZero(p)
 	}
-	f.end(want)
+	f.checkAndRemove(want)
 }

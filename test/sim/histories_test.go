@@ -30,7 +30,7 @@ func TestHistories(t *testing.T) {
 		t.Run(fmt.Sprint("from ", seed), func(t *testing.T) {
 			t.Logf("again with: LCFS_TEST_HISTORIES=%d scripts/test --seed %d -run=TestHistories ./test/sim",
 				perCluster, seed)
-			for i, h := range record(t, rand.New(rand.NewPCG(seed, 3)), min(perCluster, end-seed)) {
+			for i, h := range recordHistories(t, rand.New(rand.NewPCG(seed, 3)), min(perCluster, end-seed)) {
 				if err := h.Check(fmt.Sprint("sim-", seed+uint64(i))); err != nil {
 					t.Error(err)
 				}
@@ -39,10 +39,10 @@ func TestHistories(t *testing.T) {
 	}
 }
 
-// record lets histories happen in one cluster.
-func record(t *testing.T, rnd *rand.Rand, count uint64) (list []*histories.History) {
+// recordHistories lets histories happen in one cluster.
+func recordHistories(t *testing.T, rnd *rand.Rand, count uint64) (list []*histories.History) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, rnd.Uint64(), 1+2*rnd.IntN(2), 1, 1)
 		s := newSimulation(c, rnd.Uint64(), 2+rnd.IntN(7))
 		if len(c.masters) > 1 {
@@ -73,7 +73,7 @@ func (s *simulation) history(name string) *histories.History {
 	var dirs [3]lcfs.Ino
 	for i, dir := range []string{name, name + "/a", name + "/b"} {
 		var err error
-		dirs[i], err = s.workers[s.rnd.IntN(len(s.workers))].mount.make(dir, meta.TypeDir|0o755)
+		dirs[i], err = s.workers[s.rnd.IntN(len(s.workers))].mount.createInode(dir, meta.TypeDir|0o755)
 		must(s.T, err)
 		p.Dirs[i] = uint64(dirs[i])
 	}
@@ -90,9 +90,9 @@ func (s *simulation) history(name string) *histories.History {
 	}
 	s.strike(p)
 	if s.rnd.IntN(2) == 0 {
-		p.Snapshot = func() (func(int) (histories.Past, error), bool) { return s.past(name, dirs) }
+		p.Snapshot = func() (func(int) (histories.Past, error), bool) { return s.takeHistorySnapshot(name, dirs) }
 	}
-	s.note("%s", name)
+	s.addToTrace("%s", name)
 	return histories.Run(p)
 }
 
@@ -104,7 +104,7 @@ func (s *simulation) strike(p *histories.Plan) {
 		p.Victim = s.rnd.IntN(len(s.workers))
 		worker, silent := s.workers[p.Victim], s.rnd.IntN(2) == 0
 		p.Strike = func() bool {
-			s.note("mount %s dies, silently %v", worker.ip, silent)
+			s.addToTrace("mount %s dies, silently %v", worker.ip, silent)
 			worker.mount.kill(silent)
 			return true
 		}
@@ -112,22 +112,22 @@ func (s *simulation) strike(p *histories.Plan) {
 		p.Victim = s.rnd.IntN(len(s.workers))
 		worker := s.workers[p.Victim]
 		p.Strike = func() bool {
-			s.isolate(bg, worker.ip, 10*time.Second)
+			s.isolateFor(bg, worker.ip, 10*time.Second)
 			time.Sleep(time.Second) // its session may be ending
 			return false
 		}
 	case n < 5:
-		p.Strike = func() bool { s.delay(bg, worker.ip); return false }
+		p.Strike = func() bool { s.slowDownMachine(bg, worker.ip); return false }
 	case n < 7:
-		p.Strike = func() bool { s.outage(bg, master); return false }
+		p.Strike = func() bool { s.crashAndRestart(bg, master); return false }
 	case n < 8 && len(s.masters) > 1:
-		p.Strike = func() bool { s.isolate(bg, master.ip, 10*time.Second); return false }
+		p.Strike = func() bool { s.isolateFor(bg, master.ip, 10*time.Second); return false }
 	case n < 9:
 		s.leaveAlone(p)
 	case n < 10 && len(s.masters) > 1:
 		p.Strike = func() bool { s.hamper(master); return false }
 	case n < 12:
-		rest := restful(p)
+		rest := newPauser(p)
 		p.Strike = func() bool {
 			for range 4 { // nobody wants a lease for so long that the kernel may rely on them
 				rest(3 * time.Second)
@@ -144,23 +144,23 @@ func (s *simulation) strike(p *histories.Plan) {
 // sleep has a mount be away for so long that the masters make a note of it, and at times
 // others lead before it is back.
 func (s *simulation) sleep(p *histories.Plan, w *worker, master *process) {
-	rest, leads := restful(p), s.rnd.IntN(2) == 0
+	rest, leads := newPauser(p), s.rnd.IntN(2) == 0
 	p.Strike = func() bool {
 		s.cutOff(w.ip)
 		rest(16 * time.Second)
-		time.Sleep(s.some(100 * time.Millisecond)) // the others go on
+		time.Sleep(s.randomDuration(100 * time.Millisecond)) // the others go on
 		if leads {
-			s.outage(bg, master)
+			s.crashAndRestart(bg, master)
 		}
-		s.note("%s is back", w.ip)
-		s.net.set(func() { clear(s.net.cut) })
+		s.addToTrace("%s is back", w.ip)
+		s.net.changeLinks(func() { clear(s.net.cut) })
 		time.Sleep(time.Second)
 		return false
 	}
 }
 
-// restful returns a function that has all programs pause.
-func restful(p *histories.Plan) (rest func(time.Duration)) {
+// newPauser returns a function that has all programs pause.
+func newPauser(p *histories.Plan) (rest func(time.Duration)) {
 	var resting atomic.Bool
 	work := p.Pause
 	p.Pause = func(rnd *rand.Rand) {
@@ -179,15 +179,15 @@ func restful(p *histories.Plan) (rest func(time.Duration)) {
 // first goes on alone, and soon the other is back, with what it remembers.
 func (s *simulation) leaveAlone(p *histories.Plan) {
 	p.Mounts, p.Victim = 2, 1
-	rest := restful(p)
+	rest := newPauser(p)
 	p.Strike = func() bool {
 		for _, w := range s.workers[1:] {
 			s.cutOff(w.ip)
 		}
 		rest(13 * time.Second) // no session that is silent for 10 s counts as awake
-		time.Sleep(s.some(time.Second))
-		s.note("all are back")
-		s.net.set(func() { clear(s.net.cut) })
+		time.Sleep(s.randomDuration(time.Second))
+		s.addToTrace("all are back")
+		s.net.changeLinks(func() { clear(s.net.cut) })
 		time.Sleep(time.Second)
 		return false
 	}
@@ -196,27 +196,27 @@ func (s *simulation) leaveAlone(p *histories.Plan) {
 // hamper makes all masters but one slow: if that leads, changes take long, and others look
 // meanwhile.
 func (s *simulation) hamper(fast *process) {
-	late := s.some(50 * time.Millisecond)
-	s.note("all masters but %s are slow, by %v", fast.name, late)
-	s.net.set(func() {
+	late := s.randomDuration(50 * time.Millisecond)
+	s.addToTrace("all masters but %s are slow, by %v", fast.name, late)
+	s.net.changeLinks(func() {
 		for _, m := range s.masters {
 			if m != fast {
 				s.net.slow[m.ip] = late
 			}
 		}
 	})
-	time.Sleep(s.some(5 * time.Second))
-	s.net.set(func() { clear(s.net.slow) })
+	time.Sleep(s.randomDuration(5 * time.Second))
+	s.net.changeLinks(func() { clear(s.net.slow) })
 }
 
 // TestKernelForgets has one mount look at a file until its kernel may keep what it is told, again
 // and again. As soon as another mount has changed the file the first one must see it.
 func TestKernelForgets(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		s := newSimulation(c, 1, 2)
-		dir, err := s.workers[0].mount.make("dir", meta.TypeDir|0o755)
+		dir, err := s.workers[0].mount.createInode("dir", meta.TypeDir|0o755)
 		must(t, err)
 		_, err = s.workers[1].mount.Look("dir")
 		must(t, err)

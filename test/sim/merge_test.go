@@ -24,7 +24,7 @@ type merging struct {
 
 func newMerging(t *testing.T, c *cluster) *merging {
 	s := &merging{simulation: newSimulation(c, 1, 0), files: map[string][]byte{}}
-	s.reader = &mount{c: c, host: c.net.host("10.0.3.1")}
+	s.reader = &mount{c: c, host: c.net.newHost("10.0.3.1")}
 	s.reader.ctx, s.reader.cancel = context.WithCancel(bg)
 	cfg := c.volumeConfig(s.reader.host)
 	cfg.ReadOnly = true
@@ -40,7 +40,7 @@ func newMerging(t *testing.T, c *cluster) *merging {
 func (s *merging) writeChunk(dir string, files, size int) {
 	m, err := s.mountAt("10.0.3.9")
 	must(s.T, err)
-	if _, _, err := m.find(dir); err != nil {
+	if _, _, err := m.resolvePath(dir); err != nil {
 		must(s.T, m.Mkdir(dir))
 	}
 	for range files {
@@ -67,7 +67,7 @@ func (s *merging) chunksAfter(d time.Duration) []lcfs.ChunkID {
 // are. LCFS_TEST_CHUNKS sets the number of tiny chunks.
 func TestMerge(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
 		tiny := int(number(t, "LCFS_TEST_CHUNKS", 20))
 		s.writeChunk("a", 1100, codingLeast*6/10/1100)
@@ -75,7 +75,7 @@ func TestMerge(t *testing.T) {
 			s.writeChunk("b", 1, codingLeast*6/10/tiny)
 		}
 		before := s.chunksAfter(0)
-		must(t, s.admin(func(ctx context.Context, a wire.AdminClient) error {
+		must(t, s.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 			_, err := a.Set(ctx, &wire.SetRequest{Values: map[string]string{"coding": "on", "coding-after": "0"}})
 			return err
 		}))
@@ -96,8 +96,8 @@ func TestMerge(t *testing.T) {
 		if len(merged) != 1 {
 			t.Fatalf("%d chunks have become %d, want 1", len(before), len(merged))
 		}
-		if !strings.Contains(s.describe(), "parity") {
-			t.Errorf("the merged chunk is not coded:\n%s", s.describe())
+		if !strings.Contains(s.describeLargeChunks(), "parity") {
+			t.Errorf("the merged chunk is not coded:\n%s", s.describeLargeChunks())
 		}
 		s.writeChunk("b", 1, codingLeast/3)
 		s.writeChunk("b", 1, codingLeast/3)
@@ -120,7 +120,7 @@ func TestMerge(t *testing.T) {
 // for as many replicas as the setting, but its bytes stay apart from the others.
 func TestMergeByRule(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		s := newMerging(t, newCluster(t, disk, 1, 1, 4, 2))
 		m, err := s.mountAt("10.0.3.2")
 		must(t, err)
@@ -129,7 +129,7 @@ func TestMergeByRule(t *testing.T) {
 		s.writeChunk("a", 1, codingLeast*6/10)
 		s.writeChunk("p", 1, codingLeast*6/10)
 		before := s.chunksAfter(0)
-		must(t, s.admin(func(ctx context.Context, a wire.AdminClient) error {
+		must(t, s.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 			_, err := a.Set(ctx, &wire.SetRequest{Values: map[string]string{"coding": "on", "coding-after": "0"}})
 			return err
 		}))

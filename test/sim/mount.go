@@ -28,7 +28,7 @@ type mount struct {
 	owners atomic.Uint64 // of locks, so far
 	kernel remembered
 
-	// what is pending may be lost, though it lives: see simulation.strand
+	// what is pending may be lost, though it lives: see isolateUntilSessionEnds
 	doubted  atomic.Bool
 	stranded atomic.Bool // its programs are taken for dead too
 }
@@ -37,7 +37,7 @@ var _ load.FS = (*mount)(nil)
 
 // mountAt opens the volume on a machine. It tries until there is a master.
 func (c *cluster) mountAt(ip string) (*mount, error) {
-	m := &mount{c: c, ip: ip, host: c.net.host(ip), kernel: remembered{names: map[name]answer{}}}
+	m := &mount{c: c, ip: ip, host: c.net.newHost(ip), kernel: remembered{names: map[name]answer{}}}
 	m.ctx, m.cancel = context.WithCancel(bg)
 	ctx, cancel := context.WithTimeout(m.ctx, patience)
 	defer cancel()
@@ -62,9 +62,9 @@ func (m *mount) kill(silent bool) {
 
 var errOver = errors.New("the mount is cut off, or has died")
 
-// call does something for a program. Of a mount that is stranded or dead nothing more is
+// callIfAlive does something for a program. Of a mount that is stranded or dead nothing more is
 // asked, and no answer counts.
-func (m *mount) call(f func() error) error {
+func (m *mount) callIfAlive(f func() error) error {
 	over := func() bool { return m.stranded.Load() || m.ctx.Err() != nil }
 	if over() {
 		return errOver
@@ -75,20 +75,21 @@ func (m *mount) call(f func() error) error {
 	return errOver
 }
 
-// hear syncs a directory and all that is in it, so that each has said what was lost of it.
-func (m *mount) hear(ino lcfs.Ino) {
+// collectSyncErrors syncs a directory and all that is in it, so that each has said what was lost of
+// it.
+func (m *mount) collectSyncErrors(ino lcfs.Ino) {
 	_ = m.files.Fsync(bg, ino)
 	list, _, _ := m.files.List(bg, ino)
 	for _, e := range list {
-		m.hear(e.Ino)
+		m.collectSyncErrors(e.Ino)
 	}
 }
 
-// keeps reports whether the mount can still flush what is pending.
-func (m *mount) keeps() bool { return m.ctx.Err() == nil && !m.doubted.Load() }
+// canFlush reports whether the mount can still flush what is pending.
+func (m *mount) canFlush() bool { return m.ctx.Err() == nil && !m.doubted.Load() }
 
-// find follows a name from the root.
-func (m *mount) find(name string) (ino lcfs.Ino, attr fs.Attr, err error) {
+// resolvePath follows a name from the root.
+func (m *mount) resolvePath(name string) (ino lcfs.Ino, attr fs.Attr, err error) {
 	ino = lcfs.RootIno
 	for part := range strings.SplitSeq(name, "/") {
 		if part == "" || part == "." {
@@ -102,16 +103,16 @@ func (m *mount) find(name string) (ino lcfs.Ino, attr fs.Attr, err error) {
 	return ino, attr, nil
 }
 
-// parent finds the directory of a name.
-func (m *mount) parent(name string) (lcfs.Ino, string, error) {
+// resolveParent finds the directory of a name.
+func (m *mount) resolveParent(name string) (lcfs.Ino, string, error) {
 	dir, last := path.Split(name)
-	ino, _, err := m.find(dir)
+	ino, _, err := m.resolvePath(dir)
 	return ino, last, err
 }
 
-func (m *mount) make(name string, mode uint32) (ino lcfs.Ino, err error) {
-	err = m.call(func() error {
-		dir, last, err := m.parent(name)
+func (m *mount) createInode(name string, mode uint32) (ino lcfs.Ino, err error) {
+	err = m.callIfAlive(func() error {
+		dir, last, err := m.resolveParent(name)
 		if err != nil {
 			return err
 		}
@@ -123,17 +124,17 @@ func (m *mount) make(name string, mode uint32) (ino lcfs.Ino, err error) {
 }
 
 func (m *mount) Mkdir(name string) error {
-	_, err := m.make(name, meta.TypeDir|0o755)
+	_, err := m.createInode(name, meta.TypeDir|0o755)
 	return err
 }
 
 func (m *mount) Rename(from, to string) error {
-	return m.call(func() error {
-		oldDir, old, err := m.parent(from)
+	return m.callIfAlive(func() error {
+		oldDir, old, err := m.resolveParent(from)
 		if err != nil {
 			return err
 		}
-		dir, last, err := m.parent(to)
+		dir, last, err := m.resolveParent(to)
 		if err != nil {
 			return err
 		}
@@ -142,8 +143,8 @@ func (m *mount) Rename(from, to string) error {
 }
 
 func (m *mount) Remove(name string) error {
-	return m.call(func() error {
-		dir, last, err := m.parent(name)
+	return m.callIfAlive(func() error {
+		dir, last, err := m.resolveParent(name)
 		if err != nil {
 			return err
 		}
@@ -167,10 +168,10 @@ func (m *mount) Open(name string, write bool) (load.File, error) { return m.open
 // writes go to the end of the file.
 func (m *mount) open(name string, write, appends bool) (load.File, error) {
 	f := &file{m: m}
-	return f, m.call(func() error {
-		ino, attr, err := m.find(name)
+	return f, m.callIfAlive(func() error {
+		ino, attr, err := m.resolvePath(name)
 		if lcfs.KindOf(err) == lcfs.NotFound && write {
-			ino, err = m.make(name, meta.TypeFile|0o644)
+			ino, err = m.createInode(name, meta.TypeFile|0o644)
 		}
 		if f.dir = attr.IsDir(); err != nil {
 			return err
@@ -185,11 +186,11 @@ func (m *mount) open(name string, write, appends bool) (load.File, error) {
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	return len(p), f.m.call(func() error { return f.m.files.Write(f.m.ctx, f.open, off, p) })
+	return len(p), f.m.callIfAlive(func() error { return f.m.files.Write(f.m.ctx, f.open, off, p) })
 }
 
 func (f *file) Sync() error {
-	return f.m.call(func() error { return f.m.files.FsyncFile(f.m.ctx, f.open) })
+	return f.m.callIfAlive(func() error { return f.m.files.FsyncFile(f.m.ctx, f.open) })
 }
 
 func (f *file) Close() error {
@@ -198,12 +199,12 @@ func (f *file) Close() error {
 		return nil
 	}
 	defer f.m.files.Release(f.open.Ino)
-	return f.m.call(func() error { return f.m.files.FlushFile(f.m.ctx, f.open) })
+	return f.m.callIfAlive(func() error { return f.m.files.FlushFile(f.m.ctx, f.open) })
 }
 
 func (m *mount) Read(name string) (p []byte, err error) {
-	err = m.call(func() error {
-		ino, attr, err := m.find(name)
+	err = m.callIfAlive(func() error {
+		ino, attr, err := m.resolvePath(name)
 		if err != nil {
 			return err
 		}
@@ -222,8 +223,8 @@ func (m *mount) Read(name string) (p []byte, err error) {
 
 // Copy makes the calls that cp and the kernel make to copy a file.
 func (m *mount) Copy(from, to string) error {
-	return m.call(func() error {
-		_, attr, err := m.find(from)
+	return m.callIfAlive(func() error {
+		_, attr, err := m.resolvePath(from)
 		if err != nil {
 			return err
 		}
@@ -249,30 +250,30 @@ func (m *mount) Copy(from, to string) error {
 
 func (m *mount) Look(dir string) (map[string][]byte, error) {
 	found := map[string][]byte{}
-	ino, _, err := m.find(dir)
+	ino, _, err := m.resolvePath(dir)
 	if lcfs.KindOf(err) == lcfs.NotFound {
 		return found, nil
 	}
 	if err == nil {
 		found[dir] = nil
-		err = m.look(ino, dir, found)
+		err = m.readTree(ino, dir, found)
 	}
 	return found, err
 }
 
-func (m *mount) look(ino lcfs.Ino, dir string, found map[string][]byte) error {
+func (m *mount) readTree(ino lcfs.Ino, dir string, found map[string][]byte) error {
 	list, _, err := m.files.List(m.ctx, ino)
 	if err != nil {
 		return err
 	}
 	for _, e := range list {
 		name := path.Join(dir, e.Name)
-		_, attr, err := m.find(name)
+		_, attr, err := m.resolvePath(name)
 		if err != nil {
 			return err
 		}
 		if found[name] = nil; attr.IsDir() {
-			err = m.look(attr.Ino, name, found)
+			err = m.readTree(attr.Ino, name, found)
 		} else {
 			found[name], err = m.Read(name)
 		}

@@ -30,8 +30,8 @@ func newNetwork(seed uint64) *network {
 		slow: map[string]time.Duration{}, changed: make(chan struct{})}
 }
 
-// set changes what passes between machines.
-func (n *network) set(change func()) {
+// changeLinks changes what passes between machines.
+func (n *network) changeLinks(change func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	change()
@@ -39,9 +39,9 @@ func (n *network) set(change func()) {
 	n.changed = make(chan struct{})
 }
 
-// passes reports whether anything gets from one machine to another now, and if not, when to ask
+// canReach reports whether anything gets from one machine to another now, and if not, when to ask
 // again.
-func (n *network) passes(from, to string) (bool, <-chan struct{}) {
+func (n *network) canReach(from, to string) (bool, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !n.cut[[2]string{from, to}], n.changed
@@ -71,12 +71,14 @@ type host struct {
 	refused atomic.Int64 // connections that it could not make, as nobody listened
 }
 
-func (n *network) host(name string) *host {
+func (n *network) newHost(name string) *host {
 	return &host{net: n, name: name, conns: map[*conn]struct{}{}}
 }
 
-// network is how the process sees it.
-func (h *host) network() client.Network { return client.Network{Listener: h.listen, Dialer: h.dial} }
+// clientNetwork is how the process sees it.
+func (h *host) clientNetwork() client.Network {
+	return client.Network{Listener: h.listen, Dialer: h.dial}
+}
 
 // kill takes the process off the network. Its kernel resets the connections. If it is silent, as
 // without power, others hear nothing any more, and nobody answers when they connect.
@@ -90,17 +92,17 @@ func (h *host) kill(silent bool) {
 		l.close(silent)
 	}
 	for c := range conns {
-		c.in.end(syscall.ECONNRESET)
+		c.in.closeWithError(syscall.ECONNRESET)
 		if silent {
-			c.out.silence()
+			c.out.dropAllPackets()
 		} else {
-			c.out.end(syscall.ECONNRESET)
+			c.out.closeWithError(syscall.ECONNRESET)
 		}
 	}
 }
 
-// gone reports whether the process has been killed. It may not know it yet.
-func (h *host) gone() bool {
+// isKilled reports whether the process has been killed. It may not know it yet.
+func (h *host) isKilled() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.dead
@@ -127,8 +129,8 @@ func (h *host) dial(ctx context.Context, addr string) (net.Conn, error) {
 	}
 	fail := func(err error) (net.Conn, error) { return nil, &net.OpError{Op: "dial", Net: "sim", Err: err} }
 	for {
-		there, changed := h.net.passes(h.name, to)
-		back, _ := h.net.passes(to, h.name)
+		there, changed := h.net.canReach(h.name, to)
+		back, _ := h.net.canReach(to, h.name)
 		h.net.mu.Lock()
 		l := h.net.listeners[addr]
 		mute := l != nil && l.mute
@@ -165,19 +167,19 @@ type listener struct {
 }
 
 func (l *listener) connect(from *host) (net.Conn, error) {
-	there, back := newHalf(from.net, from.name, l.host.name), newHalf(from.net, l.host.name, from.name)
+	there, back := newPipe(from.net, from.name, l.host.name), newPipe(from.net, l.host.name, from.name)
 	near := &conn{host: from, in: back, out: there, local: address(from.name + ":1"), remote: address(l.addr)}
 	far := &conn{host: l.host, in: there, out: back, local: address(l.addr), remote: address(from.name + ":1")}
-	if !near.keep() {
+	if !near.registerWithHost() {
 		return nil, net.ErrClosed
 	}
-	if !far.keep() {
+	if !far.registerWithHost() {
 		near.Close()
 		return nil, syscall.ECONNREFUSED
 	}
 	select {
 	case l.waiting <- far:
-		l.reset()
+		l.resetPending()
 		return near, nil
 	default:
 		far.Close()
@@ -209,11 +211,11 @@ func (l *listener) close(mute bool) {
 	}
 	l.host.net.mu.Unlock()
 	l.once.Do(func() { close(l.closed) })
-	l.reset()
+	l.resetPending()
 }
 
-// reset ends the connections that nobody will take any more, if the listener is closed.
-func (l *listener) reset() {
+// resetPending ends the connections that nobody will take any more, if the listener is closed.
+func (l *listener) resetPending() {
 	for {
 		select {
 		case <-l.closed:
@@ -239,11 +241,11 @@ func (a address) String() string { return string(a) }
 // conn is one end of a connection.
 type conn struct {
 	host          *host
-	in, out       *half
+	in, out       *pipe
 	local, remote address
 }
 
-func (c *conn) keep() bool {
+func (c *conn) registerWithHost() bool {
 	c.host.mu.Lock()
 	defer c.host.mu.Unlock()
 	if c.host.dead {
@@ -258,7 +260,7 @@ func (c *conn) Read(p []byte) (int, error) { return c.in.read(p) }
 // Write fails only once a Read would report the end of the connection, because a writer has no
 // earlier way to learn that the peer is gone.
 func (c *conn) Write(p []byte) (int, error) {
-	if c.in.ended() {
+	if c.in.hasEnded() {
 		return 0, &net.OpError{Op: "write", Net: "sim", Err: syscall.EPIPE}
 	}
 	c.out.write(p)
@@ -269,8 +271,8 @@ func (c *conn) Close() error {
 	c.host.mu.Lock()
 	delete(c.host.conns, c)
 	c.host.mu.Unlock()
-	c.in.end(net.ErrClosed)
-	c.out.end(io.EOF)
+	c.in.closeWithError(net.ErrClosed)
+	c.out.closeWithError(io.EOF)
 	return nil
 }
 
@@ -282,16 +284,16 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 	c.in.mu.Lock()
 	defer c.in.mu.Unlock()
 	c.in.deadline = t
-	c.in.wake()
+	c.in.wakeReaders()
 	return nil
 }
 
 // SetWriteDeadline has nothing to do: writes do not wait.
 func (c *conn) SetWriteDeadline(time.Time) error { return nil }
 
-// half is one direction of a connection. It takes any number of bytes: no writer waits, who might
+// pipe is one direction of a connection. It takes any number of bytes: no writer waits, who might
 // hold a lock that others want, and virtual time stands still as long as anybody waits for a lock.
-type half struct {
+type pipe struct {
 	net      *network
 	from, to string
 
@@ -308,17 +310,17 @@ type packet struct {
 	data []byte
 }
 
-func newHalf(n *network, from, to string) *half {
-	return &half{net: n, from: from, to: to, changed: make(chan struct{})}
+func newPipe(n *network, from, to string) *pipe {
+	return &pipe{net: n, from: from, to: to, changed: make(chan struct{})}
 }
 
-// wake has readers look again. mu is held.
-func (f *half) wake() {
+// wakeReaders has readers look again. mu is held.
+func (f *pipe) wakeReaders() {
 	close(f.changed)
 	f.changed = make(chan struct{})
 }
 
-func (f *half) end(err error) {
+func (f *pipe) closeWithError(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.silent && err != net.ErrClosed {
@@ -327,28 +329,28 @@ func (f *half) end(err error) {
 	if f.err == nil || f.err == io.EOF {
 		f.err = err
 	}
-	f.wake()
+	f.wakeReaders()
 }
 
-// silence drops what is on its way and all that would follow.
-func (f *half) silence() {
+// dropAllPackets drops what is on its way and all that would follow.
+func (f *pipe) dropAllPackets() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.silent, f.packets = true, nil
 }
 
-// ended reports whether a read would fail now.
-func (f *half) ended() bool {
-	passes, _ := f.net.passes(f.from, f.to)
+// hasEnded reports whether a read would fail now.
+func (f *pipe) hasEnded() bool {
+	passes, _ := f.net.canReach(f.from, f.to)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.over() || f.err != nil && passes && len(f.packets) == 0
+	return f.isAborted() || f.err != nil && passes && len(f.packets) == 0
 }
 
-// over reports whether the end has come before what is still on its way. mu is held.
-func (f *half) over() bool { return f.err == syscall.ECONNRESET || f.err == net.ErrClosed }
+// isAborted reports whether the end has come before what is still on its way. mu is held.
+func (f *pipe) isAborted() bool { return f.err == syscall.ECONNRESET || f.err == net.ErrClosed }
 
-func (f *half) write(p []byte) {
+func (f *pipe) write(p []byte) {
 	latency := f.net.latency(f.from, f.to)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -360,13 +362,13 @@ func (f *half) write(p []byte) {
 		at = f.packets[n-1].at
 	}
 	f.packets = append(f.packets, packet{at, append([]byte(nil), p...)})
-	f.wake()
+	f.wakeReaders()
 }
 
-func (f *half) read(p []byte) (int, error) {
+func (f *pipe) read(p []byte) (int, error) {
 	for {
-		passes, net := f.net.passes(f.from, f.to)
-		n, wait, changed, err := f.take(p, passes)
+		passes, net := f.net.canReach(f.from, f.to)
+		n, wait, changed, err := f.takeArrived(p, passes)
 		if n > 0 || err != nil {
 			return n, err
 		}
@@ -387,13 +389,13 @@ func (f *half) read(p []byte) (int, error) {
 	}
 }
 
-// take returns what has arrived, or says how long to wait (0: until something changes).
-func (f *half) take(p []byte, passes bool) (n int, wait time.Duration, changed <-chan struct{}, err error) {
+// takeArrived returns what has arrived, or says how long to wait (0: until something changes).
+func (f *pipe) takeArrived(p []byte, passes bool) (n int, wait time.Duration, changed <-chan struct{}, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
 	switch {
-	case f.over():
+	case f.isAborted():
 		return 0, 0, nil, &net.OpError{Op: "read", Net: "sim", Err: f.err}
 	case !f.deadline.IsZero() && !now.Before(f.deadline):
 		return 0, 0, nil, os.ErrDeadlineExceeded

@@ -20,14 +20,16 @@ type past struct {
 
 var _ histories.Past = (*past)(nil)
 
-// past has a snapshot taken, and returns how to look at it and whether it has what all mounts had.
-func (s *simulation) past(name string, dirs [3]lcfs.Ino) (look func(mount int) (histories.Past, error), whole bool) {
+// takeHistorySnapshot has a snapshot taken, and returns how to look at it and whether it has what
+// all mounts had.
+func (s *simulation) takeHistorySnapshot(name string,
+	dirs [3]lcfs.Ino) (look func(mount int) (histories.Past, error), whole bool) {
 	var r *wire.TakeSnapshotReply
-	err := s.admin(func(ctx context.Context, c wire.AdminClient) (err error) {
+	err := s.callAdmin(func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.TakeSnapshot(ctx, &wire.TakeSnapshotRequest{Name: name})
 		return err
 	})
-	s.note("a snapshot is taken: %v, without %v", err, r.GetWithout())
+	s.addToTrace("a snapshot is taken: %v, without %v", err, r.GetWithout())
 	if err != nil {
 		return nil, false
 	}

@@ -15,9 +15,9 @@ import (
 
 var packageLine = regexp.MustCompile(`(?m)^package \w+$`)
 
-// sow returns the sources with all plants as an overlay for the go command: each is there and
-// asleep until LCFS_PLANT names it.
-func sow(t *testing.T) (overlay string) {
+// buildPlantOverlay returns the sources with all plants as an overlay for the go command: each is
+// there and asleep until LCFS_PLANT names it.
+func buildPlantOverlay(t *testing.T) (overlay string) {
 	t.Helper()
 	root, err := filepath.Abs("../..")
 	must(t, err)
@@ -63,7 +63,7 @@ const tries = 500
 // then is too weak. LCFS_TEST_PLANTS is how many of them, from the one on that the seed chooses.
 // With -short it only sees whether the sources still have room for them.
 func TestPlants(t *testing.T) {
-	overlay := sow(t)
+	overlay := buildPlantOverlay(t)
 	count := int(number(t, "LCFS_TEST_PLANTS", 2))
 	if testing.Short() {
 		count = 0

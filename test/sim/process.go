@@ -41,19 +41,21 @@ func (p *process) addr() string { return p.ip + ":9400" }
 
 // dir is where its data is. Each life has a directory of its own, as the one before may not
 // know yet that it is over.
-func (p *process) dir() string { return filepath.Join(p.c.disk.Dir, p.home()) }
+func (p *process) dir() string { return filepath.Join(p.c.disk.Dir, p.dirOnDisk()) }
 
-func (p *process) home() string { return filepath.Join(longName, fmt.Sprint(p.name, ".", p.lives)) }
+func (p *process) dirOnDisk() string {
+	return filepath.Join(longName, fmt.Sprint(p.name, ".", p.lives))
+}
 
-// chunks are the files of a chunkserver's replicas.
-func (c *cluster) chunks(p *process) []string {
+// replicaFiles returns the files of a chunkserver's replicas.
+func (c *cluster) replicaFiles(p *process) []string {
 	files, err := filepath.Glob(filepath.Join(p.dir(), "chunks", "*", "*"))
 	must(c.T, err)
 	return files
 }
 
-// file is the file of a chunk's replica with this extension.
-func (p *process) file(id lcfs.ChunkID, ext string) string {
+// replicaPath is the file of a chunk's replica with this extension.
+func (p *process) replicaPath(id lcfs.ChunkID, ext string) string {
 	return filepath.Join(p.dir(), "chunks", fmt.Sprintf("%02x", uint8(id)), id.String()+ext)
 }
 
@@ -61,21 +63,21 @@ func (p *process) file(id lcfs.ChunkID, ext string) string {
 func (p *process) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, ended := make(chan struct{}), make(chan struct{})
-	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.host(p.ip), cancel, ready, ended, false
+	p.host, p.cancel, p.ready, p.ended, p.dead = p.c.net.newHost(p.ip), cancel, ready, ended, false
 	p.faults = new(fault.Set)
 	run, host, lied := p.life(p), p.host, p.lied // p may have the next life before this one has begun
 	p.c.zombies.Go(func() {
 		defer close(ended)
 		err := run(ctx, func() { close(ready) })
 		expected := p.leaves.Load() || lied && lcfs.KindOf(err) == lcfs.Corrupt
-		if err != nil && ctx.Err() == nil && !host.gone() && !expected {
+		if err != nil && ctx.Err() == nil && !host.isKilled() && !expected {
 			p.c.Errorf("%s has ended: %v", p.name, err)
 		}
 	})
 }
 
-// up waits until the process serves.
-func (p *process) up() {
+// awaitServing waits until the process serves.
+func (p *process) awaitServing() {
 	p.c.Helper()
 	select {
 	case <-p.ready:
@@ -89,13 +91,13 @@ func (p *process) up() {
 // kill ends the process as kill -9 does, or as a power cut, after which the disk has lost
 // what the seed says. In truth it goes on for a moment, without network and on a disk that
 // nobody will look at again.
-func (p *process) kill(power bool, seed uint64) { p.killTo(p.home(), power, seed) }
+func (p *process) kill(power bool, seed uint64) { p.killAndRevertTo(p.dirOnDisk(), power, seed) }
 
-// killTo is kill, after which the process has what the directory from holds.
-func (p *process) killTo(from string, power bool, seed uint64) {
+// killAndRevertTo is kill, after which the process has what the directory from holds.
+func (p *process) killAndRevertTo(from string, power bool, seed uint64) {
 	p.host.kill(!power)
 	p.lives++
-	p.c.disk.Clone(from, p.home(), power, seed)
+	p.c.disk.Clone(from, p.dirOnDisk(), power, seed)
 	p.cancel()
 	p.dead = true
 }
@@ -103,7 +105,7 @@ func (p *process) killTo(from string, power bool, seed uint64) {
 func (c *cluster) masterConfig(p *process) master.Config {
 	m := master.Default()
 	m.ID, m.Dir, m.Listen, m.Gossip, m.HTTP = lcfs.ServerID(p.name), p.dir(), p.addr(), "", ""
-	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.network()
+	m.Replicas, m.Log, m.Network = c.replicas, c.log.With("at", p.name), p.host.clientNetwork()
 	// some in each simulation, so that masters lose their logs and catch up without
 	m.SnapshotBytes = 100 << 10
 	m.CodingLeast, m.ShardDelay = codingLeast, shardDelay
@@ -120,7 +122,7 @@ func runMaster(p *process) run {
 func (c *cluster) serverConfig(p *process) chunkserver.Config {
 	s := chunkserver.Default()
 	s.ID, s.Disks, s.Listen, s.Gossip, s.HTTP = lcfs.ServerID(p.name), []string{p.dir()}, p.addr(), "", ""
-	s.Log, s.Network = c.log.With("at", p.name), p.host.network()
+	s.Log, s.Network = c.log.With("at", p.name), p.host.clientNetwork()
 	s.Zone, s.Fault = p.zone, p.faults
 	return s
 }

@@ -91,7 +91,7 @@ const (
 	roomPatience = 15 * time.Second
 )
 
-func stored(content []byte) (n int64) {
+func countNonZero(content []byte) (n int64) {
 	for _, b := range content {
 		if b != 0 {
 			n++
@@ -100,15 +100,15 @@ func stored(content []byte) (n int64) {
 	return n
 }
 
-func (p *project) within(outer *project) bool {
+func (p *project) isWithin(outer *project) bool {
 	for p != nil && p != outer {
 		p = p.outer
 	}
 	return p == outer
 }
 
-// borders returns the projects that may be the innermost border around p.
-func (p *project) borders() (list []*project) {
+// possibleBorders returns the projects that may be the innermost border around p.
+func (p *project) possibleBorders() (list []*project) {
 	for ; p != nil && p.deleting; p = p.outer {
 		if !p.deleted {
 			list = append(list, p)
@@ -117,58 +117,58 @@ func (p *project) borders() (list []*project) {
 	return append(list, p)
 }
 
-// used returns the use of a project in the model.
-func (s *projects) used(p *project) (sum lcfs.Amount) {
+// usageOf returns the use of a project in the model.
+func (s *projects) usageOf(p *project) (sum lcfs.Amount) {
 	for _, f := range s.folders {
-		if f.in.within(p) {
+		if f.in.isWithin(p) {
 			sum.Files++
 		}
 	}
 	for _, d := range s.documents {
-		if d.in.within(p) {
-			sum = sum.Add(lcfs.Amount{Bytes: stored(d.content), Files: 1})
+		if d.in.isWithin(p) {
+			sum = sum.Add(lcfs.Amount{Bytes: countNonZero(d.content), Files: 1})
 		}
 	}
 	return sum
 }
 
-// mostUsed returns the greatest use that a call of a tenant may have met since it began.
-func (s *projects) mostUsed(p *project, t *tenant, began time.Time) lcfs.Amount {
-	sum, shaken := s.used(p), began.Before(s.steady)
+// peakUsage returns the greatest use that a call of a tenant may have met since it began.
+func (s *projects) peakUsage(p *project, t *tenant, began time.Time) lcfs.Amount {
+	sum, shaken := s.usageOf(p), began.Before(s.steady)
 	if shaken && s.shaken.Before(began) {
 		began = s.shaken
 	}
 	for _, d := range s.doubts {
 		known := d.ended.Add(d.lasts).Before(began) || d.of == t && !d.held && !shaken
-		over := !d.ended.IsZero() && d.by.keeps() && known
-		if !over && d.in.within(p) {
+		over := !d.ended.IsZero() && d.by.canFlush() && known
+		if !over && d.in.isWithin(p) {
 			sum = sum.Add(d.Amount)
 		}
 	}
 	return sum
 }
 
-// checkFull fails the test unless a quota around p may lack room for need. The quotas around from
-// count need already.
-func (s *projects) checkFull(what string, p, from *project, need lcfs.Amount, t *tenant, began time.Time) {
+// checkQuotaRefusal fails the test unless a quota around p may lack room for need. The quotas
+// around from count need already.
+func (s *projects) checkQuotaRefusal(what string, p, from *project, need lcfs.Amount, t *tenant, began time.Time) {
 	if time.Since(began) >= roomPatience && began.Before(s.steady) || s.moving || !s.moved.Before(began) {
 		return
 	}
 	var around string
-	for ; !from.within(p); p = p.outer {
-		most := s.mostUsed(p, t, began)
+	for ; !from.isWithin(p); p = p.outer {
+		most := s.peakUsage(p, t, began)
 		if p.changing || !p.changed.Before(began) || !p.quota.Sub(most).Max(lcfs.Amount{}).Covers(need) {
 			s.seen[what+" at the quota"]++
 			return
 		}
 		around += fmt.Sprintf("; %s uses at most %v of %v", p.id, most, p.quota)
 	}
-	s.note("this %s had room", what)
+	s.addToTrace("this %s had room", what)
 	s.Errorf("%s finds no room for %v after %v%s", what, need, time.Since(began), around)
 }
 
-// wait runs f without the model's lock.
-func (s *projects) wait(f func()) {
+// runUnlocked runs f without the model's lock.
+func (s *projects) runUnlocked(f func()) {
 	s.model.Unlock()
 	defer s.model.Lock()
 	f()
@@ -179,8 +179,8 @@ func (s *projects) newName() string {
 	return fmt.Sprint("n", s.named)
 }
 
-// pick returns a random element that fits.
-func pick[T any](rnd *rand.Rand, list []T, fits func(T) bool) (t T, ok bool) {
+// pickRandom returns a random element that fits.
+func pickRandom[T any](rnd *rand.Rand, list []T, fits func(T) bool) (t T, ok bool) {
 	list = slices.DeleteFunc(slices.Clone(list), func(t T) bool { return !fits(t) })
 	if len(list) == 0 {
 		return t, false
@@ -218,8 +218,9 @@ func newProjects(c *cluster, seed uint64, mounts int) *projects {
 	return s
 }
 
-// someQuota returns a quota near a use, mostly above it, or none. The change also has other rules.
-func (s *projects) someQuota(used lcfs.Amount) (quota lcfs.Amount, change fs.ProjectChange) {
+// randomQuota returns a quota near a use, mostly above it, or none. The change also has other
+// rules.
+func (s *projects) randomQuota(used lcfs.Amount) (quota lcfs.Amount, change fs.ProjectChange) {
 	var bytes, files int64
 	if quota = unlimited; s.rnd.IntN(5) > 0 {
 		bytes = max(1, used.Bytes+s.rnd.Int64N(2*longestFile)-longestFile/4)
@@ -233,9 +234,9 @@ func (s *projects) someQuota(used lcfs.Amount) (quota lcfs.Amount, change fs.Pro
 	return quota, fs.ProjectChange{Bytes: &bytes, Files: &files, Replicas: &replicas, Snapshots: &snapshots}
 }
 
-// someFolder returns a directory that a tenant may use, seldom the root.
-func (s *projects) someFolder(rnd *rand.Rand, t *tenant) *folder {
-	f, ok := pick(rnd, s.folders, func(f *folder) bool { return (f.owner == nil || f.owner == t) && f.in != nil })
+// randomFolder returns a directory that a tenant may use, seldom the root.
+func (s *projects) randomFolder(rnd *rand.Rand, t *tenant) *folder {
+	f, ok := pickRandom(rnd, s.folders, func(f *folder) bool { return (f.owner == nil || f.owner == t) && f.in != nil })
 	if !ok || rnd.IntN(10) == 0 {
 		return s.folders[0]
 	}
@@ -244,14 +245,14 @@ func (s *projects) someFolder(rnd *rand.Rand, t *tenant) *folder {
 
 // createProject creates a project, mostly inside another one.
 func (s *projects) createProject() {
-	dir := s.someFolder(s.rnd, nil)
-	quota, change := s.someQuota(lcfs.Amount{Files: 5})
+	dir := s.randomFolder(s.rnd, nil)
+	quota, change := s.randomQuota(lcfs.Amount{Files: 5})
 	p, began := &project{at: name{dir.ino, s.newName()}, outer: dir.in, quota: quota, ceiling: quota}, time.Now()
 	name := p.at.name
 	growth := &doubt{Amount: lcfs.Amount{Files: 1}, in: dir.in, by: s.manager}
 	s.doubts = append(s.doubts, growth)
 	var err error
-	s.wait(func() {
+	s.runUnlocked(func() {
 		if p.id, err = s.manager.volume.CreateProject(bg, dir.ino, name, 0o755, fs.Caller{}, change); err == nil {
 			var a fs.Attr
 			a, err = s.manager.files.Lookup(bg, dir.ino, name)
@@ -259,13 +260,13 @@ func (s *projects) createProject() {
 		}
 	})
 	growth.ended = time.Now()
-	s.note("project %s is created in directory %d with %v: %v", p.id, dir.ino, quota, err)
+	s.addToTrace("project %s is created in directory %d with %v: %v", p.id, dir.ino, quota, err)
 	switch lcfs.KindOf(err) {
 	case 0:
 		growth.Files = 0
 		s.all, s.folders = append(s.all, p), append(s.folders, &folder{ino: p.top, in: p})
 	case lcfs.Quota:
-		s.checkFull("project create", dir.in, nil, oneFile, nil, began)
+		s.checkQuotaRefusal("project create", dir.in, nil, oneFile, nil, began)
 	case lcfs.Limit: // too deep
 	default:
 		s.Errorf("create a project: %v", err)
@@ -275,11 +276,11 @@ func (s *projects) createProject() {
 // changeProject sets the quota of a project, or deletes the project. From the return of the call
 // on, only changes that were accepted before may take the use past the new quota.
 func (s *projects) changeProject(p *project, deletes bool) {
-	quota, change := s.someQuota(s.used(p))
+	quota, change := s.randomQuota(s.usageOf(p))
 	began := time.Now()
 	p.changing, p.deleting, p.ceiling = true, deletes, unlimited
 	var err error
-	s.wait(func() {
+	s.runUnlocked(func() {
 		if deletes {
 			quota, err = unlimited, s.manager.volume.DeleteProject(bg, p.id)
 		} else {
@@ -289,24 +290,24 @@ func (s *projects) changeProject(p *project, deletes bool) {
 	if err != nil {
 		s.Errorf("change project %s: %v", p.id, err)
 	}
-	s.note("project %s has the quota %v; deleted: %v", p.id, quota, deletes)
+	s.addToTrace("project %s has the quota %v; deleted: %v", p.id, quota, deletes)
 	p.quota, p.deleted, p.changing, p.changed = quota, deletes, false, time.Now()
 	if time.Since(began) < 2*time.Second { // otherwise the leader has not waited for all mounts
-		p.ceiling = quota.Max(s.mostUsed(p, nil, began))
+		p.ceiling = quota.Max(s.peakUsage(p, nil, began))
 	}
 }
 
 // moveProject renames the top of a project into any directory outside it.
 func (s *projects) moveProject(p *project) {
-	dir, err := s.someFolder(s.rnd, nil), error(nil)
-	if dir.in.within(p) {
+	dir, err := s.randomFolder(s.rnd, nil), error(nil)
+	if dir.in.isWithin(p) {
 		dir = s.folders[0]
 	}
 	to := name{dir.ino, s.newName()}
 	s.moving = true
-	s.wait(func() { err = s.manager.files.Rename(bg, p.at.dir, p.at.name, to.dir, to.name, 0) })
+	s.runUnlocked(func() { err = s.manager.files.Rename(bg, p.at.dir, p.at.name, to.dir, to.name, 0) })
 	s.moving, s.moved = false, time.Now()
-	s.note("project %s moves to directory %d: %v", p.id, dir.ino, err)
+	s.addToTrace("project %s moves to directory %d: %v", p.id, dir.ino, err)
 	switch lcfs.KindOf(err) {
 	case 0:
 		p.at, p.outer = to, dir.in
@@ -317,11 +318,11 @@ func (s *projects) moveProject(p *project) {
 	}
 }
 
-// manage changes projects and takes snapshots until ctx ends.
-func (s *projects) manage(ctx context.Context) {
-	for pause(ctx, s.some(2*time.Second)) {
+// runManager changes projects and takes snapshots until ctx ends.
+func (s *projects) runManager(ctx context.Context) {
+	for sleepUnlessDone(ctx, s.randomDuration(2*time.Second)) {
 		s.model.Lock()
-		p, ok := pick(s.rnd, s.all, func(p *project) bool { return !p.deleted })
+		p, ok := pickRandom(s.rnd, s.all, func(p *project) bool { return !p.deleted })
 		switch n := s.rnd.IntN(12); {
 		case n < 1 || !ok:
 			s.createProject()
@@ -331,8 +332,8 @@ func (s *projects) manage(ctx context.Context) {
 			s.moveProject(p)
 		default:
 			name := s.newName()
-			s.wait(func() {
-				s.note("snapshot %s: %v", name, s.admin(func(ctx context.Context, c wire.AdminClient) error {
+			s.runUnlocked(func() {
+				s.addToTrace("snapshot %s: %v", name, s.callAdmin(func(ctx context.Context, c wire.AdminClient) error {
 					_, err := c.TakeSnapshot(ctx, &wire.TakeSnapshotRequest{Name: name})
 					return err
 				}))
@@ -342,9 +343,9 @@ func (s *projects) manage(ctx context.Context) {
 	}
 }
 
-// watch checks until ctx ends that the use of no project passes its quota.
-func (s *projects) watch(ctx context.Context) {
-	for pause(ctx, 100*time.Millisecond) {
+// watchQuotas checks until ctx ends that the use of no project passes its quota.
+func (s *projects) watchQuotas(ctx context.Context) {
+	for sleepUnlessDone(ctx, 100*time.Millisecond) {
 		began := time.Now()
 		list, err := s.manager.volume.Projects(ctx)
 		if err != nil {
@@ -352,7 +353,7 @@ func (s *projects) watch(ctx context.Context) {
 		}
 		s.model.Lock()
 		for _, got := range list {
-			p, ok := find(s.all, func(p *project) bool { return p.id == got.ID })
+			p, ok := findFirst(s.all, func(p *project) bool { return p.id == got.ID })
 			if ok && p.changed.Before(began) && !p.ceiling.Covers(usedBy(got)) {
 				s.Errorf("project %s uses %v, with a quota of %v; at most %v was accepted", p.id, usedBy(got), p.quota,
 					p.ceiling)
@@ -363,8 +364,8 @@ func (s *projects) watch(ctx context.Context) {
 	}
 }
 
-// find returns the first element that fits.
-func find[T any](list []T, fits func(T) bool) (t T, ok bool) {
+// findFirst returns the first element that fits.
+func findFirst[T any](list []T, fits func(T) bool) (t T, ok bool) {
 	if i := slices.IndexFunc(list, fits); i >= 0 {
 		return list[i], true
 	}
@@ -373,8 +374,8 @@ func find[T any](list []T, fits func(T) bool) (t T, ok bool) {
 
 func usedBy(p fs.Project) lcfs.Amount { return lcfs.Amount{Bytes: p.Bytes.Used, Files: p.Files.Used} }
 
-// shake runs a fault, and notes the time in which it may delay changes.
-func (s *projects) shake(fault func()) {
+// runFault runs a fault, and notes the time in which it may delay changes.
+func (s *projects) runFault(fault func()) {
 	s.model.Lock()
 	if time.Now().After(s.steady) {
 		s.shaken = time.Now()
@@ -387,49 +388,49 @@ func (s *projects) shake(fault func()) {
 	s.steady = time.Now().Add(recovery)
 }
 
-// breakThings breaks one thing after another until ctx ends. Mounts lose changes only if rough is
+// injectFaults breaks one thing after another until ctx ends. Mounts lose changes only if rough is
 // set.
-func (s *projects) breakThings(ctx context.Context, rough bool) {
-	for pause(ctx, s.some(4*time.Second)) {
+func (s *projects) injectFaults(ctx context.Context, rough bool) {
+	for sleepUnlessDone(ctx, s.randomDuration(4*time.Second)) {
 		master, m := s.masters[s.rnd.IntN(len(s.masters))], s.tenants[s.rnd.IntN(len(s.tenants))].mount
-		s.shake(func() {
+		s.runFault(func() {
 			switch n := s.rnd.IntN(10); {
 			case n < 3:
-				s.outage(ctx, master)
+				s.crashAndRestart(ctx, master)
 			case n < 4:
-				s.outage(ctx, s.servers[0])
-			case n < 6 || !rough || !m.keeps():
-				s.isolate(ctx, m.ip, time.Second)
+				s.crashAndRestart(ctx, s.servers[0])
+			case n < 6 || !rough || !m.canFlush():
+				s.isolateFor(ctx, m.ip, time.Second)
 			case n < 8:
 				m.doubted.Store(true)
 				s.cutOff(m.ip)
-				pause(ctx, 8*time.Second+s.some(5*time.Second))
+				sleepUnlessDone(ctx, 8*time.Second+s.randomDuration(5*time.Second))
 				m.stranded.Store(true)
-				s.note("%s is back", m.ip)
-				s.net.set(func() { clear(s.net.cut) })
+				s.addToTrace("%s is back", m.ip)
+				s.net.changeLinks(func() { clear(s.net.cut) })
 			default:
-				s.note("mount %s dies", m.ip)
+				s.addToTrace("mount %s dies", m.ip)
 				m.kill(n == 8)
 			}
 		})
 	}
 }
 
-// round lets one mount or all mounts work, and then counts.
-func (s *projects) round(steps int, faults bool) {
+// runRound lets one mount or all mounts work, and then counts.
+func (s *projects) runRound(steps int, faults bool) {
 	s.Helper()
 	ctx, cancel := context.WithCancel(bg)
 	var working, others sync.WaitGroup
 	busy, rough := s.tenants[:2+s.rnd.IntN(2)*(len(s.tenants)-2)], s.rnd.IntN(3) > 0
-	s.note("%d tenants work", len(busy))
-	s.share(busy)
+	s.addToTrace("%d tenants work", len(busy))
+	s.distributeFiles(busy)
 	for _, t := range busy {
-		working.Go(func() { t.work(steps) })
+		working.Go(func() { t.runSteps(steps) })
 	}
-	others.Go(func() { s.manage(ctx) })
-	others.Go(func() { s.watch(ctx) })
+	others.Go(func() { s.runManager(ctx) })
+	others.Go(func() { s.watchQuotas(ctx) })
 	if faults {
-		others.Go(func() { s.breakThings(ctx, rough) })
+		others.Go(func() { s.injectFaults(ctx, rough) })
 	}
 	working.Wait()
 	cancel()
@@ -437,5 +438,5 @@ func (s *projects) round(steps int, faults bool) {
 	if s.Failed() {
 		s.FailNow()
 	}
-	s.rest()
+	s.settleAfterFaults()
 }

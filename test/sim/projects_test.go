@@ -18,7 +18,7 @@ func TestSimProjects(t *testing.T) {
 func simulateProjects(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimProjects ./test/sim", seed)
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		masters := 1 // it begins a new term at each start, and takes less time than three
 		if seed%3 == 1 {
 			masters = 3
@@ -27,13 +27,13 @@ func simulateProjects(t *testing.T, seed uint64) {
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 		s := newProjects(c, seed, 3)
 		for i := range 4 {
-			s.round(150, i > 0)
+			s.runRound(150, i > 0)
 		}
 		s.fillBytes()
 		s.fillFiles()
-		s.fillBesideSilence()
+		s.fillBesideIsolatedMount()
 		s.fillAndDie()
-		s.end()
+		s.removeAllAndStop()
 		t.Logf("%v of virtual time: %v", time.Since(s.began).Round(time.Second), s.seen)
 	})
 }

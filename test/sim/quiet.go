@@ -31,7 +31,7 @@ type status struct {
 
 func (s *simulation) status() (r status, err error) {
 	for _, m := range s.masters {
-		conn, err := s.net.host("10.0.3.99").network().DialMaster(m.addr(), s.client)
+		conn, err := s.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), s.client)
 		if err != nil {
 			return r, err
 		}
@@ -57,12 +57,12 @@ func (s *simulation) eventually(what string, check func() error) {
 	s.Fatalf("after %v not yet %s: %v", patience, what, err)
 }
 
-// sound waits until every chunk has all its replicas, each with the committed root, as read from
-// its disk.
-func (s *simulation) sound() {
+// awaitVerifiedReplicas waits until every chunk has all its replicas, each with the committed root,
+// as read from its disk.
+func (s *simulation) awaitVerifiedReplicas() {
 	s.Helper()
 	if s.coding != nil {
-		s.coding.settle()
+		s.coding.awaitChunksAtRest()
 	}
 	for _, w := range s.workers {
 		for _, name := range append(w.Files(), appendix) {
@@ -86,12 +86,12 @@ func (s *simulation) sound() {
 		}
 		return err
 	})
-	s.eventually("the same in all masters", forgetting{s}.sameState)
-	s.note("all disks are right")
+	s.eventually("the same in all masters", rollbacks{s}.checkSameState)
+	s.addToTrace("all disks are right")
 }
 
-// remove takes names away, each with those below it.
-func (s *simulation) remove(m *mount, found map[string][]byte) {
+// removeNames takes names away, each with those below it.
+func (s *simulation) removeNames(m *mount, found map[string][]byte) {
 	s.Helper()
 	names := slices.Collect(maps.Keys(found))
 	slices.SortFunc(names, func(a, b string) int { return len(path.Dir(b)) - len(path.Dir(a)) })
@@ -100,32 +100,32 @@ func (s *simulation) remove(m *mount, found map[string][]byte) {
 	}
 }
 
-// end removes everything and stops the cluster, once nothing is left on any disk.
-func (s *simulation) end() {
+// removeAllAndStop removes everything and stops the cluster, once nothing is left on any disk.
+func (s *simulation) removeAllAndStop() {
 	s.Helper()
 	if s.coding != nil {
-		s.coding.end()
+		s.coding.removeArchive()
 	}
 	must(s.T, s.workers[0].Remove(appendix))
 	for _, w := range s.workers {
 		found, err := w.Look(w.Dir())
 		must(s.T, err)
-		s.remove(w.mount, found)
+		s.removeNames(w.mount, found)
 	}
-	s.moments.end()
+	s.moments.deleteAllSnapshots()
 	for _, w := range s.workers {
 		must(s.T, w.mount.volume.Close(bg))
 	}
-	s.empty()
+	s.awaitEmptyDisks()
 	s.stop()
 }
 
-// empty waits until nothing is left on any disk.
-func (s *simulation) empty() {
+// awaitEmptyDisks waits until nothing is left on any disk.
+func (s *simulation) awaitEmptyDisks() {
 	s.Helper()
 	s.eventually("empty", func() error {
 		for _, p := range s.servers {
-			if left := s.chunks(p); len(left) > 0 {
+			if left := s.replicaFiles(p); len(left) > 0 {
 				return fmt.Errorf("%s still has %v", p.name, left)
 			}
 		}

@@ -10,14 +10,14 @@ import (
 
 const lostFound = "lost+found"
 
-// kept looks whether all that a program had made is in the volume, or in lost+found, once its mount
-// has lived through the end of its session.
-func (s *simulation) kept(w *worker) {
+// checkKeptOrSalvaged looks whether all that a program had made is in the volume, or in lost+found,
+// once its mount has lived through the end of its session.
+func (s *simulation) checkKeptOrSalvaged(w *worker) {
 	s.Helper()
 	s.eventually("kept", func() error {
 		found, err := w.Look(w.Dir())
 		places := []map[string][]byte{found}
-		for _, dir := range s.salvaged(w.mount) {
+		for _, dir := range s.listLostAndFound(w.mount) {
 			all, lookErr := w.Look(dir)
 			err = errors.Join(err, lookErr)
 			place := map[string][]byte{}
@@ -33,10 +33,9 @@ func (s *simulation) kept(w *worker) {
 	})
 }
 
-// salvaged lists what is in lost+found.
-func (s *simulation) salvaged(m *mount) (dirs []string) {
+func (s *simulation) listLostAndFound(m *mount) (dirs []string) {
 	s.Helper()
-	ino, _, err := m.find(lostFound)
+	ino, _, err := m.resolvePath(lostFound)
 	if lcfs.KindOf(err) == lcfs.NotFound {
 		return nil
 	}
@@ -49,10 +48,10 @@ func (s *simulation) salvaged(m *mount) (dirs []string) {
 	return dirs
 }
 
-// tidy removes lost+found: everything in it has been looked at.
-func (s *simulation) tidy(m *mount) {
+// removeLostAndFound removes lost+found: everything in it has been looked at.
+func (s *simulation) removeLostAndFound(m *mount) {
 	s.Helper()
 	found, err := m.Look(lostFound)
 	must(s.T, err)
-	s.remove(m, found)
+	s.removeNames(m, found)
 }

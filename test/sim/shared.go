@@ -17,9 +17,9 @@ type shared struct {
 	by    *mount // who made it; if that one dies, its last changes may be lost
 }
 
-// contend makes or removes a name that others use too, and looks whether it had been there as it
-// should.
-func (s *simulation) contend(w *worker) error {
+// contendForName makes or removes a name that others use too, and looks whether it had been there
+// as it should.
+func (s *simulation) contendForName(w *worker) error {
 	name, create := fmt.Sprint("shared", w.rnd.IntN(2)), w.rnd.IntN(2) == 0
 	s.mu.Lock()
 	now := s.shared[name]
@@ -33,7 +33,7 @@ func (s *simulation) contend(w *worker) error {
 
 	var err error
 	if create {
-		_, err = w.mount.make(name, meta.TypeFile|0o644)
+		_, err = w.mount.createInode(name, meta.TypeFile|0o644)
 	} else {
 		err = w.mount.Remove(name)
 	}
@@ -46,7 +46,7 @@ func (s *simulation) contend(w *worker) error {
 	if before.under > 0 || now.calls > before.calls+1 {
 		return nil // others had a part in it
 	}
-	if there := create == (err != nil); before.known && before.by.keeps() && before.there != there {
+	if there := create == (err != nil); before.known && before.by.canFlush() && before.there != there {
 		s.Errorf("%s finds %s there: %v; %s had left it otherwise", w.ip, name, there, before.by.ip)
 	}
 	now.known, now.there, now.by = true, create, w.mount

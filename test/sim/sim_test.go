@@ -40,8 +40,8 @@ func newDisk(t *testing.T) *lossfs.Disk {
 	return lossfs.Mount(t)
 }
 
-// bubble runs f in virtual time, from now on.
-func bubble(t *testing.T, f func(t *testing.T)) {
+// inVirtualTime runs f in virtual time, from now on.
+func inVirtualTime(t *testing.T, f func(t *testing.T)) {
 	now := time.Now()
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(now)) // it begins in 2000
@@ -58,18 +58,18 @@ func TestSim(t *testing.T) {
 		count = 1
 	}
 	for seed := first; seed < first+count; seed++ {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { simulate(t, seed) })
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { simulateSeed(t, seed) })
 	}
 }
 
 // longest in virtual time is some times what a simulation takes.
 const longest = 40 * time.Minute
 
-// simulate runs the cluster of a seed, which chooses its size too.
-func simulate(t *testing.T, seed uint64) {
+// simulateSeed runs the cluster of a seed, which chooses its size too.
+func simulateSeed(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSim ./test/sim", seed)
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		replicas := 2 + rnd.IntN(2)
 		c := newCluster(t, disk, seed, 1+2*rnd.IntN(2), replicas+1+rnd.IntN(2), replicas)
@@ -77,15 +77,15 @@ func simulate(t *testing.T, seed uint64) {
 		defer time.AfterFunc(longest, func() { panic("it does not come to an end") }).Stop()
 		s := newSimulation(c, seed, 2)
 		for range 3 {
-			s.round(100)
+			s.runRound(100)
 		}
 		if len(c.masters) == 1 {
-			onlyMasterGoesBack(s)
-			s.round(50)
+			rollBackOnlyMaster(s)
+			s.runRound(50)
 		}
-		s.end()
+		s.removeAllAndStop()
 		t.Logf("%d masters, %d chunkservers, %d replicas: trace %s, %v of virtual time",
-			len(c.masters), len(c.servers), replicas, s.digest(), time.Since(s.began).Round(time.Second))
+			len(c.masters), len(c.servers), replicas, s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
 }
 
@@ -104,7 +104,7 @@ func TestSimCoded(t *testing.T) {
 func simulateCoded(t *testing.T, seed uint64) {
 	t.Logf("again with: LCFS_TEST_SEEDS=1 scripts/test --seed %d -run=TestSimCoded ./test/sim", seed)
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
 		replicas := 2 + rnd.IntN(2)
 		servers := replicas + 2 + rnd.IntN(5-replicas)
@@ -116,16 +116,16 @@ func simulateCoded(t *testing.T, seed uint64) {
 		c.rots = rnd.IntN(2) == 0
 		defer time.AfterFunc(2*longest, func() { panic("it does not come to an end") }).Stop()
 		s := newCoding(newSimulation(c, seed, 2))
-		s.note("%d masters, %d chunkservers, zones %v, %d replicas", len(c.masters), servers, zones, replicas)
-		s.begin()
+		s.addToTrace("%d masters, %d chunkservers, zones %v, %d replicas", len(c.masters), servers, zones, replicas)
+		s.convertFirstChunk()
 		for range 3 {
-			s.round(50)
+			s.runRound(50)
 		}
 		if len(c.masters) == 1 {
-			s.goBack()
+			s.rollBackMaster()
 		}
-		s.simulation.end()
-		t.Logf("trace %s, %v of virtual time", s.digest(), time.Since(s.began).Round(time.Second))
+		s.simulation.removeAllAndStop()
+		t.Logf("trace %s, %v of virtual time", s.traceDigest(), time.Since(s.began).Round(time.Second))
 	})
 }
 
@@ -133,7 +133,7 @@ func simulateCoded(t *testing.T, seed uint64) {
 // not wait for one for ever.
 func TestCloseAlone(t *testing.T) {
 	disk := newDisk(t)
-	bubble(t, func(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T) {
 		c := newCluster(t, disk, 1, 1, 1, 1)
 		m, err := c.mountAt("10.0.3.1")
 		must(t, err)

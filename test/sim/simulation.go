@@ -43,8 +43,8 @@ type worker struct {
 	mount *mount
 }
 
-// note adds a line to the trace.
-func (s *simulation) note(format string, args ...any) {
+// addToTrace adds a line to the trace.
+func (s *simulation) addToTrace(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	line := fmt.Sprintf("%10.3fs  ", time.Since(s.began).Seconds()) + fmt.Sprintf(format, args...)
@@ -52,8 +52,8 @@ func (s *simulation) note(format string, args ...any) {
 	s.log.Warn("simulation " + line)
 }
 
-// digest reports whether two runs went the same way.
-func (s *simulation) digest() string {
+// traceDigest reports whether two runs went the same way.
+func (s *simulation) traceDigest() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := fnv.New64a()
@@ -99,12 +99,12 @@ func (w *worker) Read(name string) ([]byte, error)                { return w.mou
 func (w *worker) Look(dir string) (map[string][]byte, error)      { return w.mount.Look(dir) }
 func (w *worker) Open(name string, write bool) (load.File, error) { return w.mount.Open(name, write) }
 
-// round lets the programs work while things break, and looks whether all is there: first, at times,
-// without the servers that were hit, or after a power cut, then on every disk.
-func (s *simulation) round(steps int) {
+// runRound lets the programs work while things break, and looks whether all is there: first, at
+// times, without the servers that were hit, or after a power cut, then on every disk.
+func (s *simulation) runRound(steps int) {
 	s.Helper()
 	if s.coding != nil {
-		s.coding.prepare()
+		s.coding.prepareRound()
 	}
 	clear(s.shared)
 	s.chooseVictims()
@@ -116,12 +116,12 @@ func (s *simulation) round(steps int) {
 		busy = busy[i : i+1]
 	}
 	for _, w := range busy {
-		working.Go(func() { s.work(w, steps) })
+		working.Go(func() { s.runProgram(w, steps) })
 	}
 	if s.coding != nil {
-		s.coding.browse(&working, busy[0])
+		s.coding.readArchive(&working, busy[0])
 	}
-	breaking.Go(func() { s.breakThings(ctx) })
+	breaking.Go(func() { s.injectFaults(ctx) })
 	working.Wait()
 	cancel()
 	breaking.Wait()
@@ -130,14 +130,14 @@ func (s *simulation) round(steps int) {
 	case 0:
 		without = true
 	case 1:
-		s.blackout(bg)
+		s.cutAllPower(bg)
 	}
-	s.mend(without)
-	s.check()
+	s.endFaults(without)
+	s.checkAllFiles()
 	if without {
-		s.mend(false)
+		s.endFaults(false)
 	}
-	s.sound()
+	s.awaitVerifiedReplicas()
 }
 
 // chooseVictims chooses as many chunkservers as the cluster may lose.
@@ -148,9 +148,9 @@ func (s *simulation) chooseVictims() {
 	}
 }
 
-// check compares what there is with what has to be there, seen from another mount, and
+// checkAllFiles compares what there is with what has to be there, seen from another mount, and
 // then from the program's own.
-func (s *simulation) check() {
+func (s *simulation) checkAllFiles() {
 	s.Helper()
 	for _, w := range s.workers {
 		switch m := w.mount; {
@@ -164,15 +164,15 @@ func (s *simulation) check() {
 		case m.doubted.Load():
 			// first it says what was lost
 			s.eventually("synced", func() error { return m.volume.Sync(bg) })
-			m.hear(lcfs.RootIno)
+			m.collectSyncErrors(lcfs.RootIno)
 			w.Late()
 			m.stranded.Store(false)
-			s.kept(w)
+			s.checkKeptOrSalvaged(w)
 			m.doubted.Store(false)
 		default:
 			must(s.T, m.volume.Sync(bg))
 			w.Synced()
-			s.each(func(l *line) { l.synced = l.synced || l.by == m })
+			s.forEachLine(func(l *line) { l.synced = l.synced || l.by == m })
 		}
 	}
 	for i, w := range s.workers {
@@ -186,38 +186,38 @@ func (s *simulation) check() {
 	if s.coding != nil {
 		s.coding.readAll()
 	}
-	s.tidy(s.workers[0].mount)
-	s.moments.check(s.workers[s.rnd.IntN(len(s.workers))].mount)
-	s.note("all is there")
+	s.removeLostAndFound(s.workers[0].mount)
+	s.moments.checkSnapshots(s.workers[s.rnd.IntN(len(s.workers))].mount)
+	s.addToTrace("all is there")
 }
 
-// work lets a program go on until its mount dies. That may be in the very moment in
+// runProgram lets a program go on until its mount dies. That may be in the very moment in
 // which an fsync has returned.
-func (s *simulation) work(w *worker, steps int) {
+func (s *simulation) runProgram(w *worker, steps int) {
 	last := w.rnd.IntN(2 * steps)
 	for i := range steps {
 		time.Sleep(time.Duration(w.rnd.ExpFloat64() * float64(100*time.Millisecond)))
 		var err error
 		switch w.rnd.IntN(8) {
 		case 0, 1:
-			err = s.contend(w)
+			err = s.contendForName(w)
 		case 2:
 			err = s.addLines(w)
 		case 3:
 			if w.rnd.IntN(3) == 0 {
-				s.moments.take(w)
+				s.moments.takeSnapshot(w)
 			}
 		default:
 			err = w.Step()
 		}
 		if err == nil && i >= last && w.Syncs() > 0 {
 			if err = w.Sync(); err == nil {
-				s.note("mount %s dies after an fsync", w.ip)
+				s.addToTrace("mount %s dies after an fsync", w.ip)
 				w.mount.kill(true)
 				return
 			}
 		}
-		if load.IsWrong(err) || err != nil && w.mount.keeps() {
+		if load.IsWrong(err) || err != nil && w.mount.canFlush() {
 			s.Errorf("%s: a program got: %v", w.ip, err)
 		}
 		if err != nil {
@@ -226,11 +226,11 @@ func (s *simulation) work(w *worker, steps int) {
 	}
 }
 
-// mend has everything run and reach one another again, but for the victims if they are to be left
-// out.
-func (s *simulation) mend(without bool) {
+// endFaults has everything run and reach one another again, but for the victims if they are to be
+// left out.
+func (s *simulation) endFaults(without bool) {
 	s.Helper()
-	s.net.set(func() {
+	s.net.changeLinks(func() {
 		clear(s.net.cut)
 		clear(s.net.slow)
 	})
@@ -244,7 +244,7 @@ func (s *simulation) mend(without bool) {
 	}
 	for _, p := range s.processes() {
 		if !p.dead {
-			p.up()
+			p.awaitServing()
 		}
 	}
 	time.Sleep(time.Minute) // what dead mounts had sent has arrived or never will

@@ -30,20 +30,20 @@ type moment struct {
 	was  map[string][]byte
 }
 
-// take has one taken while a program waits for it: it has all that the program was told of, and
-// nothing else in the program's directory.
-func (s *moments) take(w *worker) {
+// takeSnapshot has a snapshot taken while a program waits for it: it has all that the program was
+// told of, and nothing else in the program's directory.
+func (s *moments) takeSnapshot(w *worker) {
 	s.mu.Lock()
 	s.taken++
 	m := &moment{name: fmt.Sprint("moment ", s.taken), dir: w.Dir(), was: w.Content()}
 	s.mu.Unlock()
 	var r *wire.TakeSnapshotReply
-	err := s.admin(func(ctx context.Context, c wire.AdminClient) (err error) {
+	err := s.callAdmin(func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.TakeSnapshot(ctx, &wire.TakeSnapshotRequest{Name: m.name})
 		return err
 	})
-	s.note("%s takes %s: %v, without %v", w.ip, m.name, err, r.GetWithout())
-	if err != nil || slices.Contains(r.Without, w.ip+":/"+w.ip) || !w.mount.keeps() {
+	s.addToTrace("%s takes %s: %v, without %v", w.ip, m.name, err, r.GetWithout())
+	if err != nil || slices.Contains(r.Without, w.ip+":/"+w.ip) || !w.mount.canFlush() {
 		return // check finds it if it is there, whatever it has
 	}
 	s.mu.Lock()
@@ -51,11 +51,11 @@ func (s *moments) take(w *worker) {
 	s.list = append(s.list, m)
 }
 
-// admin asks the masters, as one of them, until one answers.
-func (s *simulation) admin(ask func(context.Context, wire.AdminClient) error) error {
+// callAdmin asks the masters, as one of them, until one answers.
+func (s *simulation) callAdmin(ask func(context.Context, wire.AdminClient) error) error {
 	err := errors.New("no master runs")
 	for _, m := range s.masters {
-		conn, dialled := s.net.host("10.0.3.99").network().DialMaster(m.addr(), s.identity)
+		conn, dialled := s.net.newHost("10.0.3.99").clientNetwork().DialMaster(m.addr(), s.identity)
 		if dialled != nil {
 			err = dialled
 			continue
@@ -71,10 +71,10 @@ func (s *simulation) admin(ask func(context.Context, wire.AdminClient) error) er
 	return err
 }
 
-// check verifies through a mount that each snapshot still has its content, and deletes some
-// snapshots. For scheduled snapshots, and other snapshots whose content the test does not know, the
-// content that check saw first is the expected content.
-func (s *moments) check(m *mount) {
+// checkSnapshots verifies through a mount that each snapshot still has its content, and deletes
+// some snapshots. For scheduled snapshots, and other snapshots whose content the test does not
+// know, the content that check saw first is the expected content.
+func (s *moments) checkSnapshots(m *mount) {
 	s.Helper()
 	all, err := m.volume.Snapshots(bg)
 	must(s.T, err)
@@ -84,10 +84,10 @@ func (s *moments) check(m *mount) {
 		at := slices.IndexFunc(s.list, func(m *moment) bool { return m.name == i.Name })
 		if at < 0 {
 			at = len(s.list)
-			s.list = append(s.list, &moment{name: i.Name, was: s.look(snapshot, "")})
+			s.list = append(s.list, &moment{name: i.Name, was: s.readSnapshotDir(snapshot, "")})
 		}
 		was := s.list[at]
-		if err := same(s.look(snapshot, was.dir), was.was); err != nil {
+		if err := compareTrees(s.readSnapshotDir(snapshot, was.dir), was.was); err != nil {
 			s.Fatalf("%s, seen from %s: %v", i.Name, m.ip, err)
 		}
 	}
@@ -97,16 +97,15 @@ func (s *moments) check(m *mount) {
 		}
 	}
 	s.rnd.Shuffle(len(s.list), func(i, j int) { s.list[i], s.list[j] = s.list[j], s.list[i] })
-	s.forget(s.rnd.IntN(len(s.list) + 1))
+	s.deleteSnapshots(s.rnd.IntN(len(s.list) + 1))
 }
 
-// forget deletes so many snapshots.
-func (s *moments) forget(count int) {
+func (s *moments) deleteSnapshots(count int) {
 	s.Helper()
 	for _, m := range s.list[:count] {
-		s.note("%s is deleted", m.name)
+		s.addToTrace("%s is deleted", m.name)
 		s.eventually("deleted", func() error {
-			err := s.admin(func(ctx context.Context, c wire.AdminClient) error {
+			err := s.callAdmin(func(ctx context.Context, c wire.AdminClient) error {
 				_, err := c.DeleteSnapshot(ctx, &wire.DeleteSnapshotRequest{Name: m.name})
 				return err
 			})
@@ -119,22 +118,22 @@ func (s *moments) forget(count int) {
 	s.list = s.list[count:]
 }
 
-// end deletes all snapshots, and lets none be taken any more.
-func (s *moments) end() {
+// deleteAllSnapshots deletes all snapshots, and lets none be taken any more.
+func (s *moments) deleteAllSnapshots() {
 	s.Helper()
 	s.eventually("off", func() error {
-		return s.admin(func(ctx context.Context, c wire.AdminClient) error {
+		return s.callAdmin(func(ctx context.Context, c wire.AdminClient) error {
 			_, err := c.ScheduleSnapshots(ctx, &wire.ScheduleSnapshotsRequest{Values: map[string]string{"hourly": "0",
 				"daily": "0", "weekly": "0"}})
 			return err
 		})
 	})
-	s.check(s.workers[0].mount) // so that it knows all
-	s.forget(len(s.list))
+	s.checkSnapshots(s.workers[0].mount) // so that it knows all
+	s.deleteSnapshots(len(s.list))
 }
 
-// look reads all that a snapshot has in a directory.
-func (s *moments) look(snapshot *fs.Snapshot, dir string) map[string][]byte {
+// readSnapshotDir reads all that a snapshot has in a directory.
+func (s *moments) readSnapshotDir(snapshot *fs.Snapshot, dir string) map[string][]byte {
 	s.Helper()
 	found := map[string][]byte{}
 	ino := lcfs.RootIno
@@ -171,8 +170,8 @@ func (s *moments) look(snapshot *fs.Snapshot, dir string) map[string][]byte {
 	return found
 }
 
-// same returns how two trees differ.
-func same(found, want map[string][]byte) error {
+// compareTrees returns how two trees differ.
+func compareTrees(found, want map[string][]byte) error {
 	for name, content := range want {
 		if got, ok := found[name]; !ok || (got == nil) != (content == nil) || !bytes.Equal(got, content) {
 			return fmt.Errorf("%s is there: %v, with %d bytes, want %d", name, ok, len(got), len(content))

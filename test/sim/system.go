@@ -25,8 +25,8 @@ var errnos = map[lcfs.Kind]unix.Errno{lcfs.NotFound: unix.ENOENT, lcfs.Exist: un
 	lcfs.IsDir:    unix.EISDIR,
 	lcfs.NotEmpty: unix.ENOTEMPTY, lcfs.NotPermitted: unix.EPERM, lcfs.Stale: unix.ESTALE, lcfs.Locked: unix.EAGAIN}
 
-// errno is what a program hears of an error.
-func (m *mount) errno(err error) error {
+// toErrno is what a program hears of an error.
+func (m *mount) toErrno(err error) error {
 	switch n := errnos[lcfs.KindOf(err)]; {
 	case err == nil:
 		return nil
@@ -58,8 +58,8 @@ type answer struct {
 	until time.Time
 }
 
-// change makes a call after which the kernel knows nothing any more.
-func (m *mount) change(call func() error) error {
+// callAndDropCache makes a call after which the kernel knows nothing any more.
+func (m *mount) callAndDropCache(call func() error) error {
 	forget := func() {
 		m.kernel.mu.Lock()
 		defer m.kernel.mu.Unlock()
@@ -68,7 +68,7 @@ func (m *mount) change(call func() error) error {
 	}
 	forget()
 	defer forget()
-	return m.errno(call())
+	return m.toErrno(call())
 }
 
 func (s *system) lookup(dir int, text string) (fs.Attr, error) {
@@ -93,9 +93,9 @@ func (s *system) Open(dir int, name string, flags int) (histories.File, uint64, 
 		f, err := s.open(dir, name, flags)
 		kind := lcfs.KindOf(err)
 		if again := kind == lcfs.Stale && tries == 0 || kind == lcfs.Exist && flags&unix.O_EXCL == 0; !again {
-			return f, uint64(f.open.Ino), s.m.errno(err)
+			return f, uint64(f.open.Ino), s.m.toErrno(err)
 		}
-		_ = s.m.change(func() error { return nil }) // others were faster: look again
+		_ = s.m.callAndDropCache(func() error { return nil }) // others were faster: look again
 	}
 }
 
@@ -111,13 +111,13 @@ func (s *system) open(dir int, name string, flags int) (f plain, err error) {
 	case err == nil:
 		f.open, err = s.m.files.Open(s.m.ctx, a.Ino, appends)
 	case lcfs.KindOf(err) == lcfs.NotFound && flags&unix.O_CREAT != 0:
-		_ = s.m.change(func() error {
+		_ = s.m.callAndDropCache(func() error {
 			a, f.open, err = s.m.files.CreateFile(s.m.ctx, s.dirs[dir], name, meta.TypeFile|0o644, fs.Caller{}, appends)
 			return err
 		})
 	}
 	if err == nil && flags&unix.O_TRUNC != 0 {
-		_ = s.m.change(func() error {
+		_ = s.m.callAndDropCache(func() error {
 			err = f.truncate(0)
 			return err
 		})
@@ -127,7 +127,7 @@ func (s *system) open(dir int, name string, flags int) (f plain, err error) {
 
 func (s *system) Stat(dir int, name string) (st unix.Stat_t, err error) {
 	a, err := s.lookup(dir, name)
-	return unix.Stat_t{Ino: uint64(a.Ino), Mode: a.Mode, Nlink: uint64(a.Nlink), Size: a.Size}, s.m.errno(err)
+	return unix.Stat_t{Ino: uint64(a.Ino), Mode: a.Mode, Nlink: uint64(a.Nlink), Size: a.Size}, s.m.toErrno(err)
 }
 
 func (s *system) List(dir int) (map[string]uint64, error) {
@@ -136,34 +136,36 @@ func (s *system) List(dir int) (map[string]uint64, error) {
 	for _, e := range list {
 		found[e.Name] = uint64(e.Ino)
 	}
-	return found, s.m.errno(err)
+	return found, s.m.toErrno(err)
 }
 
 func (s *system) Mkdir(dir int, name string) error {
-	return s.m.change(func() error {
+	return s.m.callAndDropCache(func() error {
 		_, err := s.m.files.Create(s.m.ctx, s.dirs[dir], name, meta.TypeDir|0o755, 0, fs.Caller{})
 		return err
 	})
 }
 
 func (s *system) Unlink(dir int, name string) error {
-	return s.m.change(func() error { return s.m.files.Unlink(s.m.ctx, s.dirs[dir], name) })
+	return s.m.callAndDropCache(func() error { return s.m.files.Unlink(s.m.ctx, s.dirs[dir], name) })
 }
 
 func (s *system) Rmdir(dir int, name string) error {
-	return s.m.change(func() error { return s.m.files.Rmdir(s.m.ctx, s.dirs[dir], name) })
+	return s.m.callAndDropCache(func() error { return s.m.files.Rmdir(s.m.ctx, s.dirs[dir], name) })
 }
 
 func (s *system) Rename(dir int, name string, to int, newName string) error {
-	return s.m.change(func() error { return s.m.files.Rename(s.m.ctx, s.dirs[dir], name, s.dirs[to], newName, 0) })
+	return s.m.callAndDropCache(func() error {
+		return s.m.files.Rename(s.m.ctx, s.dirs[dir], name, s.dirs[to], newName, 0)
+	})
 }
 
 func (s *system) Link(dir int, name string, to int, newName string) error {
 	a, err := s.lookup(dir, name)
 	if err != nil {
-		return s.m.errno(err)
+		return s.m.toErrno(err)
 	}
-	return s.m.change(func() error {
+	return s.m.callAndDropCache(func() error {
 		_, err := s.m.files.Link(s.m.ctx, a.Ino, s.dirs[to], newName)
 		return err
 	})
@@ -178,21 +180,21 @@ type plain struct {
 func (p plain) ReadAt(b []byte, off int64) (int, error) {
 	_, err := p.m.files.GetAttr(p.m.ctx, p.open.Ino) // so does the kernel
 	if err != nil {
-		return 0, p.m.errno(err)
+		return 0, p.m.toErrno(err)
 	}
 	n, err := p.m.files.Read(p.m.ctx, p.open, off, b)
-	return n, p.m.errno(err)
+	return n, p.m.toErrno(err)
 }
 
 func (p plain) WriteAt(b []byte, off int64) (int, error) {
-	return len(b), p.m.change(func() error { return p.m.files.Write(p.m.ctx, p.open, off, b) })
+	return len(b), p.m.callAndDropCache(func() error { return p.m.files.Write(p.m.ctx, p.open, off, b) })
 }
 
-func (p plain) Sync() error  { return p.m.errno(p.file.Sync()) }
-func (p plain) Close() error { return p.m.errno(p.file.Close()) }
+func (p plain) Sync() error  { return p.m.toErrno(p.file.Sync()) }
+func (p plain) Close() error { return p.m.toErrno(p.file.Close()) }
 
 func (p plain) Truncate(size int64) error {
-	return p.m.change(func() error { return p.truncate(size) })
+	return p.m.callAndDropCache(func() error { return p.truncate(size) })
 }
 
 func (p plain) truncate(size int64) error {
@@ -204,7 +206,7 @@ func (p plain) Lock(how int) error {
 	l := locks.Lock{Ino: p.open.Ino, Flock: true, Owner: locks.Owner{ID: p.owner}, Range: lcfs.Range{Len: locks.End},
 		Write: true}
 	if how == unix.LOCK_UN {
-		return p.m.errno(p.m.files.Unlock(p.m.ctx, l))
+		return p.m.toErrno(p.m.files.Unlock(p.m.ctx, l))
 	}
-	return p.m.errno(p.m.files.Lock(p.m.ctx, l, false))
+	return p.m.toErrno(p.m.files.Lock(p.m.ctx, l, false))
 }

@@ -26,8 +26,8 @@ type tenant struct {
 	rnd     *rand.Rand
 }
 
-// work makes random calls. It ends early if its mount may have lost changes, and a call fails.
-func (t *tenant) work(steps int) {
+// runSteps makes random calls. It ends early if its mount may have lost changes, and a call fails.
+func (t *tenant) runSteps(steps int) {
 	t.s.model.Lock()
 	defer t.s.model.Unlock()
 	for range steps {
@@ -35,9 +35,9 @@ func (t *tenant) work(steps int) {
 		if t.rnd.IntN(100) == 0 { // so long that the mount returns its room
 			rest = time.Duration(4+t.rnd.IntN(6)) * time.Second
 		}
-		t.s.wait(func() { time.Sleep(rest) })
+		t.s.runUnlocked(func() { time.Sleep(rest) })
 		err := t.step()
-		if err != nil && t.mount.keeps() {
+		if err != nil && t.mount.canFlush() {
 			t.s.Errorf("%s: a program got: %v", t.ip, err)
 		}
 		if err != nil || t.s.Failed() {
@@ -48,9 +48,9 @@ func (t *tenant) work(steps int) {
 
 func (t *tenant) step() error {
 	own := func(d *document) bool { return d.owner == t }
-	dir := t.s.someFolder(t.rnd, t)
-	d, ok := pick(t.rnd, t.s.documents, own)
-	other, _ := pick(t.rnd, t.s.documents, own)
+	dir := t.s.randomFolder(t.rnd, t)
+	d, ok := pickRandom(t.rnd, t.s.documents, own)
+	other, _ := pickRandom(t.rnd, t.s.documents, own)
 	switch n := t.rnd.IntN(100); {
 	case n < 14 || !ok:
 		return t.create(dir)
@@ -67,26 +67,27 @@ func (t *tenant) step() error {
 	case n < 60:
 		return t.call("fsync", d, func(ctx context.Context, v *fs.Files) error { return v.FsyncFile(ctx, *d.open) })
 	}
-	return t.change(d, other)
+	return t.changeContent(d, other)
 }
 
 // call makes a call for a file, or for no file if d is nil.
 func (t *tenant) call(what string, d *document, f func(context.Context, *fs.Files) error) (err error) {
 	m, began := t.mount, time.Now()
-	t.s.wait(func() { err = m.call(func() error { return f(m.ctx, m.files) }) })
+	t.s.runUnlocked(func() { err = m.callIfAlive(func() error { return f(m.ctx, m.files) }) })
 	if d != nil {
 		what += fmt.Sprint(", inode ", d.ino)
 	}
-	t.s.note("%s: %s: %v, after %v", t.ip, what, err, time.Since(began))
+	t.s.addToTrace("%s: %s: %v, after %v", t.ip, what, err, time.Since(began))
 	if err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }
 
-// grow makes a call that adds at most so much to a project. call adds the real growth to the model.
-// If it leaves a part undone, it returns how much that part needs at least.
-func (t *tenant) grow(what string, in *project, most lcfs.Amount, call func() (lacking lcfs.Amount, err error)) error {
+// growWithinQuota makes a call that adds at most so much to a project. call adds the real growth to
+// the model. If it leaves a part undone, it returns how much that part needs at least.
+func (t *tenant) growWithinQuota(what string, in *project, most lcfs.Amount,
+	call func() (lacking lcfs.Amount, err error)) error {
 	growth, began := &doubt{Amount: most, in: in, by: t.mount, of: t}, time.Now()
 	t.s.doubts = append(t.s.doubts, growth)
 	lacking, err := call()
@@ -98,14 +99,14 @@ func (t *tenant) grow(what string, in *project, most lcfs.Amount, call func() (l
 		t.s.seen[what]++
 		return err
 	}
-	if t.mount.keeps() {
-		t.s.checkFull(what, in, nil, lacking, t, began)
+	if t.mount.canFlush() {
+		t.s.checkQuotaRefusal(what, in, nil, lacking, t, began)
 	}
 	return nil
 }
 
-// shrunk notes that the model has lost use, which the masters may still count.
-func (t *tenant) shrunk(in *project, by lcfs.Amount) *doubt {
+// noteShrink notes that the model has lost use, which the masters may still count.
+func (t *tenant) noteShrink(in *project, by lcfs.Amount) *doubt {
 	d := &doubt{Amount: by, in: in, by: t.mount, of: t, ended: time.Now(), lasts: journalDelay}
 	t.s.doubts = append(t.s.doubts, d)
 	return d
@@ -119,7 +120,7 @@ func (t *tenant) create(dir *folder) error {
 	if t.rnd.IntN(8) > 0 {
 		d.names = []name{{dir.ino, t.s.newName()}}
 	}
-	return t.grow("create", dir.in, oneFile, func() (lcfs.Amount, error) {
+	return t.growWithinQuota("create", dir.in, oneFile, func() (lcfs.Amount, error) {
 		what := fmt.Sprint("create ", d.names, " in ", dir.ino)
 		err := t.call(what, d, func(ctx context.Context, v *fs.Files) (err error) {
 			if d.names == nil {
@@ -141,7 +142,7 @@ func (t *tenant) create(dir *folder) error {
 // mkdir makes a directory that no other mount uses in this round, so that the mount gets its lease.
 func (t *tenant) mkdir(dir *folder) error {
 	f, name := &folder{in: dir.in, owner: t}, t.s.newName()
-	return t.grow("mkdir", dir.in, oneFile, func() (lcfs.Amount, error) {
+	return t.growWithinQuota("mkdir", dir.in, oneFile, func() (lcfs.Amount, error) {
 		err := t.call(fmt.Sprint("mkdir ", name, " in ", dir.ino), nil, func(ctx context.Context, v *fs.Files) error {
 			a, err := v.Create(ctx, dir.ino, name, meta.TypeDir|0o755, 0, fs.Caller{})
 			f.ino = a.Ino
@@ -166,8 +167,8 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 	if replaces {
 		to, in = other.names[0], other.in
 	}
-	joined := len(d.in.borders()) == 1 && slices.Equal(d.in.borders(), in.borders())
-	crosses, weight := !links && len(d.names) == 1, lcfs.Amount{Bytes: stored(d.content), Files: 1}
+	joined := len(d.in.possibleBorders()) == 1 && slices.Equal(d.in.possibleBorders(), in.possibleBorders())
+	crosses, weight := !links && len(d.names) == 1, lcfs.Amount{Bytes: countNonZero(d.content), Files: 1}
 	growth, began := &doubt{in: in, by: t.mount, of: t}, time.Now()
 	if crosses && !joined {
 		growth.Amount, t.s.doubts = weight, append(t.s.doubts, growth)
@@ -180,7 +181,7 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 			}
 			return v.Rename(ctx, from.dir, from.name, to.dir, to.name, 0)
 		})
-	if err == nil || t.mount.keeps() {
+	if err == nil || t.mount.canFlush() {
 		growth.Amount, growth.ended = lcfs.Amount{}, time.Now()
 	}
 	switch {
@@ -188,37 +189,39 @@ func (t *tenant) move(d *document, dir *folder, other *document) error {
 		t.s.seen["link across a border"]++
 		return nil
 	case lcfs.KindOf(err) == lcfs.Quota && !joined && crosses:
-		if t.mount.keeps() {
-			t.s.checkFull("move", in, d.in, weight, t, began)
+		if t.mount.canFlush() {
+			t.s.checkQuotaRefusal("move", in, d.in, weight, t, began)
 		}
 		return nil
 	case err != nil:
 		return err
 	case crosses && !joined:
 		t.s.seen["move across a border"]++
-		t.shrunk(d.in, weight)
+		t.noteShrink(d.in, weight)
 		d.in, d.names = in, nil
-	case !slices.ContainsFunc(d.in.borders(), func(p *project) bool { return slices.Contains(in.borders(), p) }):
+	case !slices.ContainsFunc(d.in.possibleBorders(), func(p *project) bool {
+		return slices.Contains(in.possibleBorders(), p)
+	}):
 		return errors.New("a name has crossed a border")
 	case !links:
 		d.names = d.names[1:]
 	}
 	if d.names = append(d.names, to); replaces {
 		other.names = other.names[1:]
-		if gone := t.forget(other); gone != nil {
+		if gone := t.forgetIfUnreferenced(other); gone != nil {
 			gone.lasts, gone.held = replacedDelay, true
 		}
 	}
 	return nil
 }
 
-// forget takes a file out of the model if it has neither a name nor a handle.
-func (t *tenant) forget(d *document) *doubt {
+// forgetIfUnreferenced takes a file out of the model if it has neither a name nor a handle.
+func (t *tenant) forgetIfUnreferenced(d *document) *doubt {
 	if len(d.names) > 0 || d.open != nil {
 		return nil
 	}
 	t.s.documents = slices.DeleteFunc(t.s.documents, func(e *document) bool { return e == d })
-	return t.shrunk(d.in, lcfs.Amount{Bytes: stored(d.content), Files: 1})
+	return t.noteShrink(d.in, lcfs.Amount{Bytes: countNonZero(d.content), Files: 1})
 }
 
 func (t *tenant) unlink(d *document) error {
@@ -229,7 +232,7 @@ func (t *tenant) unlink(d *document) error {
 	err := t.call("unlink", d, func(ctx context.Context, v *fs.Files) error { return v.Unlink(ctx, at.dir, at.name) })
 	if err == nil {
 		d.names = d.names[1:]
-		t.forget(d)
+		t.forgetIfUnreferenced(d)
 	}
 	return err
 }
@@ -241,7 +244,7 @@ func (t *tenant) close(d *document) error {
 	})
 	if err == nil {
 		d.open = nil
-		t.forget(d)
+		t.forgetIfUnreferenced(d)
 	}
 	return err
 }
@@ -256,11 +259,11 @@ func (t *tenant) openAndChange(d, other *document) error {
 		return err
 	}
 	d.open = f
-	return t.change(d, other)
+	return t.changeContent(d, other)
 }
 
-// change changes the content of an open file.
-func (t *tenant) change(d, other *document) error {
+// changeContent changes the content of an open file.
+func (t *tenant) changeContent(d, other *document) error {
 	off, length := t.rnd.Int64N(longestFile)*t.rnd.Int64N(2), 1+t.rnd.Int64N(longestFile/2)
 	var err error
 	switch n := t.rnd.IntN(10); {
@@ -274,7 +277,7 @@ func (t *tenant) change(d, other *document) error {
 			return err
 		})
 		if err == nil {
-			t.put(d, off, make([]byte, max(0, int64(len(d.content))-off)))
+			t.writeToModel(d, off, make([]byte, max(0, int64(len(d.content))-off)))
 			d.content = d.content[:off]
 		}
 	default:
@@ -283,14 +286,14 @@ func (t *tenant) change(d, other *document) error {
 				lcfs.Range{Off: off, Len: length})
 		})
 		if size := int64(len(d.content)); err == nil && off < size {
-			t.put(d, off, make([]byte, min(length, size-off)))
+			t.writeToModel(d, off, make([]byte, min(length, size-off)))
 		}
 	}
 	return err
 }
 
-// put changes the model of a file.
-func (t *tenant) put(d *document, off int64, p []byte) {
+// writeToModel changes the model of a file.
+func (t *tenant) writeToModel(d *document, off int64, p []byte) {
 	d.content = append(d.content, make([]byte, max(0, int(off)+len(p)-len(d.content)))...)
 	var lost int64
 	for i, b := range p {
@@ -299,7 +302,7 @@ func (t *tenant) put(d *document, off int64, p []byte) {
 		}
 	}
 	if copy(d.content[off:], p); lost > 0 {
-		t.shrunk(d.in, lcfs.Amount{Bytes: lost})
+		t.noteShrink(d.in, lcfs.Amount{Bytes: lost})
 	}
 }
 
@@ -310,13 +313,13 @@ func (t *tenant) write(d *document, off, length int64) error {
 		off = int64(len(d.content))
 	}
 	p, n := bytes.Repeat([]byte{byte(1 + t.rnd.IntN(255))}, int(length)), 0
-	return t.grow("write", d.in, lcfs.Amount{Bytes: length}, func() (lcfs.Amount, error) {
+	return t.growWithinQuota("write", d.in, lcfs.Amount{Bytes: length}, func() (lcfs.Amount, error) {
 		err := t.call(fmt.Sprint("write ", length, " at ", off), d, func(ctx context.Context, v *fs.Files) (err error) {
 			n, err = v.WriteSome(ctx, *d.open, off, p)
 			return err
 		})
 		if n > 0 {
-			t.put(d, off, p[:n])
+			t.writeToModel(d, off, p[:n])
 		}
 		rest := d.content[min(int(off)+n, len(d.content)):min(int(off)+len(p), len(d.content))]
 		switch {
@@ -325,7 +328,7 @@ func (t *tenant) write(d *document, off, length int64) error {
 		case len(rest) > 0 && rest[0] != 0:
 			return oneByte, fmt.Errorf("a write to inode %d has stopped after %d bytes, at a stored one", d.ino, n)
 		case err == nil:
-			return lcfs.Amount{Bytes: length - int64(n) - stored(rest)}, nil
+			return lcfs.Amount{Bytes: length - int64(n) - countNonZero(rest)}, nil
 		}
 		return oneByte, err
 	})
@@ -337,7 +340,7 @@ func (t *tenant) clone(from, to *document, at int64) error {
 		return nil
 	}
 	var n int64
-	return t.grow("clone", to.in, lcfs.Amount{Bytes: stored(from.content)}, func() (lcfs.Amount, error) {
+	return t.growWithinQuota("clone", to.in, lcfs.Amount{Bytes: countNonZero(from.content)}, func() (lcfs.Amount, error) {
 		err := t.call(fmt.Sprint("clone ", from.ino, " at ", at), to, func(ctx context.Context, v *fs.Files) error {
 			a, err := v.GetAttr(ctx, from.ino)
 			if err == nil {
@@ -346,7 +349,7 @@ func (t *tenant) clone(from, to *document, at int64) error {
 			return err
 		})
 		if n > 0 {
-			t.put(to, at, from.content[:n])
+			t.writeToModel(to, at, from.content[:n])
 		}
 		if lcfs.KindOf(err) == lcfs.Unsupported || n == int64(len(from.content)) {
 			return lcfs.Amount{}, nil

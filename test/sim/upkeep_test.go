@@ -19,7 +19,9 @@ func TestUpkeepSparesSleeper(t *testing.T) {
 	for _, upkeep := range []string{"compact", "merge", "rotate"} {
 		t.Run(upkeep, func(t *testing.T) {
 			disk := newDisk(t)
-			bubble(t, func(t *testing.T) { spareSleeper(t, newMerging(t, newCluster(t, disk, 1, 1, 4, 2)), upkeep) })
+			inVirtualTime(t, func(t *testing.T) {
+				spareSleeper(t, newMerging(t, newCluster(t, disk, 1, 1, 4, 2)), upkeep)
+			})
 		})
 	}
 }
@@ -73,7 +75,7 @@ func spareSleeper(t *testing.T, s *merging, upkeep string) {
 			must(t, here.Remove(fmt.Sprint("garbage/", i)))
 		}
 	case "merge":
-		must(t, s.admin(func(ctx context.Context, a wire.AdminClient) error {
+		must(t, s.callAdmin(func(ctx context.Context, a wire.AdminClient) error {
 			_, err := a.Set(ctx, &wire.SetRequest{Values: map[string]string{"coding": "on", "coding-after": "0"}})
 			return err
 		}))
@@ -85,7 +87,7 @@ func spareSleeper(t *testing.T, s *merging, upkeep string) {
 		}
 	}
 	time.Sleep(150 * time.Second) // the first request may go to the sleeper
-	s.net.set(func() { clear(s.net.cut) })
+	s.net.changeLinks(func() { clear(s.net.cut) })
 	must(t, f.Sync())
 	must(t, f.Close())
 	if text, err := here.Read("own/file"); err != nil || string(text) != "pending" {

@@ -52,15 +52,15 @@ var actions = []action{
 // planActions returns the actions of one seed, in a random order.
 func (r *rig) planActions() (plan []action) {
 	for _, a := range actions {
-		if !soaks() && !a.slow {
+		if !isSoak() && !a.slow {
 			plan = append(plan, a)
 		}
-		for i := 0; soaks() && i < a.times; i++ {
+		for i := 0; isSoak() && i < a.times; i++ {
 			plan = append(plan, a)
 		}
 	}
 	r.Rand.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
-	if soaks() { // the first restore may have come too early to meet much
+	if isSoak() { // the first restore may have come too early to meet much
 		plan = append(plan, action{name: "restore the masters at last", take: (*rig).restoreMasters})
 	}
 	return plan

@@ -138,7 +138,7 @@ func (p *program) write(path string, offset, length int) error {
 	if old := p.r.now().files[path]; old != nil {
 		content = old.content
 	}
-	content = resize(content, max(len(content), offset+length))
+	content = resizedCopy(content, max(len(content), offset+length))
 	data := content[offset : offset+length]
 	for i := range data {
 		data[i] = byte(p.random.Uint32())
@@ -149,8 +149,8 @@ func (p *program) write(path string, offset, length int) error {
 	return err
 }
 
-// resize returns a copy of content, cut or filled with zeros.
-func resize(content []byte, size int) []byte {
+// resizedCopy returns a copy of content, cut or filled with zeros.
+func resizedCopy(content []byte, size int) []byte {
 	return slices.Concat(content[:min(size, len(content))], make([]byte, max(0, size-len(content))))
 }
 
@@ -183,7 +183,7 @@ func (p *program) read(path string) error {
 
 func (p *program) truncate(path string) error {
 	size := p.random.IntN(longestWrite)
-	p.store(path, resize(p.r.now().files[path].content, size))
+	p.store(path, resizedCopy(p.r.now().files[path].content, size))
 	_, err := p.r.call("Truncate", Args{Path: filepath.Join(p.chooseMount(), path), Offset: size})
 	return err
 }

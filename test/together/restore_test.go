@@ -49,7 +49,7 @@ func (r *rig) fetchBackup() {
 // has moved the file. A restore then needs the old chunk.
 func (r *rig) awaitCompaction() {
 	const pieces = 8 // of garbage; one large file would get a chunk of its own
-	area, old := choose(r, areas...), ""
+	area, old := chooseOne(r, areas...), ""
 	small, garbage := area+"/small", area+"/garbage-"
 	locate := func() string {
 		info, err := r.inspect(filepath.Join(r.Mounts[0], small))
@@ -65,7 +65,7 @@ func (r *rig) awaitCompaction() {
 		old = locate()
 		r.closeChunks()
 	})
-	choose(r, r.backUp, r.fetchBackup)()
+	chooseOne(r, r.backUp, r.fetchBackup)()
 	for i := range pieces {
 		r.removeAll(fmt.Sprint(garbage, i))
 	}

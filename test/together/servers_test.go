@@ -65,7 +65,7 @@ func (r *rig) startServer() {
 	r.Up(r)
 }
 
-func (r *rig) restartChunkserver() { r.restart(choose(r, r.listServers("chunkserver")...)) }
+func (r *rig) restartChunkserver() { r.restart(chooseOne(r, r.listServers("chunkserver")...)) }
 
 func (r *rig) restart(chunkserver string) {
 	r.awaitSpare()
@@ -80,7 +80,7 @@ func (r *rig) restart(chunkserver string) {
 // The programs then work alone until the restarts are no excuse any more.
 func (r *rig) restartChunkservers() {
 	r.setProject(areas[1], project{replicas: chunkservers})
-	for _, name := range slices.Repeat(r.listServers("chunkserver"), choose(r, 1, 2)) {
+	for _, name := range slices.Repeat(r.listServers("chunkserver"), chooseOne(r, 1, 2)) {
 		r.restart(name)
 		r.rest()
 	}
@@ -107,7 +107,7 @@ func (r *rig) takeOut(name string, command ...string) {
 
 // drainChunkserver replaces a chunkserver that works.
 func (r *rig) drainChunkserver() {
-	old := choose(r, r.listServers("chunkserver")...)
+	old := chooseOne(r, r.listServers("chunkserver")...)
 	r.addServers("chunkserver", chunkservers+1)
 	r.awaitSpare()
 	r.takeOut(old, "drain")
@@ -116,7 +116,7 @@ func (r *rig) drainChunkserver() {
 // loseChunkserver does what the status advises for a dead chunkserver.
 func (r *rig) loseChunkserver() {
 	defer r.excuse("", chunkservers-1)()
-	name := choose(r, r.listServers("chunkserver")...)
+	name := chooseOne(r, r.listServers("chunkserver")...)
 	r.awaitSpare()
 	r.stopServer(name)
 	r.awaitStatus("that "+name+" is dead", func(s *status.Cluster) bool {
@@ -130,7 +130,7 @@ func (r *rig) loseChunkserver() {
 
 // removeChunkserver shuts a chunkserver out at once, and with it one copy of the newest bytes.
 func (r *rig) removeChunkserver() {
-	name := choose(r, r.listServers("chunkserver")...)
+	name := chooseOne(r, r.listServers("chunkserver")...)
 	r.awaitSpare()
 	defer r.excuse("", 1)()
 	r.takeOut(name, "server", "remove")
@@ -141,7 +141,7 @@ func (r *rig) removeChunkserver() {
 // loseMaster does what the status advises for a dead master.
 func (r *rig) loseMaster() {
 	r.awaitVoters()
-	r.stopServer(choose(r, r.listServers("master")...))
+	r.stopServer(chooseOne(r, r.listServers("master")...))
 	r.followAdvice()
 	r.away = ""
 	r.addServers("master", masters)

@@ -24,8 +24,8 @@ const (
 	leastReplicas         = 2 // so that any one server may be away
 )
 
-// soaks reports whether scripts/soak runs the test.
-func soaks() bool { return os.Getenv("LCFS_TEST_SOAK") != "" }
+// isSoak reports whether scripts/soak runs the test.
+func isSoak() bool { return os.Getenv("LCFS_TEST_SOAK") != "" }
 
 func TestTogether(t *testing.T) {
 	r := newRig(t)
@@ -54,7 +54,7 @@ func TestTogether(t *testing.T) {
 
 // rig is the cluster, with all that the test knows of it.
 type rig struct {
-	*heal.Ward
+	*heal.CheckedCluster
 	seed  uint64
 	began time.Time
 	calls *rpc.Client
@@ -83,8 +83,9 @@ func newRig(t *testing.T) *rig {
 	heal.SmallDisk(t, data, "16g")
 	r := &rig{seed: heal.Number(t, "LCFS_TEST_SEED", 1), began: time.Now(), calls: startCalls(t)}
 	t.Cleanup(r.printNotes) // behind the logs of the cluster
-	r.Ward = heal.NewWard(t, cluster.Config{Masters: masters, Chunkservers: chunkservers, Replicas: leastReplicas,
-		Data: data})
+	r.CheckedCluster = heal.NewCheckedCluster(t, cluster.Config{Masters: masters, Chunkservers: chunkservers,
+		Replicas: leastReplicas,
+		Data:     data})
 	r.owner = &program{r: r, random: rand.New(rand.NewPCG(r.seed, programs+1)), mounts: r.Mounts[:1]}
 	r.model = model{files: tree{}, replicas: leastReplicas, snapshots: map[string]snapshot{},
 		projects: map[string]project{areas[1]: {replicas: chunkservers}, areas[2]: {unsnapped: true}}}
@@ -110,11 +111,11 @@ func (r *rig) note(format string, args ...any) {
 }
 
 func (r *rig) printNotes() {
-	if r.Ward == nil { // the cluster has not started
+	if r.CheckedCluster == nil { // the cluster has not started
 		return
 	}
 	again := fmt.Sprintf("scripts/test --seed %d ./test/together", r.seed)
-	if soaks() {
+	if isSoak() {
 		again = fmt.Sprint("scripts/soak together --seed ", r.seed)
 	}
 	r.Logf("the actions of %s:\n%s", again, strings.ReplaceAll(strings.Join(r.notes, "\n"), r.Dir+"/", ""))
@@ -130,7 +131,7 @@ func (r *rig) stopIfFailed() {
 // rest lets the programs work alone for a moment.
 func (r *rig) rest() {
 	longest := 400 * time.Millisecond
-	if soaks() {
+	if isSoak() {
 		longest = 4 * time.Second
 	}
 	time.Sleep(time.Duration(r.Rand.Int64N(int64(longest))))
@@ -198,7 +199,7 @@ func (r *rig) awaitEmptyDisks() {
 	if !r.restored {
 		places = append(places, "quarantine/*")
 	}
-	if soaks() {
+	if isSoak() {
 		places = append(places, "trash/*")
 	}
 	cluster.Wait(r, "the disks to be empty", func() error {

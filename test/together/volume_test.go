@@ -16,9 +16,9 @@ import (
 	"lcfs/test/cluster"
 )
 
-func choose[T any](r *rig, from ...T) T { return from[r.Rand.IntN(len(from))] }
+func chooseOne[T any](r *rig, from ...T) T { return from[r.Rand.IntN(len(from))] }
 
-func (r *rig) anyMount() string { return choose(r, r.Mounts...) }
+func (r *rig) anyMount() string { return chooseOne(r, r.Mounts...) }
 
 func (r *rig) killWorker() {
 	i := r.Rand.IntN(len(r.Mounts))
@@ -53,7 +53,7 @@ func (r *rig) removeAll(path string) {
 	r.Must(os.RemoveAll(filepath.Join(r.anyMount(), path)))
 }
 
-func (r *rig) storeArchive() { r.storeParts(choose(r, areas...), choose(r, 1, 2)) }
+func (r *rig) storeArchive() { r.storeParts(chooseOne(r, areas...), chooseOne(r, 1, 2)) }
 
 // storeParts writes enough bytes for shards: into one chunk, or into several that a mount has to
 // merge first.
@@ -103,7 +103,7 @@ func (r *rig) setReplicas(n int) {
 
 // changeSettings changes the settings that no program may notice.
 func (r *rig) changeSettings() {
-	r.lcfs("set", "balance="+choose(r, "off", "gentle", "fast"), "min-replicas="+choose(r, "1", "2"))
+	r.lcfs("set", "balance="+chooseOne(r, "off", "gentle", "fast"), "min-replicas="+chooseOne(r, "1", "2"))
 }
 
 // flags returns the options of `lcfs project`. The programs never reach the quota.
@@ -119,10 +119,10 @@ func (p project) flags() []string {
 }
 
 func (r *rig) chooseRules() project {
-	return project{replicas: choose(r, 0, 2, 3, chunkservers, chunkservers), unsnapped: r.Rand.IntN(2) == 0}
+	return project{replicas: chooseOne(r, 0, 2, 3, chunkservers, chunkservers), unsnapped: r.Rand.IntN(2) == 0}
 }
 
-func (r *rig) changeProject() { r.setProject(choose(r, areas[1:]...), r.chooseRules()) }
+func (r *rig) changeProject() { r.setProject(chooseOne(r, areas[1:]...), r.chooseRules()) }
 
 func (r *rig) setProject(area string, p project) {
 	r.changeRules(func(m *model) { m.projects[area] = p }, func() {
@@ -132,7 +132,7 @@ func (r *rig) setProject(area string, p project) {
 
 // remakeProject deletes a project, and turns its directory into a new one.
 func (r *rig) remakeProject() {
-	area, p := choose(r, areas[1:]...), r.chooseRules()
+	area, p := chooseOne(r, areas[1:]...), r.chooseRules()
 	dir := filepath.Join(r.anyMount(), area)
 	r.changeRules(func(m *model) { delete(m.projects, area) }, func() { r.lcfs("project", "delete", dir) })
 	r.rest()
@@ -179,7 +179,7 @@ func (r *rig) chooseSnapshot() string {
 		r.takeSnapshot()
 		r.rest()
 	}
-	return choose(r, slices.Sorted(maps.Keys(r.now().snapshots))...)
+	return chooseOne(r, slices.Sorted(maps.Keys(r.now().snapshots))...)
 }
 
 func (r *rig) dropSnapshot() {
@@ -207,7 +207,7 @@ func (r *rig) deleteOtherSnapshots() {
 
 // cloneDirectory clones a program's directory, which may lie in another project.
 func (r *rig) cloneDirectory() {
-	mount, from, to := r.anyMount(), choose(r, r.programs...).dir(choose(r, areas...)), choose(r, areas...)+"/clone"
+	mount, from, to := r.anyMount(), chooseOne(r, r.programs...).dir(chooseOne(r, areas...)), chooseOne(r, areas...)+"/clone"
 	r.removeAll(to)
 	r.settle(func() {
 		r.lcfs("clone", filepath.Join(mount, from), filepath.Join(mount, to))
@@ -217,7 +217,7 @@ func (r *rig) cloneDirectory() {
 
 // restoreFiles removes a program's directory, and gets it back from a snapshot.
 func (r *rig) restoreFiles() {
-	name, dir := r.chooseSnapshot(), choose(r, r.programs...).dir(areas[0])
+	name, dir := r.chooseSnapshot(), chooseOne(r, r.programs...).dir(areas[0])
 	r.settle(func() {
 		r.removeAll(dir)
 		r.lcfs("restore-files", "--yes", "--from", name, filepath.Join(r.anyMount(), dir))

@@ -33,14 +33,14 @@ func main() {
 		os.Exit(2)
 	}
 	began := time.Now()
-	if err := fill(*state, flag.Arg(0), *files); err != nil {
+	if err := createFiles(*state, flag.Arg(0), *files); err != nil {
 		fmt.Fprintln(os.Stderr, "manyfiles:", err)
 		os.Exit(1)
 	}
 	fmt.Printf("%d files in %.0f s\n", *files, time.Since(began).Seconds())
 }
 
-func fill(state, master string, files int64) error {
+func createFiles(state, master string, files int64) error {
 	identity, err := pki.Load(state)
 	if err != nil {
 		return err
@@ -65,7 +65,7 @@ func fill(state, master string, files int64) error {
 				if first >= files {
 					return
 				}
-				if err := directory(ctx, v.Files(), first, min(each, files-first)); err != nil {
+				if err := createDirWithFiles(ctx, v.Files(), first, min(each, files-first)); err != nil {
 					errs <- err
 					return
 				}
@@ -77,8 +77,8 @@ func fill(state, master string, files int64) error {
 	return errors.Join(<-errs, v.Close(ctx))
 }
 
-// directory makes one and files in it.
-func directory(ctx context.Context, files *fs.Files, first, count int64) error {
+// createDirWithFiles makes one and files in it.
+func createDirWithFiles(ctx context.Context, files *fs.Files, first, count int64) error {
 	dir, err := files.Create(ctx, lcfs.RootIno, fmt.Sprint("dir", first/each), meta.TypeDir|0o755, 0, fs.Caller{})
 	for i := first; err == nil && i < first+count; i++ {
 		_, err = files.Create(ctx, dir.Ino, fmt.Sprint("file", i), meta.TypeFile|0o644, 0, fs.Caller{})

@@ -24,14 +24,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: nullfs [-timeout 1s] MOUNTPOINT")
 		os.Exit(2)
 	}
-	if err := serve(flag.Arg(0), *timeout); err != nil {
+	if err := mountAndServe(flag.Arg(0), *timeout); err != nil {
 		fmt.Fprintln(os.Stderr, "nullfs:", err)
 		os.Exit(1)
 	}
 }
 
-// serve mounts at dir and returns when it has been unmounted, by a signal or by somebody else.
-func serve(dir string, timeout time.Duration) error {
+// mountAndServe mounts at dir and returns when it has been unmounted, by a signal or by somebody
+// else.
+func mountAndServe(dir string, timeout time.Duration) error {
 	opts := &fuse.MountOptions{
 		Name: "nullfs", FsName: "nullfs", AllowOther: os.Geteuid() == 0,
 		Options: []string{"default_permissions"}, MaxWrite: maxWrite, MaxReadAhead: maxWrite, MaxBackground: 64,

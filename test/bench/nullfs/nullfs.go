@@ -23,9 +23,9 @@ func newNullFS(timeout time.Duration) *nullFS {
 
 func (f *nullFS) String() string { return "nullfs" }
 
-// reply hands an inode to the kernel, which holds a reference from then on. The caller holds mu for
-// writing.
-func (f *nullFS) reply(n *node, out *fuse.EntryOut) fuse.Status {
+// replyWithEntry hands an inode to the kernel, which holds a reference from then on. The caller
+// holds mu for writing.
+func (f *nullFS) replyWithEntry(n *node, out *fuse.EntryOut) fuse.Status {
 	n.lookups++
 	out.NodeId, out.Generation, out.Attr = n.attr.Ino, 1, n.attr
 	out.SetEntryTimeout(f.timeout)
@@ -40,14 +40,14 @@ func (f *nullFS) Lookup(_ <-chan struct{}, h *fuse.InHeader, name string, out *f
 	if n == nil {
 		return fuse.ENOENT
 	}
-	return f.reply(n, out)
+	return f.replyWithEntry(n, out)
 }
 
 func (f *nullFS) Forget(id, lookups uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if n := f.nodes[id]; n != nil {
-		f.release(n, lookups)
+		f.dropLookups(n, lookups)
 	}
 }
 
@@ -89,37 +89,37 @@ func (f *nullFS) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOu
 	return fuse.OK
 }
 
-// make answers every request that makes an inode.
-func (f *nullFS) make(h *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut) (*node, fuse.Status) {
+// createInode answers every request that makes an inode.
+func (f *nullFS) createInode(h *fuse.InHeader, name string, mode uint32, out *fuse.EntryOut) (*node, fuse.Status) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	dir := f.nodes[h.NodeId]
 	if dir.children[name] != nil {
 		return nil, fuse.Status(unix.EEXIST)
 	}
-	n := f.add(mode, h.Owner)
-	f.enter(dir, name, n)
-	return n, f.reply(n, out)
+	n := f.addInode(mode, h.Owner)
+	f.addName(dir, name, n)
+	return n, f.replyWithEntry(n, out)
 }
 
 func (f *nullFS) Mknod(_ <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	_, status := f.make(&in.InHeader, name, in.Mode, out)
+	_, status := f.createInode(&in.InHeader, name, in.Mode, out)
 	return status
 }
 
 func (f *nullFS) Mkdir(_ <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	_, status := f.make(&in.InHeader, name, in.Mode&0o7777|unix.S_IFDIR, out)
+	_, status := f.createInode(&in.InHeader, name, in.Mode&0o7777|unix.S_IFDIR, out)
 	return status
 }
 
 func (f *nullFS) Create(_ <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
 	out.OpenFlags = fuse.FOPEN_KEEP_CACHE
-	_, status := f.make(&in.InHeader, name, in.Mode&0o7777|unix.S_IFREG, &out.EntryOut)
+	_, status := f.createInode(&in.InHeader, name, in.Mode&0o7777|unix.S_IFREG, &out.EntryOut)
 	return status
 }
 
 func (f *nullFS) Symlink(_ <-chan struct{}, h *fuse.InHeader, target, name string, out *fuse.EntryOut) fuse.Status {
-	n, status := f.make(h, name, unix.S_IFLNK|0o777, out)
+	n, status := f.createInode(h, name, unix.S_IFLNK|0o777, out)
 	if status.Ok() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -143,19 +143,19 @@ func (f *nullFS) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse
 		return fuse.Status(unix.EEXIST)
 	}
 	n.attr.Nlink++
-	f.enter(dir, name, n)
-	return f.reply(n, out)
+	f.addName(dir, name, n)
+	return f.replyWithEntry(n, out)
 }
 
 func (f *nullFS) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	return f.remove(h, name)
+	return f.removeEntry(h, name)
 }
 
 func (f *nullFS) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	return f.remove(h, name)
+	return f.removeEntry(h, name)
 }
 
-func (f *nullFS) remove(h *fuse.InHeader, name string) fuse.Status {
+func (f *nullFS) removeEntry(h *fuse.InHeader, name string) fuse.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	dir := f.nodes[h.NodeId]
@@ -166,7 +166,7 @@ func (f *nullFS) remove(h *fuse.InHeader, name string) fuse.Status {
 	if len(n.children) > 0 {
 		return fuse.Status(unix.ENOTEMPTY)
 	}
-	f.leave(dir, name)
+	f.removeName(dir, name)
 	return fuse.OK
 }
 
@@ -185,14 +185,14 @@ func (f *nullFS) Rename(_ <-chan struct{}, in *fuse.RenameIn, oldName, newName s
 	case replaced != nil && len(replaced.children) > 0:
 		return fuse.Status(unix.ENOTEMPTY)
 	case replaced != nil:
-		f.leave(to, newName)
+		f.removeName(to, newName)
 	}
 	delete(from.children, oldName)
 	if n.isDir() {
 		from.attr.Nlink--
 	}
-	touch(from)
-	f.enter(to, newName, n)
+	updateTimes(from)
+	f.addName(to, newName, n)
 	return fuse.OK
 }
 
@@ -215,7 +215,7 @@ func (f *nullFS) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32
 	n := f.nodes[in.NodeId]
 	n.attr.Size = max(n.attr.Size, in.Offset+uint64(len(data)))
 	n.attr.Blocks = (n.attr.Size + 511) / 512
-	touch(n)
+	updateTimes(n)
 	return uint32(len(data)), fuse.OK
 }
 
@@ -228,7 +228,7 @@ func (f *nullFS) FsyncDir(<-chan struct{}, *fuse.FsyncIn) fuse.Status { return f
 func (f *nullFS) OpenDir(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	out.Fh = f.open(f.nodes[in.NodeId])
+	out.Fh = f.openListing(f.nodes[in.NodeId])
 	return fuse.OK
 }
 
@@ -261,7 +261,7 @@ func (f *nullFS) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEn
 			break
 		}
 		if i >= 2 && e.node.attr.Nlink > 0 { // the kernel takes no reference for . and ..
-			f.reply(e.node, entryOut)
+			f.replyWithEntry(e.node, entryOut)
 		}
 	}
 	return fuse.OK

@@ -36,13 +36,13 @@ type entry struct {
 
 func newTree() *tree {
 	t := &tree{nodes: map[uint64]*node{}, dirs: map[uint64][]entry{}}
-	root := t.add(unix.S_IFDIR|0o755, fuse.Owner{})
+	root := t.addInode(unix.S_IFDIR|0o755, fuse.Owner{})
 	root.parent, root.lookups = root, 1
 	return t
 }
 
-// add makes an inode that has no name yet. The caller holds mu.
-func (t *tree) add(mode uint32, owner fuse.Owner) *node {
+// addInode makes an inode that has no name yet. The caller holds mu.
+func (t *tree) addInode(mode uint32, owner fuse.Owner) *node {
 	t.last++
 	n := &node{attr: fuse.Attr{Ino: t.last, Mode: mode, Nlink: 1, Owner: owner, Blksize: 4096}}
 	if mode&unix.S_IFMT == unix.S_IFDIR {
@@ -55,18 +55,19 @@ func (t *tree) add(mode uint32, owner fuse.Owner) *node {
 	return n
 }
 
-// enter gives n a name in dir. The caller holds mu.
-func (t *tree) enter(dir *node, name string, n *node) {
+// addName gives n a name in dir. The caller holds mu.
+func (t *tree) addName(dir *node, name string, n *node) {
 	dir.children[name] = n
 	if n.isDir() {
 		n.parent = dir
 		dir.attr.Nlink++
 	}
-	touch(dir)
+	updateTimes(dir)
 }
 
-// leave takes a name away and forgets an inode without names and references. The caller holds mu.
-func (t *tree) leave(dir *node, name string) {
+// removeName takes a name away and forgets an inode without names and references. The caller holds
+// mu.
+func (t *tree) removeName(dir *node, name string) {
 	n := dir.children[name]
 	delete(dir.children, name)
 	if n.isDir() {
@@ -75,20 +76,20 @@ func (t *tree) leave(dir *node, name string) {
 	} else {
 		n.attr.Nlink--
 	}
-	touch(dir)
-	t.release(n, 0)
+	updateTimes(dir)
+	t.dropLookups(n, 0)
 }
 
-// release drops references of the kernel. The caller holds mu.
-func (t *tree) release(n *node, lookups uint64) {
+// dropLookups drops references of the kernel. The caller holds mu.
+func (t *tree) dropLookups(n *node, lookups uint64) {
 	n.lookups -= min(lookups, n.lookups)
 	if n.lookups == 0 && n.attr.Nlink == 0 {
 		delete(t.nodes, n.attr.Ino)
 	}
 }
 
-// open takes a listing of dir, in the order of its inode numbers. The caller holds mu.
-func (t *tree) open(dir *node) uint64 {
+// openListing takes a listing of dir, in the order of its inode numbers. The caller holds mu.
+func (t *tree) openListing(dir *node) uint64 {
 	list := []entry{{".", dir}, {"..", dir.parent}}
 	for name, n := range maps.All(dir.children) {
 		list = append(list, entry{name, n})
@@ -99,7 +100,7 @@ func (t *tree) open(dir *node) uint64 {
 	return t.last
 }
 
-func touch(n *node) {
+func updateTimes(n *node) {
 	now := time.Now()
 	n.attr.SetTimes(nil, &now, &now)
 }

@@ -27,10 +27,10 @@ func (p pace) String() string {
 	return fmt.Sprintf("longest fsync %.2f s, read %.0f MiB/s", p.sync.Seconds(), float64(p.read>>20)/p.took.Seconds())
 }
 
-// join has one program append and sync, and another one read, before and while join brings new
-// servers, until the command whole succeeds.
-func (c *config) join(join string) error {
-	names, err := c.fill()
+// measureJoin has one program append and sync, and another one read, before and while join brings
+// new servers, until the command whole succeeds.
+func (c *config) measureJoin(join string) error {
+	names, err := c.writeFiles()
 	if err != nil {
 		return err
 	}
@@ -40,14 +40,14 @@ func (c *config) join(join string) error {
 	var bytes atomic.Int64
 	var running sync.WaitGroup
 	var writeErr, readErr error
-	running.Go(func() { writeErr = logs(ctx, filepath.Join(c.dir, "log"), &syncs) })
+	running.Go(func() { writeErr = appendAndSync(ctx, filepath.Join(c.dir, "log"), &syncs) })
 	running.Go(func() {
-		readErr = again(ctx, func(i int) error {
+		readErr = repeatUntilDone(ctx, func(i int) error {
 			name := names[i%len(names)]
-			if err := forget(name); err != nil {
+			if err := dropPageCache(name); err != nil {
 				return err
 			}
-			err := read(ctx, name, new(stall))
+			err := readTimed(ctx, name, new(stall))
 			bytes.Add(fileSize)
 			return err
 		})
@@ -63,7 +63,7 @@ func (c *config) join(join string) error {
 		if err := exec.Command("sh", "-c", join).Run(); err != nil {
 			return fmt.Errorf("%s: %w", join, err)
 		}
-		_, err := c.await(c.whole)
+		_, err := c.awaitCommand(c.whole)
 		return err
 	})
 	cancel()
@@ -72,24 +72,24 @@ func (c *config) join(join string) error {
 	return errors.Join(err, writeErr, readErr)
 }
 
-// logs appends to a file and syncs it, as databases do.
-func logs(ctx context.Context, name string, s *stall) error {
+// appendAndSync appends to a file and syncs it, as databases do.
+func appendAndSync(ctx context.Context, name string, s *stall) error {
 	f, err := os.Create(name)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 	line := make([]byte, 4<<10)
-	return again(ctx, func(int) error {
-		return s.time(func() error {
+	return repeatUntilDone(ctx, func(int) error {
+		return s.timeCall(func() error {
 			_, err := f.Write(line)
 			return errors.Join(err, f.Sync())
 		})
 	})
 }
 
-// forget has the kernel forget what it knows of a file's content.
-func forget(name string) error {
+// dropPageCache has the kernel forget what it knows of a file's content.
+func dropPageCache(name string) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return err

@@ -14,9 +14,9 @@ import (
 // elected is how long work goes on after the kill.
 const elected = 10 * time.Second
 
-// share has a program in each of several mounts change names in the same directory while kill runs,
-// and returns the longest time that one call took.
-func share(mounts []string, kill string) (time.Duration, error) {
+// measureLeaderLoss has a program in each of several mounts change names in the same directory
+// while kill runs, and returns the longest time that one call took.
+func measureLeaderLoss(mounts []string, kill string) (time.Duration, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var waited stall
@@ -28,8 +28,8 @@ func share(mounts []string, kill string) (time.Duration, error) {
 			return 0, err
 		}
 		running.Go(func() {
-			failed[i] = again(ctx, func(n int) error {
-				return rename(filepath.Join(dir, fmt.Sprintf("%d-%d", i, n%100)),
+			failed[i] = repeatUntilDone(ctx, func(n int) error {
+				return replaceFile(filepath.Join(dir, fmt.Sprintf("%d-%d", i, n%100)),
 					&waited)
 			})
 		})
@@ -43,10 +43,10 @@ func share(mounts []string, kill string) (time.Duration, error) {
 	return waited.longest(), errors.Join(append(failed, err)...)
 }
 
-// rename makes a file, in place of the one that it made before.
-func rename(name string, s *stall) error {
-	if err := s.time(func() error { return os.WriteFile(name+".new", []byte(name), 0o600) }); err != nil {
+// replaceFile makes a file, in place of the one that it made before.
+func replaceFile(name string, s *stall) error {
+	if err := s.timeCall(func() error { return os.WriteFile(name+".new", []byte(name), 0o600) }); err != nil {
 		return err
 	}
-	return s.time(func() error { return os.Rename(name+".new", name) })
+	return s.timeCall(func() error { return os.Rename(name+".new", name) })
 }

@@ -46,14 +46,14 @@ func main() {
 	flag.Parse()
 	c.dir, c.size = flag.Arg(0), *size<<20
 	if *join != "" && c.whole != "" {
-		if err := c.join(*join); err != nil {
+		if err := c.measureJoin(*join); err != nil {
 			fmt.Fprintln(os.Stderr, "outage:", err)
 			os.Exit(1)
 		}
 		return
 	}
 	if flag.NArg() > 1 && c.kill != "" {
-		waited, err := share(flag.Args(), c.kill)
+		waited, err := measureLeaderLoss(flag.Args(), c.kill)
 		if err != nil {
 			fmt.Fprintln(os.Stderr, "outage:", err)
 			os.Exit(1)
@@ -75,11 +75,11 @@ func main() {
 		f.dead.Seconds(), f.whole.Seconds(), f.write.Seconds(), f.read.Seconds())
 }
 
-// fill writes files of so many bytes together.
-func (c *config) fill() (names []string, err error) {
+// writeFiles writes files of so many bytes together.
+func (c *config) writeFiles() (names []string, err error) {
 	for n := int64(0); n*fileSize < c.size; n++ {
 		name := filepath.Join(c.dir, fmt.Sprint("file", n))
-		if err := write(context.Background(), name, min(fileSize, c.size-n*fileSize), new(stall)); err != nil {
+		if err := writeTimed(context.Background(), name, min(fileSize, c.size-n*fileSize), new(stall)); err != nil {
 			return nil, err
 		}
 		names = append(names, name)
@@ -88,11 +88,11 @@ func (c *config) fill() (names []string, err error) {
 }
 
 func (c *config) measure() (f figures, err error) {
-	names, err := c.fill()
+	names, err := c.writeFiles()
 	if err != nil {
 		return f, err
 	}
-	if _, err := c.await(c.whole); err != nil {
+	if _, err := c.awaitCommand(c.whole); err != nil {
 		return f, err
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -101,18 +101,22 @@ func (c *config) measure() (f figures, err error) {
 	var writeErr, readErr error
 	var running sync.WaitGroup
 	running.Go(func() {
-		writeErr = again(ctx, func(int) error { return write(ctx, filepath.Join(c.dir, "new"), fileSize, &writing) })
+		writeErr = repeatUntilDone(ctx, func(int) error {
+			return writeTimed(ctx, filepath.Join(c.dir, "new"), fileSize, &writing)
+		})
 	})
-	running.Go(func() { readErr = again(ctx, func(i int) error { return read(ctx, names[i%len(names)], &reading) }) })
+	running.Go(func() {
+		readErr = repeatUntilDone(ctx, func(i int) error { return readTimed(ctx, names[i%len(names)], &reading) })
+	})
 	time.Sleep(warmUp)
 	writing.reset()
 	reading.reset()
 	if err = exec.Command("sh", "-c", c.kill).Run(); err == nil {
-		f.dead, err = c.await(c.dead)
+		f.dead, err = c.awaitCommand(c.dead)
 	}
 	if err == nil {
 		var more time.Duration
-		more, err = c.await(c.whole)
+		more, err = c.awaitCommand(c.whole)
 		f.whole = f.dead + more
 	}
 	cancel()
@@ -121,8 +125,8 @@ func (c *config) measure() (f figures, err error) {
 	return f, errors.Join(err, writeErr, readErr)
 }
 
-// await asks again and again.
-func (c *config) await(command string) (time.Duration, error) {
+// awaitCommand repeats a command until it succeeds.
+func (c *config) awaitCommand(command string) (time.Duration, error) {
 	began := time.Now()
 	for exec.Command("sh", "-c", command).Run() != nil {
 		if time.Since(began) > c.limit {
@@ -133,7 +137,7 @@ func (c *config) await(command string) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-func again(ctx context.Context, do func(i int) error) error {
+func repeatUntilDone(ctx context.Context, do func(i int) error) error {
 	for i := 0; ctx.Err() == nil; i++ {
 		if err := do(i); err != nil {
 			return err
@@ -142,7 +146,7 @@ func again(ctx context.Context, do func(i int) error) error {
 	return nil
 }
 
-func write(ctx context.Context, name string, size int64, s *stall) error {
+func writeTimed(ctx context.Context, name string, size int64, s *stall) error {
 	f, err := os.Create(name)
 	if err != nil {
 		return err
@@ -151,14 +155,14 @@ func write(ctx context.Context, name string, size int64, s *stall) error {
 	random, b := rand.NewChaCha8([32]byte([]byte(fmt.Sprintf("%32.32s", name)))), make([]byte, piece)
 	for off := int64(0); off < size && ctx.Err() == nil; off += piece {
 		_, _ = random.Read(b) // never fails
-		if err := s.time(func() error { _, err := f.Write(b); return err }); err != nil {
+		if err := s.timeCall(func() error { _, err := f.Write(b); return err }); err != nil {
 			return err
 		}
 	}
-	return s.time(f.Sync)
+	return s.timeCall(f.Sync)
 }
 
-func read(ctx context.Context, name string, s *stall) error {
+func readTimed(ctx context.Context, name string, s *stall) error {
 	f, err := os.Open(name)
 	if err != nil {
 		return err
@@ -166,7 +170,7 @@ func read(ctx context.Context, name string, s *stall) error {
 	defer f.Close()
 	b := make([]byte, piece)
 	for err == nil && ctx.Err() == nil {
-		err = s.time(func() error { _, err := io.ReadFull(f, b); return err })
+		err = s.timeCall(func() error { _, err := io.ReadFull(f, b); return err })
 	}
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -180,7 +184,7 @@ type stall struct{ most atomic.Int64 }
 func (s *stall) reset()                 { s.most.Store(0) }
 func (s *stall) longest() time.Duration { return time.Duration(s.most.Load()) }
 
-func (s *stall) time(do func() error) error {
+func (s *stall) timeCall(do func() error) error {
 	began := time.Now()
 	err := do()
 	s.most.Store(max(s.most.Load(), int64(time.Since(began))))

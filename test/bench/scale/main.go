@@ -42,7 +42,7 @@ type world struct {
 }
 
 func main() {
-	beChild()
+	runAsChild()
 	dir := flag.String("dir", "", "where the masters' data stay; \"\": nowhere")
 	servers := flag.Int("chunkservers", 10, "how many")
 	mounts := flag.Int("mounts", 100, "how many")
@@ -59,13 +59,13 @@ func main() {
 		fmt.Fprintln(os.Stderr, "usage: scale [flags], see -h")
 		os.Exit(2)
 	}
-	if err := run(*dir, *profiles, *servers, *mounts, *chunks, *kills, *rest); err != nil {
+	if err := measureRecovery(*dir, *profiles, *servers, *mounts, *chunks, *kills, *rest); err != nil {
 		fmt.Fprintln(os.Stderr, "scale:", err)
 		os.Exit(1)
 	}
 }
 
-func run(dir, profiles string, servers, mounts, chunks, kills int, rest time.Duration) (err error) {
+func measureRecovery(dir, profiles string, servers, mounts, chunks, kills int, rest time.Duration) (err error) {
 	if dir == "" {
 		if dir, err = os.MkdirTemp("", "scale"); err != nil {
 			return err
@@ -74,15 +74,15 @@ func run(dir, profiles string, servers, mounts, chunks, kills int, rest time.Dur
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &world{dir: dir, profiles: profiles}
-	defer w.end(cancel)
+	defer w.stopAll(cancel)
 	began := time.Now()
-	if err := w.begin(ctx, servers, mounts, chunks); err != nil {
+	if err := w.startAll(ctx, servers, mounts, chunks); err != nil {
 		return err
 	}
 	fmt.Printf("%d chunkservers and %d mounts work after %.1f s\n", servers, mounts, time.Since(began).Seconds())
 	for range kills {
 		runtime.GC()
-		if err := w.lull(rest); err != nil {
+		if err := w.printIdleCost(rest); err != nil {
 			return err
 		}
 		o, err := w.killLeader(ctx)
@@ -94,26 +94,26 @@ func run(dir, profiles string, servers, mounts, chunks, kills int, rest time.Dur
 	return nil
 }
 
-// begin starts the masters and then everybody else.
-func (w *world) begin(ctx context.Context, servers, mounts, chunks int) error {
+// startAll starts the masters and then everybody else.
+func (w *world) startAll(ctx context.Context, servers, mounts, chunks int) error {
 	if err := w.startMasters(ctx); err != nil {
 		return err
 	}
 	if err := w.startServers(servers); err != nil {
 		return err
 	}
-	if err := w.format(ctx, mounts); err != nil {
+	if err := w.formatVolume(ctx, mounts); err != nil {
 		return err
 	}
 	if chunks > 0 {
-		if err := w.fill(chunks); err != nil {
+		if err := w.addChunks(chunks); err != nil {
 			return err
 		}
 	}
-	w.profile("begin", nil)
+	w.startProfiles("begin", nil)
 	w.mounts = make([]*mount, mounts)
-	return each(mounts, func(i int) (err error) {
-		w.mounts[i], err = w.open(ctx, i)
+	return forEachParallel(mounts, func(i int) (err error) {
+		w.mounts[i], err = w.openMount(ctx, i)
 		return err
 	})
 }
@@ -142,13 +142,13 @@ func (w *world) startMasters(ctx context.Context) error {
 			return err
 		}
 	}
-	return await(func() bool {
-		voters, err := w.masters[0].logged("master votes", time.Time{})
+	return pollUntil(func() bool {
+		voters, err := w.masters[0].timesLogged("master votes", time.Time{})
 		return err == nil && len(voters) >= 2
 	})
 }
 
-func await(done func() bool) error {
+func pollUntil(done func() bool) error {
 	for end := time.Now().Add(patience); !done(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
 			return errors.New("it takes too long")
@@ -157,25 +157,25 @@ func await(done func() bool) error {
 	return nil
 }
 
-func (w *world) addrs() (addrs []string) {
+func (w *world) masterAddrs() (addrs []string) {
 	for _, m := range w.masters {
 		addrs = append(addrs, m.config.Listen)
 	}
 	return addrs
 }
 
-// end stops everybody, the masters first: nobody has to take leave.
-func (w *world) end(cancel context.CancelFunc) {
+// stopAll stops everybody, the masters first: nobody has to take leave.
+func (w *world) stopAll(cancel context.CancelFunc) {
 	cancel()
 	for _, m := range w.masters {
-		kill(m.cmd)
+		killProcess(m.cmd)
 	}
-	kill(w.playing)
+	killProcess(w.playing)
 	w.running.Wait()
 }
 
-// each calls do for 0 to n-1, some at once, and returns the first error.
-func each(n int, do func(i int) error) error {
+// forEachParallel calls do for 0 to n-1, some at once, and returns the first error.
+func forEachParallel(n int, do func(i int) error) error {
 	var next atomic.Int64
 	var failed atomic.Pointer[error]
 	var running sync.WaitGroup

@@ -36,8 +36,9 @@ const (
 	childServers = "LCFS_WORLD_SERVERS"
 )
 
-// beChild is what this process is to be, and does not return then.
-func beChild() {
+// runAsChild runs this process as a master or as the chunkservers, if it was started for that. It
+// does not return then.
+func runAsChild() {
 	var err error
 	if args := strings.Split(os.Getenv(childMaster), "|"); len(args) == 4 {
 		c := masterConfig(args[0], args[1], args[2], args[3])
@@ -47,7 +48,7 @@ func beChild() {
 		err = master.Run(ctx, c, func(*master.Master) { fmt.Println("ready") })
 	} else if args := strings.Split(os.Getenv(childServers), "|"); len(args) > 2 {
 		n, _ := strconv.Atoi(args[0])
-		err = playServers(n, args[1], args[2:])
+		err = simulateServers(n, args[1], args[2:])
 	} else {
 		return
 	}
@@ -80,21 +81,21 @@ func startChild(variable, log string, args ...string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	if line, err := bufio.NewReader(out).ReadString('\n'); line != "ready\n" {
-		kill(cmd)
+		killProcess(cmd)
 		return nil, fmt.Errorf("it does not get ready: %w; see %s", err, log)
 	}
 	return cmd, nil
 }
 
-func kill(cmd *exec.Cmd) {
+func killProcess(cmd *exec.Cmd) {
 	if cmd != nil {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	}
 }
 
-// stop ends the process in order, so that its state is whole.
-func stop(cmd *exec.Cmd) {
+// stopProcess ends the process in order, so that its state is whole.
+func stopProcess(cmd *exec.Cmd) {
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	_ = cmd.Wait()
 }
@@ -108,11 +109,11 @@ func masterConfig(dir, id, listen, http string) master.Config {
 
 // start starts the process and waits until it serves.
 func (m *masterProcess) start() (err error) {
-	m.cmd, err = startChild(childMaster, m.log(), m.config.Dir, string(m.config.ID), m.config.Listen, m.config.HTTP)
+	m.cmd, err = startChild(childMaster, m.logPath(), m.config.Dir, string(m.config.ID), m.config.Listen, m.config.HTTP)
 	return err
 }
 
-func (m *masterProcess) log() string { return m.config.Dir + ".log" }
+func (m *masterProcess) logPath() string { return m.config.Dir + ".log" }
 
 // newToken asks the master with that directory for one. The socket lets whoever may open it.
 func newToken(ctx context.Context, dir string, role lcfs.Role) (string, error) {
@@ -126,9 +127,9 @@ func newToken(ctx context.Context, dir string, role lcfs.Role) (string, error) {
 	return reply.GetToken(), err
 }
 
-// logged returns when a master has said something since, in order.
-func (m *masterProcess) logged(message string, since time.Time) (at []time.Time, err error) {
-	f, err := os.Open(m.log())
+// timesLogged returns when a master has said something since, in order.
+func (m *masterProcess) timesLogged(message string, since time.Time) (at []time.Time, err error) {
+	f, err := os.Open(m.logPath())
 	if err != nil {
 		return nil, err
 	}

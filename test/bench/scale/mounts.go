@@ -19,8 +19,8 @@ type mount struct {
 	files  int
 }
 
-func (w *world) open(ctx context.Context, n int) (*mount, error) {
-	config, err := w.volume(fmt.Sprint("client-", n))
+func (w *world) openMount(ctx context.Context, n int) (*mount, error) {
+	config, err := w.volumeConfig(fmt.Sprint("client-", n))
 	if err != nil {
 		return nil, err
 	}
@@ -29,23 +29,23 @@ func (w *world) open(ctx context.Context, n int) (*mount, error) {
 		return nil, err
 	}
 	m := &mount{volume: v, dir: w.dirs[n]}
-	return m, m.work(ctx)
+	return m, m.createAndSyncFile(ctx)
 }
 
-// volume is how a machine that has just been certified opens the volume.
-func (w *world) volume(name string) (fs.Config, error) {
+// volumeConfig is how a machine that has just been certified opens the volume.
+func (w *world) volumeConfig(name string) (fs.Config, error) {
 	identity, err := w.authority.NewIdentity(lcfs.RoleClient, name, time.Now())
-	return fs.Config{Masters: w.addrs(), Identity: identity, Keys: w.keys, Name: "/mnt", Host: name,
+	return fs.Config{Masters: w.masterAddrs(), Identity: identity, Keys: w.keys, Name: "/mnt", Host: name,
 		Log: slog.New(slog.DiscardHandler)}, err
 }
 
-// format makes the volume that all mount, and a directory for each: if all did that themselves,
-// each would have to wait for its turn to change the root directory.
-func (w *world) format(ctx context.Context, mounts int) (err error) {
+// formatVolume makes the volume that all mount, and a directory for each: if all did that
+// themselves, each would have to wait for its turn to change the root directory.
+func (w *world) formatVolume(ctx context.Context, mounts int) (err error) {
 	if w.keys, err = keys.NewIdentity(); err != nil {
 		return err
 	}
-	config, err := w.volume("first")
+	config, err := w.volumeConfig("first")
 	if err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func (w *world) format(ctx context.Context, mounts int) (err error) {
 	return v.Close(ctx)
 }
 
-// work makes a file and returns once the masters have it.
-func (m *mount) work(ctx context.Context) error {
+// createAndSyncFile makes a file and returns once the masters have it.
+func (m *mount) createAndSyncFile(ctx context.Context) error {
 	m.files++
 	name := fmt.Sprint("file", m.files)
 	if _, err := m.volume.Files().Create(ctx, m.dir, name, meta.TypeFile|0o644, 0, fs.Caller{}); err != nil {

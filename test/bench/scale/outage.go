@@ -38,7 +38,7 @@ func (o *outage) String() string {
 func (w *world) leader() (leader *masterProcess) {
 	var since time.Time
 	for _, m := range w.masters {
-		if at, err := m.logged("msg=leading", since); err == nil && len(at) > 0 {
+		if at, err := m.timesLogged("msg=leading", since); err == nil && len(at) > 0 {
 			leader, since = m, at[len(at)-1]
 		}
 	}
@@ -54,18 +54,18 @@ func (w *world) killLeader(ctx context.Context) (*outage, error) {
 	began := time.Now()
 	spent := map[*masterProcess]time.Duration{}
 	for _, m := range w.masters {
-		spent[m] = processor(m.cmd)
+		spent[m] = cpuTimeOf(m.cmd)
 	}
-	players, all := ownProcessor()+processor(w.playing), allProcessor()
-	kill(old.cmd)
-	w.profile("outage", old)
+	players, all := ownCPUTime()+cpuTimeOf(w.playing), machineCPUTime()
+	killProcess(old.cmd)
+	w.startProfiles("outage", old)
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	o := &outage{mounts: make([]time.Duration, len(w.mounts))}
 	failed := make(chan error, len(w.mounts))
 	for i, m := range w.mounts {
 		go func() {
-			err := m.work(ctx)
+			err := m.createAndSyncFile(ctx)
 			o.mounts[i] = time.Since(began)
 			failed <- err
 		}()
@@ -76,13 +76,13 @@ func (w *world) killLeader(ctx context.Context) (*outage, error) {
 		}
 	}
 	next := w.leader()
-	if err := await(func() bool {
+	if err := pollUntil(func() bool {
 		if next == nil {
 			next = w.leader()
 			return false
 		}
 		o.servers = nil
-		at, err := next.logged("chunkserver takes orders", began)
+		at, err := next.timesLogged("chunkserver takes orders", began)
 		for _, t := range at {
 			o.servers = append(o.servers, t.Sub(began))
 		}
@@ -90,30 +90,30 @@ func (w *world) killLeader(ctx context.Context) (*outage, error) {
 	}); err != nil {
 		return nil, fmt.Errorf("%d of %d chunkservers take orders: %w", len(o.servers), w.servers, err)
 	}
-	o.leader, o.all = processor(next.cmd)-spent[next], allProcessor()-all
-	o.players = ownProcessor() + processor(w.playing) - players
-	if at, err := next.logged("msg=leading", began); err == nil && len(at) > 0 {
+	o.leader, o.all = cpuTimeOf(next.cmd)-spent[next], machineCPUTime()-all
+	o.players = ownCPUTime() + cpuTimeOf(w.playing) - players
+	if at, err := next.timesLogged("msg=leading", began); err == nil && len(at) > 0 {
 		o.elected = at[0].Sub(began)
 	}
 	return o, old.start()
 }
 
-// lull prints what the leader needs while nobody does anything.
-func (w *world) lull(rest time.Duration) error {
+// printIdleCost prints what the leader needs while nobody does anything.
+func (w *world) printIdleCost(rest time.Duration) error {
 	m := w.leader()
 	if m == nil {
 		return errors.New("nobody leads")
 	}
-	before, all, began := processor(m.cmd), allProcessor(), time.Now()
+	before, all, began := cpuTimeOf(m.cmd), machineCPUTime(), time.Now()
 	time.Sleep(rest)
 	share := func(d time.Duration) float64 { return 100 * float64(d) / float64(time.Since(began)) }
 	fmt.Printf("idle: the leader takes %.1f %% of a core and %d MiB, all that runs here %.1f %%\n",
-		share(processor(m.cmd)-before), m.memory()>>20, share(allProcessor()-all))
+		share(cpuTimeOf(m.cmd)-before), m.privateMemory()>>20, share(machineCPUTime()-all))
 	return nil
 }
 
-// processor returns the time that the process has used of it.
-func processor(cmd *exec.Cmd) time.Duration {
+// cpuTimeOf returns the time that the process has used of it.
+func cpuTimeOf(cmd *exec.Cmd) time.Duration {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", cmd.Process.Pid))
 	fields := strings.Fields(string(text[strings.LastIndexByte(string(text), ')')+1:]))
 	if len(fields) < 13 {
@@ -124,14 +124,14 @@ func processor(cmd *exec.Cmd) time.Duration {
 	return time.Duration(user+system) * 10 * time.Millisecond // USER_HZ is 100
 }
 
-func ownProcessor() time.Duration {
+func ownCPUTime() time.Duration {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r)
 	return time.Duration(r.Utime.Nano() + r.Stime.Nano())
 }
 
-// allProcessor returns how long this machine's processors have worked.
-func allProcessor() (sum time.Duration) {
+// machineCPUTime returns how long this machine's processors have worked.
+func machineCPUTime() (sum time.Duration) {
 	text, _ := os.ReadFile("/proc/stat")
 	line, _, _ := strings.Cut(string(text), "\n")
 	for i, field := range strings.Fields(line) {
@@ -142,8 +142,8 @@ func allProcessor() (sum time.Duration) {
 	return sum
 }
 
-// memory returns what the process has of its own, in bytes.
-func (m *masterProcess) memory() int {
+// privateMemory returns what the process has of its own, in bytes.
+func (m *masterProcess) privateMemory() int {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", m.cmd.Process.Pid))
 	_, rest, _ := strings.Cut(string(text), "RssAnon:")
 	if fields := strings.Fields(rest); len(fields) > 0 {
@@ -153,14 +153,15 @@ func (m *masterProcess) memory() int {
 	return 0
 }
 
-// profile has all but one master and the players write what they do from now on, if that is wanted.
-func (w *world) profile(when string, but *masterProcess) {
+// startProfiles has all but one master and the players write what they do from now on, if that is
+// wanted.
+func (w *world) startProfiles(when string, but *masterProcess) {
 	if w.profiles == "" {
 		return
 	}
 	for _, m := range w.masters {
 		if m != but {
-			w.running.Go(func() { m.profile(filepath.Join(w.profiles, when+"-"+string(m.config.ID))) })
+			w.running.Go(func() { m.writeCPUProfile(filepath.Join(w.profiles, when+"-"+string(m.config.ID))) })
 		}
 	}
 	f, err := os.Create(filepath.Join(w.profiles, when+"-players"))
@@ -172,8 +173,8 @@ func (w *world) profile(when string, but *masterProcess) {
 	}
 }
 
-// profile writes what the process does in the next 5 seconds to a file, for go tool pprof.
-func (m *masterProcess) profile(name string) {
+// writeCPUProfile writes what the process does in the next 5 seconds to a file, for go tool pprof.
+func (m *masterProcess) writeCPUProfile(name string) {
 	reply, err := http.Get("http://" + m.config.HTTP + "/debug/pprof/profile?seconds=5")
 	if err != nil {
 		return

@@ -7,13 +7,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	beChild()
+	runAsChild()
 	os.Exit(m.Run())
 }
 
 // TestLeaderKilled has everybody work again after the leader was killed, in a small world.
 func TestLeaderKilled(t *testing.T) {
-	if err := run(t.TempDir(), "", 10, 100, 2000, 1, 100*time.Millisecond); err != nil {
+	if err := measureRecovery(t.TempDir(), "", 10, 100, 2000, 1, 100*time.Millisecond); err != nil {
 		t.Error(err)
 	}
 }

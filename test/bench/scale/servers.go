@@ -37,22 +37,22 @@ type chunkserver struct {
 func (w *world) startServers(n int) (err error) {
 	w.servers = n
 	w.playing, err = startChild(childServers, filepath.Join(w.dir, "chunkservers.log"),
-		append([]string{strconv.Itoa(n), w.masters[0].config.Dir}, w.addrs()...)...)
+		append([]string{strconv.Itoa(n), w.masters[0].config.Dir}, w.masterAddrs()...)...)
 	return err
 }
 
-// playServers plays n chunkservers. master is the directory of one of the masters.
-func playServers(n int, master string, masters []string) error {
+// simulateServers plays n chunkservers. master is the directory of one of the masters.
+func simulateServers(n int, master string, masters []string) error {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
-	go accept(l)
+	go acceptProbes(l)
 	ctx := context.Background()
-	if err := each(n, func(i int) error {
-		identity, err := enrol(ctx, master, fmt.Sprint("chunkserver-", i+1))
+	if err := forEachParallel(n, func(i int) error {
+		identity, err := enrolServer(ctx, master, fmt.Sprint("chunkserver-", i+1))
 		if err == nil {
-			s := &chunkserver{held: heldFile(filepath.Dir(master), identity.ID), addr: l.Addr().String(),
+			s := &chunkserver{held: heldChunksPath(filepath.Dir(master), identity.ID), addr: l.Addr().String(),
 				last: &wire.Attach{}, known: &wire.KnownServers{},
 				masters: client.NewMasters(masters, client.Network{}.Master(identity))}
 			go s.run(ctx)
@@ -65,8 +65,8 @@ func playServers(n int, master string, masters []string) error {
 	select {} // until it is killed
 }
 
-// accept lets masters see that there is a machine behind the servers' address.
-func accept(l net.Listener) {
+// acceptProbes lets masters see that there is a machine behind the servers' address.
+func acceptProbes(l net.Listener) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -79,12 +79,12 @@ func accept(l net.Listener) {
 // run keeps a control stream, as package chunkserver does.
 func (s *chunkserver) run(ctx context.Context) {
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
-		_ = s.attach(visit, master)
+		_ = s.attachToMaster(visit, master)
 		return ctx.Err() == nil
 	}, func(rounds int) time.Duration { return min(100*time.Millisecond<<min(rounds-1, 10), 2*time.Second) })
 }
 
-func (s *chunkserver) attach(ctx context.Context, master *client.Visit) error {
+func (s *chunkserver) attachToMaster(ctx context.Context, master *client.Visit) error {
 	if master.Err != nil {
 		return master.Err
 	}
@@ -97,7 +97,7 @@ func (s *chunkserver) attach(ctx context.Context, master *client.Visit) error {
 	master.Reached()
 	_ = stream.Send(&wire.Report{Body: &wire.Report_Attach{Attach: &wire.Attach{Boot: 1, Addr: s.addr,
 		Version: "lcfs 1", Incarnation: s.last.Incarnation, Term: s.last.Term, Proof: s.last.Proof,
-		Servers: s.known, Usage: usage()}}})
+		Servers: s.known, Usage: fakeUsage()}}})
 	first, err := stream.Recv()
 	if err != nil {
 		if leader, refused := wire.SaidLeader(stream); refused {
@@ -112,8 +112,8 @@ func (s *chunkserver) attach(ctx context.Context, master *client.Visit) error {
 	var sending sync.WaitGroup
 	defer sending.Wait()
 	defer cancel()
-	sending.Go(func() { s.send(ctx, stream, reports) })
-	reports <- &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: s.has()}}
+	sending.Go(func() { s.sendReports(ctx, stream, reports) })
+	reports <- &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: s.heldChunks()}}
 	for {
 		o, err := stream.Recv()
 		if err != nil {
@@ -122,7 +122,7 @@ func (s *chunkserver) attach(ctx context.Context, master *client.Visit) error {
 		if known := o.GetPeers().GetKnown(); known != nil {
 			s.known = known
 		}
-		if r := obey(o); r != nil {
+		if r := reportForOrder(o); r != nil {
 			select {
 			case reports <- r:
 			case <-ctx.Done():
@@ -131,8 +131,8 @@ func (s *chunkserver) attach(ctx context.Context, master *client.Visit) error {
 	}
 }
 
-// has returns the chunks that the server says it has.
-func (s *chunkserver) has() *wire.HeldRanges {
+// heldChunks returns the chunks that the server says it has.
+func (s *chunkserver) heldChunks() *wire.HeldRanges {
 	h := &wire.HeldRanges{}
 	if text, err := os.ReadFile(s.held); err != nil || proto.Unmarshal(text, h) != nil {
 		return &wire.HeldRanges{Done: true}
@@ -140,22 +140,22 @@ func (s *chunkserver) has() *wire.HeldRanges {
 	return h
 }
 
-func heldFile(dir, id string) string { return filepath.Join(dir, "held-by-"+id) }
+func heldChunksPath(dir, id string) string { return filepath.Join(dir, "held-by-"+id) }
 
-// fill gives the cluster chunks, on all chunkservers.
-func (w *world) fill(chunks int) error {
+// addChunks gives the cluster chunks, on all chunkservers.
+func (w *world) addChunks(chunks int) error {
 	dirs := make([]string, len(w.masters))
 	for i, m := range w.masters {
-		stop(m.cmd)
+		stopProcess(m.cmd)
 		dirs[i] = m.config.Dir
 	}
 	held, err := mastertest.Fill(dirs, chunks)
 	if errors.Is(err, mastertest.ErrSweeping) {
-		if err := w.restart(); err != nil {
+		if err := w.restartMasters(); err != nil {
 			return err
 		}
 		time.Sleep(time.Second)
-		return w.fill(chunks)
+		return w.addChunks(chunks)
 	}
 	if err != nil {
 		return err
@@ -165,25 +165,25 @@ func (w *world) fill(chunks int) error {
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(heldFile(w.dir, string(id)), text, 0o600); err != nil {
+		if err := os.WriteFile(heldChunksPath(w.dir, string(id)), text, 0o600); err != nil {
 			return err
 		}
 	}
 	debug.FreeOSMemory()
-	return w.restart()
+	return w.restartMasters()
 }
 
-func (w *world) restart() error {
-	return each(len(w.masters), func(i int) error { return w.masters[i].start() })
+func (w *world) restartMasters() error {
+	return forEachParallel(len(w.masters), func(i int) error { return w.masters[i].start() })
 }
 
-// send says how the server is every second, and what it has done.
-func (s *chunkserver) send(ctx context.Context, stream interface{ Send(*wire.Report) error },
+// sendReports says how the server is every second, and what it has done.
+func (s *chunkserver) sendReports(ctx context.Context, stream interface{ Send(*wire.Report) error },
 	reports <-chan *wire.Report) {
 	first := time.NewTimer(rand.N(time.Second)) // they did not all start at once
 	defer first.Stop()
 	for {
-		r := &wire.Report{Body: &wire.Report_Usage{Usage: usage()}}
+		r := &wire.Report{Body: &wire.Report_Usage{Usage: fakeUsage()}}
 		select {
 		case <-ctx.Done():
 			return
@@ -197,12 +197,12 @@ func (s *chunkserver) send(ctx context.Context, stream interface{ Send(*wire.Rep
 	}
 }
 
-func usage() *wire.Usage {
+func fakeUsage() *wire.Usage {
 	return &wire.Usage{Capacity: 10 << 40, Used: 1 << 40, Free: 9 << 40, Disks: 1}
 }
 
-// obey returns what a server reports that has done what it was told.
-func obey(o *wire.Order) *wire.Report {
+// reportForOrder returns what a server reports that has done what it was told.
+func reportForOrder(o *wire.Order) *wire.Report {
 	r := &wire.Report{Id: o.Id}
 	switch b := o.Body.(type) {
 	case *wire.Order_Finalize:
@@ -221,8 +221,8 @@ func obey(o *wire.Order) *wire.Report {
 	return r
 }
 
-// enrol makes a played chunkserver a member. Masters may be electing a leader meanwhile.
-func enrol(ctx context.Context, master, id string) (identity *pki.Identity, err error) {
+// enrolServer makes a played chunkserver a member. Masters may be electing a leader meanwhile.
+func enrolServer(ctx context.Context, master, id string) (identity *pki.Identity, err error) {
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		var text string
 		if text, err = newToken(ctx, master, lcfs.RoleChunkserver); err != nil {

@@ -17,28 +17,28 @@ const maxDepth = 8
 // chooseObject chooses a way first, and then an object, which mostly exists.
 func (t *twin) chooseObject() target {
 	switch slot, ok := t.chooseSlot(0); {
-	case ok && t.chance(2):
-		return t.refresh(target{way: pick(t, byDescriptor, byDescriptor, byProc), slot: slot})
-	case t.chance(6):
-		return t.refresh(workingDirectory)
+	case ok && t.oneIn(2):
+		return t.refreshPermissions(target{way: pickOne(t, byDescriptor, byDescriptor, byProc), slot: slot})
+	case t.oneIn(6):
+		return t.refreshPermissions(workingDirectory)
 	}
-	return t.chooseName(!t.chance(10))
+	return t.chooseName(!t.oneIn(10))
 }
 
 // chooseName chooses a way to a name. With exists, it prefers the names that exist.
 func (t *twin) chooseName(exists bool) target {
 	x, dir := target{way: byCwd}, t.cwd
-	if slot, ok := t.chooseSlot(unix.S_IFDIR); ok && t.chance(4) {
+	if slot, ok := t.chooseSlot(unix.S_IFDIR); ok && t.oneIn(4) {
 		x, dir = target{way: byDirectory, slot: slot}, t.held[slot]
-	} else if !t.chance(4) {
-		return t.refresh(target{way: byPath, name: t.choosePath(exists)})
+	} else if !t.oneIn(4) {
+		return t.refreshPermissions(target{way: byPath, name: t.choosePath(exists)})
 	}
 	choices := names
 	if inside := t.namesIn(dir.ino); exists && len(inside) > 0 {
 		choices = inside
 	}
-	x.name = pick(t, choices...)
-	return t.refresh(x)
+	x.name = pickOne(t, choices...)
+	return t.refreshPermissions(x)
 }
 
 func (t *twin) choosePath(exists bool) string {
@@ -52,9 +52,9 @@ func (t *twin) choosePath(exists bool) string {
 		}
 	}
 	if exists && len(paths) > 0 {
-		return pick(t, paths...)
+		return pickOne(t, paths...)
 	}
-	return path.Join(pick(t, dirs...), pick(t, names...))
+	return path.Join(pickOne(t, dirs...), pickOne(t, names...))
 }
 
 // namesIn returns the names in a local directory.
@@ -73,7 +73,7 @@ func (t *twin) findName(ino uint64) (x target, ok bool) {
 	if i < 0 {
 		return x, false
 	}
-	return t.refresh(target{way: byPath, name: t.tree[i].path}), true
+	return t.refreshPermissions(target{way: byPath, name: t.tree[i].path}), true
 }
 
 // chooseSlot chooses a descriptor of an object of this kind, such as S_IFDIR; 0 is any kind.
@@ -86,8 +86,8 @@ func (t *twin) chooseFile() (slot int, ok bool) { return t.chooseHeld(object.isO
 
 // chooseStream is like chooseFile, but sometimes chooses any other descriptor.
 func (t *twin) chooseStream() (slot int, ok bool) {
-	if t.chance(8) {
-		return t.chooseSlot(pick[uint32](t, 0, unix.S_IFIFO))
+	if t.oneIn(8) {
+		return t.chooseSlot(pickOne[uint32](t, 0, unix.S_IFIFO))
 	}
 	return t.chooseFile()
 }
@@ -105,8 +105,8 @@ const page = 4096
 
 // chooseSize chooses an offset or a length: mostly a small one, often at the border of a page.
 func (t *twin) chooseSize() int64 {
-	size := t.Int64N(pick[int64](t, 20, 300, 3*page, 3*page, 20*page, 80*page))
-	if t.chance(4) {
+	size := t.Int64N(pickOne[int64](t, 20, 300, 3*page, 3*page, 20*page, 80*page))
+	if t.oneIn(4) {
 		size -= size % page
 	}
 	return size

@@ -10,7 +10,7 @@ import (
 
 // chooseOffset chooses an offset for preadv2 and pwritev2; -1 is the descriptor's position.
 func (t *twin) chooseOffset(slot int) int64 {
-	if t.held[slot].kind == unix.S_IFIFO || t.chance(3) {
+	if t.held[slot].kind == unix.S_IFIFO || t.oneIn(3) {
 		return -1
 	}
 	return t.chooseSize()
@@ -23,13 +23,13 @@ func (t *twin) write() {
 	}
 	off, b := t.chooseOffset(slot), t.chooseBytes(t.chooseSize())
 	if flags, _ := unix.FcntlInt(uintptr(t.local.fds[slot]), unix.F_GETFL, 0); off == -1 && flags&unix.O_APPEND != 0 {
-		t.lookAt(descriptor(slot)) // see "The size" in docs/CONSISTENCY.md
+		t.statIfChangedElsewhere(descriptorTarget(slot)) // see "The size" in docs/CONSISTENCY.md
 	}
-	t.compare(fmt.Sprintf("write fd%d, %d bytes at %d", slot, len(b), off), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprintf("write fd%d, %d bytes at %d", slot, len(b), off), func(s *side) (any, error) {
 		return unix.Pwritev2(s.fds[slot], [][]byte{b}, off, 0)
 	})
 	if t.held[slot].kind == unix.S_IFIFO {
-		t.touch(slot) // see "Times" in docs/CONSISTENCY.md
+		t.setRecentMtime(slot) // see "Times" in docs/CONSISTENCY.md
 	}
 }
 
@@ -42,7 +42,7 @@ func (t *twin) read() {
 		t.seekTo(slot, 0, unix.SEEK_SET)
 	}
 	off, size := t.chooseOffset(slot), 1+t.chooseSize()
-	t.compare(fmt.Sprintf("read fd%d, %d bytes at %d", slot, size, off), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprintf("read fd%d, %d bytes at %d", slot, size, off), func(s *side) (any, error) {
 		b := make([]byte, size)
 		n, err := unix.Preadv2(s.fds[slot], [][]byte{b}, off, 0)
 		return describeBytes(b[:max(n, 0)]), err
@@ -51,13 +51,13 @@ func (t *twin) read() {
 
 func (t *twin) seek() {
 	if slot, ok := t.chooseFile(); ok {
-		off := pick(t, 0, t.chooseSize(), -t.chooseSize())
-		t.seekTo(slot, off, pick(t, unix.SEEK_SET, unix.SEEK_CUR, unix.SEEK_END))
+		off := pickOne(t, 0, t.chooseSize(), -t.chooseSize())
+		t.seekTo(slot, off, pickOne(t, unix.SEEK_SET, unix.SEEK_CUR, unix.SEEK_END))
 	}
 }
 
 func (t *twin) seekTo(slot int, off int64, whence int) {
-	t.compare(fmt.Sprintf("lseek fd%d to %d, whence %d", slot, off, whence), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprintf("lseek fd%d to %d, whence %d", slot, off, whence), func(s *side) (any, error) {
 		return unix.Seek(s.fds[slot], off, whence)
 	})
 }
@@ -72,7 +72,7 @@ func (t *twin) seekData() {
 	}
 	content, err := os.ReadFile(procPath(t.local.fds[slot]))
 	t.must(err)
-	t.compare(fmt.Sprintf("copy fd%d with SEEK_DATA and SEEK_HOLE", slot), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprintf("copy fd%d with SEEK_DATA and SEEK_HOLE", slot), func(s *side) (any, error) {
 		copied := make([]byte, len(content))
 		for end := int64(0); ; {
 			start, err := unix.Seek(s.fds[slot], end, unix.SEEK_DATA)
@@ -97,18 +97,19 @@ func (t *twin) allocate() {
 		return
 	}
 	const keep, punch, zero = unix.FALLOC_FL_KEEP_SIZE, unix.FALLOC_FL_PUNCH_HOLE, unix.FALLOC_FL_ZERO_RANGE
-	mode, off, size := pick[uint32](t, 0, keep, keep|punch, keep|punch, zero, keep|zero), t.chooseSize(), t.chooseSize()
-	if t.do(fmt.Sprintf("fallocate fd%d, %d bytes at %d, mode %d", slot, size, off, mode), func(s *side) error {
+	mode := pickOne[uint32](t, 0, keep, keep|punch, keep|punch, zero, keep|zero)
+	off, size := t.chooseSize(), t.chooseSize()
+	if t.compareErrors(fmt.Sprintf("fallocate fd%d, %d bytes at %d, mode %d", slot, size, off, mode), func(s *side) error {
 		return unix.Fallocate(s.fds[slot], mode, off, size)
 	}) {
-		t.touch(slot) // POSIX does not say whether the mtime changes if the content does not
+		t.setRecentMtime(slot) // POSIX does not say whether the mtime changes if the content does not
 	}
 }
 
-// touch gives both sides a recent mtime.
-func (t *twin) touch(slot int) {
-	t.asRoot()
-	t.do(fmt.Sprint("touch fd", slot), func(s *side) error {
+// setRecentMtime gives both sides a recent mtime.
+func (t *twin) setRecentMtime(slot int) {
+	t.becomeRoot()
+	t.compareErrors(fmt.Sprint("touch fd", slot), func(s *side) error {
 		return unix.UtimesNano(procPath(s.fds[slot]), []unix.Timespec{{Nsec: unix.UTIME_OMIT}, {Nsec: unix.UTIME_NOW}})
 	})
 }
@@ -119,10 +120,10 @@ func (t *twin) copyRange() {
 	if !ok {
 		return
 	}
-	t.lookAt(descriptor(from)) // see "The size" in docs/CONSISTENCY.md
-	fromOff, toOff, size := pick(t, 0, t.chooseSize()), t.chooseSize(), int(1+t.chooseSize())
+	t.statIfChangedElsewhere(descriptorTarget(from)) // see "The size" in docs/CONSISTENCY.md
+	fromOff, toOff, size := pickOne(t, 0, t.chooseSize()), t.chooseSize(), int(1+t.chooseSize())
 	what := fmt.Sprintf("copy_file_range fd%d at %d to fd%d at %d, %d bytes", from, fromOff, to, toOff, size)
-	t.compare(what, func(s *side) (any, error) {
+	t.compareResults(what, func(s *side) (any, error) {
 		return unix.CopyFileRange(s.fds[from], new(fromOff), s.fds[to], new(toOff), size, 0)
 	})
 }
@@ -133,7 +134,7 @@ func (t *twin) transferDirect() {
 	if !ok {
 		return
 	}
-	off, content, writes := t.chooseSize()&^(page-1), t.chooseBytes(page*(1+t.Int64N(3))), t.chance(2)
+	off, content, writes := t.chooseSize()&^(page-1), t.chooseBytes(page*(1+t.Int64N(3))), t.oneIn(2)
 	b, err := unix.Mmap(-1, 0, len(content), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned
 	if t.must(err); err != nil {
 		return
@@ -142,8 +143,8 @@ func (t *twin) transferDirect() {
 	if writes {
 		what, transfer = "write", unix.Pwrite
 	}
-	t.refresh(descriptor(slot)) // the file is opened again
-	t.compare(fmt.Sprintf("%s fd%d with O_DIRECT, %d bytes at %d", what, slot, len(b), off), func(s *side) (any, error) {
+	t.refreshPermissions(descriptorTarget(slot)) // the file is opened again
+	t.compareResults(fmt.Sprintf("%s fd%d with O_DIRECT, %d bytes at %d", what, slot, len(b), off), func(s *side) (any, error) {
 		fd, err := unix.Open(procPath(s.fds[slot]), unix.O_RDWR|unix.O_DIRECT, 0)
 		if err != nil {
 			return nil, err
@@ -157,8 +158,8 @@ func (t *twin) transferDirect() {
 
 func (t *twin) setAppend() {
 	if slot, ok := t.chooseFile(); ok {
-		flags := pick(t, 0, unix.O_APPEND)
-		t.compare(fmt.Sprintf("F_SETFL fd%d %#o", slot, flags), func(s *side) (any, error) {
+		flags := pickOne(t, 0, unix.O_APPEND)
+		t.compareResults(fmt.Sprintf("F_SETFL fd%d %#o", slot, flags), func(s *side) (any, error) {
 			return unix.FcntlInt(uintptr(s.fds[slot]), unix.F_SETFL, flags)
 		})
 	}
@@ -171,7 +172,7 @@ func (t *twin) sync() {
 }
 
 func (t *twin) syncSlot(slot int) {
-	t.do(fmt.Sprint("fsync fd", slot), func(s *side) error { return unix.Fsync(s.fds[slot]) })
+	t.compareErrors(fmt.Sprint("fsync fd", slot), func(s *side) error { return unix.Fsync(s.fds[slot]) })
 }
 
 // lock takes, tests or releases a lock that belongs to an open file, so that the twin's descriptors
@@ -181,19 +182,21 @@ func (t *twin) lock() {
 	if !ok {
 		return
 	}
-	if t.chance(3) {
-		how := pick(t, unix.LOCK_SH, unix.LOCK_EX, unix.LOCK_UN)
-		t.do(fmt.Sprintf("flock fd%d %d", slot, how), func(s *side) error { return unix.Flock(s.fds[slot], how|unix.LOCK_NB) })
+	if t.oneIn(3) {
+		how := pickOne(t, unix.LOCK_SH, unix.LOCK_EX, unix.LOCK_UN)
+		t.compareErrors(fmt.Sprintf("flock fd%d %d", slot, how), func(s *side) error {
+			return unix.Flock(s.fds[slot], how|unix.LOCK_NB)
+		})
 		return
 	}
-	kind := pick[int16](t, unix.F_RDLCK, unix.F_RDLCK, unix.F_WRLCK, unix.F_WRLCK, unix.F_UNLCK)
-	t.lockRange(slot, pick(t, unix.F_OFD_GETLK, unix.F_OFD_SETLK, unix.F_OFD_SETLK),
+	kind := pickOne[int16](t, unix.F_RDLCK, unix.F_RDLCK, unix.F_WRLCK, unix.F_WRLCK, unix.F_UNLCK)
+	t.lockRange(slot, pickOne(t, unix.F_OFD_GETLK, unix.F_OFD_SETLK, unix.F_OFD_SETLK),
 		unix.Flock_t{Type: kind, Start: t.Int64N(4), Len: 1 + t.Int64N(4)})
 }
 
 func (t *twin) lockRange(slot, command int, lock unix.Flock_t) {
 	what := fmt.Sprintf("fcntl fd%d %d, type %d, %d bytes at %d", slot, command, lock.Type, lock.Len, lock.Start)
-	t.compare(what, func(s *side) (any, error) {
+	t.compareResults(what, func(s *side) (any, error) {
 		answer := lock
 		err := unix.FcntlFlock(uintptr(s.fds[slot]), command, &answer)
 		return answer.Type == unix.F_UNLCK, err // any of several conflicting locks may be named
@@ -202,7 +205,7 @@ func (t *twin) lockRange(slot, command int, lock unix.Flock_t) {
 
 // unlock releases all locks of an open file.
 func (t *twin) unlock(slot int) {
-	t.do(fmt.Sprint("unlock fd", slot), func(s *side) error {
+	t.compareErrors(fmt.Sprint("unlock fd", slot), func(s *side) error {
 		return errors.Join(unix.Flock(s.fds[slot], unix.LOCK_UN),
 			unix.FcntlFlock(uintptr(s.fds[slot]), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_UNLCK}))
 	})

@@ -25,9 +25,10 @@ func (t *twin) mapFile() {
 	if !ok || t.held[slot].flags&unix.O_APPEND != 0 && cluster.LinuxBefore(6, 6) { // see docs/CONSISTENCY.md
 		return
 	}
-	i, access := t.IntN(len(t.mappings)), unix.PROT_READ|pick(t, 0, unix.PROT_WRITE, unix.PROT_WRITE, unix.PROT_WRITE)
+	i := t.IntN(len(t.mappings))
+	access := unix.PROT_READ | pickOne(t, 0, unix.PROT_WRITE, unix.PROT_WRITE, unix.PROT_WRITE)
 	t.unmap(i)
-	if !t.do(fmt.Sprintf("map%d = mmap fd%d, access %d", i, slot, access), func(s *side) error {
+	if !t.compareErrors(fmt.Sprintf("map%d = mmap fd%d, access %d", i, slot, access), func(s *side) error {
 		var st unix.Stat_t
 		err := unix.Fstat(s.fds[slot], &st)
 		if s.mapped[i] = st.Ino; err == nil {
@@ -42,9 +43,9 @@ func (t *twin) mapFile() {
 	t.mappings[i] = mapping{exists: true, writable: access&unix.PROT_WRITE != 0, local: local}
 }
 
-// store stores only before the end of the file; see "Stores through a mapping" in
+// storeToMapping stores only before the end of the file; see "Stores through a mapping" in
 // docs/CONSISTENCY.md.
-func (t *twin) store() {
+func (t *twin) storeToMapping() {
 	i := t.IntN(len(t.mappings))
 	if !t.mappings[i].writable {
 		return
@@ -57,22 +58,22 @@ func (t *twin) store() {
 	}
 	off := t.Int64N(end)
 	b := t.chooseBytes(min(1+t.chooseSize(), end-off))
-	t.do(fmt.Sprintf("store map%d, %d bytes at %d", i, len(b), off), func(s *side) error {
+	t.compareErrors(fmt.Sprintf("store map%d, %d bytes at %d", i, len(b), off), func(s *side) error {
 		s.stored[s.mapped[i]] = true
 		return copyMapped(s.memory[i][off:], b)
 	})
-	if t.chance(6) {
+	if t.oneIn(6) {
 		t.syncMapping(i)
 	}
 }
 
-// load reads within one page, which may lie behind the end of the file.
-func (t *twin) load() {
+// loadFromMapping reads within one page, which may lie behind the end of the file.
+func (t *twin) loadFromMapping() {
 	i, off := t.IntN(len(t.mappings)), t.chooseSize()%mappingSize
 	if !t.mappings[i].exists {
 		return
 	}
-	t.compare(fmt.Sprintf("load map%d at %d", i, off), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprintf("load map%d at %d", i, off), func(s *side) (any, error) {
 		b := make([]byte, page-off%page)
 		err := copyMapped(b, s.memory[i][off:])
 		return describeBytes(b), err
@@ -90,14 +91,14 @@ func copyMapped(to, from []byte) (err error) {
 }
 
 func (t *twin) syncMapping(i int) {
-	t.do(fmt.Sprint("msync map", i), func(s *side) error { return unix.Msync(s.memory[i], unix.MS_SYNC) })
+	t.compareErrors(fmt.Sprint("msync map", i), func(s *side) error { return unix.Msync(s.memory[i], unix.MS_SYNC) })
 }
 
 func (t *twin) unmapAny() { t.unmap(t.IntN(len(t.mappings))) }
 
 func (t *twin) unmap(i int) {
 	if t.mappings[i].exists {
-		t.do(fmt.Sprint("munmap map", i), func(s *side) error { return unix.Munmap(s.memory[i]) })
+		t.compareErrors(fmt.Sprint("munmap map", i), func(s *side) error { return unix.Munmap(s.memory[i]) })
 		t.mappings[i] = mapping{}
 	}
 }

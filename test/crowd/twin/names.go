@@ -11,7 +11,7 @@ const maxEntries = 14
 
 // changeName makes a call that may change names, and reports whether it has succeeded.
 func (t *twin) changeName(what string, call func(*side) error) bool {
-	ok := t.do(what, call)
+	ok := t.compareErrors(what, call)
 	if ok {
 		t.readTree()
 	}
@@ -26,27 +26,28 @@ func (t *twin) addName(what string, call func(s *side, dir int, path string) err
 	}
 	x := t.chooseName(false)
 	t.changeName(fmt.Sprint(what, " ", x), func(s *side) error {
-		dir, path := s.at(x)
+		dir, path := s.dirAndPath(x)
 		return call(s, dir, path)
 	})
 }
 
 func (t *twin) makeDirectory() {
-	mode := pick(t, modes...)
+	mode := pickOne(t, modes...)
 	t.addName(fmt.Sprintf("mkdir %o", mode), func(_ *side, dir int, path string) error {
 		return unix.Mkdirat(dir, path, mode)
 	})
 }
 
 func (t *twin) makeNode() {
-	mode := 0o666 | pick[uint32](t, unix.S_IFIFO, unix.S_IFIFO, unix.S_IFIFO, unix.S_IFREG, unix.S_IFSOCK, unix.S_IFCHR)
+	mode := 0o666 | pickOne[uint32](t,
+		unix.S_IFIFO, unix.S_IFIFO, unix.S_IFIFO, unix.S_IFREG, unix.S_IFSOCK, unix.S_IFCHR)
 	t.addName(fmt.Sprintf("mknod %o", mode), func(_ *side, dir int, path string) error {
 		return unix.Mknodat(dir, path, mode, int(unix.Mkdev(240, 300))) // a number that no driver has
 	})
 }
 
 func (t *twin) makeSymlink() {
-	to := pick(t, "a", "b", "c/d", ".")
+	to := pickOne(t, "a", "b", "c/d", ".")
 	t.addName("symlink to "+to+" at", func(_ *side, dir int, path string) error { return unix.Symlinkat(to, dir, path) })
 }
 
@@ -59,7 +60,7 @@ func (t *twin) link() {
 		if x.way == byDescriptor && t.user == 0 { // others may not use AT_EMPTY_PATH
 			return unix.Linkat(s.fds[x.slot], "", dir, path, unix.AT_EMPTY_PATH)
 		}
-		oldDir, oldPath := s.at(x)
+		oldDir, oldPath := s.dirAndPath(x)
 		return unix.Linkat(oldDir, oldPath, dir, path, unix.AT_SYMLINK_FOLLOW)
 	})
 }
@@ -70,7 +71,7 @@ func (t *twin) remove() { t.removeName(t.chooseName(true)) }
 func (t *twin) removeName(x target) {
 	for _, i := range t.Perm(2) {
 		if t.changeName(fmt.Sprint([]string{"unlink ", "rmdir "}[i], x), func(s *side) error {
-			dir, path := s.at(x)
+			dir, path := s.dirAndPath(x)
 			return unix.Unlinkat(dir, path, i*unix.AT_REMOVEDIR)
 		}) {
 			return
@@ -79,17 +80,17 @@ func (t *twin) removeName(x target) {
 }
 
 func (t *twin) rename() {
-	flags := pick[uint](t, 0, 0, 0, 0, 0, unix.RENAME_NOREPLACE, unix.RENAME_EXCHANGE)
-	t.move(t.chooseName(true), t.chooseName(flags == unix.RENAME_EXCHANGE || t.chance(3)), flags)
+	flags := pickOne[uint](t, 0, 0, 0, 0, 0, unix.RENAME_NOREPLACE, unix.RENAME_EXCHANGE)
+	t.move(t.chooseName(true), t.chooseName(flags == unix.RENAME_EXCHANGE || t.oneIn(3)), flags)
 }
 
 func (t *twin) move(from, to target, flags uint) {
 	if t.isDirectory(from) && t.isDirectory(to) {
-		t.lookAt(to) // docs/CONSISTENCY.md allows ESTALE if another mount has moved both
+		t.statIfChangedElsewhere(to) // docs/CONSISTENCY.md allows ESTALE if another mount has moved both
 	}
 	t.changeName(fmt.Sprintf("rename %v %v, flags %d", from, to, flags), func(s *side) error {
-		fromDir, fromPath := s.at(from)
-		toDir, toPath := s.at(to)
+		fromDir, fromPath := s.dirAndPath(from)
+		toDir, toPath := s.dirAndPath(to)
 		return unix.Renameat2(fromDir, fromPath, toDir, toPath, flags)
 	})
 }
@@ -97,17 +98,17 @@ func (t *twin) move(from, to target, flags uint) {
 // removeHeld removes or replaces an object that a descriptor or a working directory holds, in any
 // mount. Sometimes it then waits until the masters have freed the inode.
 func (t *twin) removeHeld() {
-	p := pick(t, t.pairs...)
-	x, ok := t.findName(pick(t, append(p.held[:], p.cwd)...).ino)
+	p := pickOne(t, t.pairs...)
+	x, ok := t.findName(pickOne(t, append(p.held[:], p.cwd)...).ino)
 	if !ok {
 		return
 	}
-	if t.chance(3) {
+	if t.oneIn(3) {
 		t.move(t.chooseName(true), x, 0)
 	} else {
 		t.removeName(x)
 	}
-	if t.chance(3) {
+	if t.oneIn(3) {
 		t.pause()
 	}
 }

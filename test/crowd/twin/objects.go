@@ -14,11 +14,11 @@ import (
 
 func (t *twin) stat() {
 	x := t.chooseObject()
-	t.compare(fmt.Sprint("stat ", x), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprint("stat ", x), func(s *side) (any, error) {
 		var st unix.Stat_t
-		dir, path, flags := s.atFlags(x)
+		dir, path, flags := s.dirPathAndFlags(x)
 		err := unix.Fstatat(dir, path, &st, flags)
-		return s.describe(&st), err
+		return s.describeAttrs(&st), err
 	})
 }
 
@@ -26,23 +26,23 @@ func (t *twin) stat() {
 var modes = []uint32{0o777, 0o777, 0o666, 0o755, 0o644, 0o700, 0o444, 0o1777, 0o2777, 0o4777, 0o6775}
 
 func (t *twin) chmod() {
-	x, mode := t.chooseObject(), pick(t, modes...)
-	t.do(fmt.Sprintf("chmod %v %o", x, mode), func(s *side) error {
+	x, mode := t.chooseObject(), pickOne(t, modes...)
+	t.compareErrors(fmt.Sprintf("chmod %v %o", x, mode), func(s *side) error {
 		if x.way == byDescriptor {
 			return unix.Fchmod(s.fds[x.slot], mode)
 		}
-		dir, path := s.at(x)
+		dir, path := s.dirAndPath(x)
 		return unix.Fchmodat(dir, path, mode, 0)
 	})
 }
 
 func (t *twin) chown() {
-	x, user, group := t.chooseObject(), pick(t, -1, 0, alice, bob), pick(t, -1, 0, alice, bob)
+	x, user, group := t.chooseObject(), pickOne(t, -1, 0, alice, bob), pickOne(t, -1, 0, alice, bob)
 	if user == -1 && group == -1 { // keeps the set-ID bits; see docs/CONSISTENCY.md
 		return
 	}
-	t.do(fmt.Sprintf("chown %v %d:%d", x, user, group), func(s *side) error {
-		dir, path, flags := s.atFlags(x)
+	t.compareErrors(fmt.Sprintf("chown %v %d:%d", x, user, group), func(s *side) error {
+		dir, path, flags := s.dirPathAndFlags(x)
 		return unix.Fchownat(dir, path, user, group, flags)
 	})
 }
@@ -53,18 +53,18 @@ func (t *twin) setTimes() {
 	for i := range times {
 		old := unix.NsecToTimespec(t.Int64N(longAgo.UnixNano()) - 1e17)
 		now, omit := unix.Timespec{Nsec: unix.UTIME_NOW}, unix.Timespec{Nsec: unix.UTIME_OMIT}
-		times[i] = pick(t, old, old, old, old, now, omit)
+		times[i] = pickOne(t, old, old, old, old, now, omit)
 	}
-	t.do(fmt.Sprint("utimensat ", x, times), func(s *side) error {
-		dir, path, flags := s.atFlags(x)
+	t.compareErrors(fmt.Sprint("utimensat ", x, times), func(s *side) error {
+		dir, path, flags := s.dirPathAndFlags(x)
 		return unix.UtimesNanoAt(dir, path, times, flags)
 	})
 }
 
 func (t *twin) access() {
 	x, mode := t.chooseObject(), t.Uint32N(8)
-	t.do(fmt.Sprint("access ", x, " ", mode), func(s *side) error {
-		dir, path, flags := s.atFlags(x)
+	t.compareErrors(fmt.Sprint("access ", x, " ", mode), func(s *side) error {
+		dir, path, flags := s.dirPathAndFlags(x)
 		return unix.Faccessat2(dir, path, mode, flags|unix.AT_EACCESS)
 	})
 }
@@ -78,9 +78,9 @@ const (
 var xattrs = []string{"user.a", "user.b", "trusted.c"}
 
 func (t *twin) setXattr() {
-	x, name, value := t.chooseObject(), pick(t, xattrs...), t.chooseBytes(pick[int64](t, 0, 5, 600))
-	flags := pick(t, 0, 0, unix.XATTR_CREATE, unix.XATTR_REPLACE)
-	t.do(fmt.Sprintf("setxattr %v %s, %d bytes, flags %d", x, name, len(value), flags),
+	x, name, value := t.chooseObject(), pickOne(t, xattrs...), t.chooseBytes(pickOne[int64](t, 0, 5, 600))
+	flags := pickOne(t, 0, 0, unix.XATTR_CREATE, unix.XATTR_REPLACE)
+	t.compareErrors(fmt.Sprintf("setxattr %v %s, %d bytes, flags %d", x, name, len(value), flags),
 		func(s *side) error { return s.setXattr(x, name, value, flags) })
 }
 
@@ -94,22 +94,22 @@ func (s *side) setXattr(x target, name string, value []byte, flags int) error {
 // setACL sets a list that lets the group execute, for the reason given at modes.
 func (t *twin) setACL() {
 	const owner, user, group, mask, others, noID = 1, 2, 4, 16, 32, 1<<32 - 1
-	x, name := t.chooseObject(), pick(t, accessACL, accessACL, defaultACL)
+	x, name := t.chooseObject(), pickOne(t, accessACL, accessACL, defaultACL)
 	entries := [][3]uint32{{owner, 7, noID}, {user, t.Uint32N(8), alice}, {group, t.Uint32N(8) | 1, noID},
 		{mask, t.Uint32N(8) | 1, noID}, {others, t.Uint32N(8), noID}}
-	if t.chance(4) { // the mode can say as much
+	if t.oneIn(4) { // the mode can say as much
 		entries = [][3]uint32{entries[0], entries[2], entries[4]}
 	}
 	value := binary.LittleEndian.AppendUint32(nil, 2)
 	for _, e := range entries {
 		value = binary.LittleEndian.AppendUint32(binary.LittleEndian.AppendUint32(value, e[0]|e[1]<<16), e[2])
 	}
-	t.do(fmt.Sprintf("setxattr %v %s %x", x, name, value), func(s *side) error { return s.setXattr(x, name, value, 0) })
+	t.compareErrors(fmt.Sprintf("setxattr %v %s %x", x, name, value), func(s *side) error { return s.setXattr(x, name, value, 0) })
 }
 
 func (t *twin) removeXattr() {
-	x, name := t.chooseObject(), pick(t, pick(t, xattrs...), pick(t, accessACL, defaultACL))
-	t.do(fmt.Sprint("removexattr ", x, " ", name), func(s *side) error {
+	x, name := t.chooseObject(), pickOne(t, pickOne(t, xattrs...), pickOne(t, accessACL, defaultACL))
+	t.compareErrors(fmt.Sprint("removexattr ", x, " ", name), func(s *side) error {
 		if x.way == byDescriptor {
 			return unix.Fremovexattr(s.fds[x.slot], name)
 		}
@@ -119,8 +119,8 @@ func (t *twin) removeXattr() {
 
 func (t *twin) readXattrs() {
 	x := t.chooseObject()
-	t.lookAt(x) // the kernel keeps access control lists; see docs/CONSISTENCY.md
-	t.compare(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
+	t.statIfChangedElsewhere(x) // the kernel keeps access control lists; see docs/CONSISTENCY.md
+	t.compareResults(fmt.Sprint("read the xattrs of ", x), func(s *side) (any, error) { return s.describeXattrs(x) })
 }
 
 func (s *side) describeXattrs(x target) (string, error) {
@@ -143,8 +143,8 @@ func (s *side) describeXattrs(x target) (string, error) {
 }
 
 func (t *twin) truncate() {
-	x, size := t.chooseObject(), pick(t, 0, t.chooseSize(), t.chooseSize())
-	t.do(fmt.Sprint("truncate ", x, " ", size), func(s *side) error {
+	x, size := t.chooseObject(), pickOne(t, 0, t.chooseSize(), t.chooseSize())
+	t.compareErrors(fmt.Sprint("truncate ", x, " ", size), func(s *side) error {
 		if x.way == byDescriptor {
 			return unix.Ftruncate(s.fds[x.slot], size)
 		}
@@ -157,9 +157,9 @@ func (t *twin) readLink() {
 	if x.way == byProc { // that link contains the side's directory
 		x.way = byDescriptor
 	}
-	t.compare(fmt.Sprint("readlink ", x), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprint("readlink ", x), func(s *side) (any, error) {
 		b := make([]byte, page)
-		dir, path, _ := s.atFlags(x)
+		dir, path, _ := s.dirPathAndFlags(x)
 		n, err := unix.Readlinkat(dir, path, b)
 		return string(b[:max(n, 0)]), err
 	})
@@ -167,11 +167,11 @@ func (t *twin) readLink() {
 
 func (t *twin) list() {
 	x := t.chooseObject()
-	t.compare(fmt.Sprint("list ", x), func(s *side) (any, error) {
+	t.compareResults(fmt.Sprint("list ", x), func(s *side) (any, error) {
 		if x.way == byDescriptor && t.held[x.slot].kind == unix.S_IFDIR {
 			return describeNames(s.fds[x.slot])
 		}
-		dir, path := s.at(x)
+		dir, path := s.dirAndPath(x)
 		fd, err := unix.Openat(dir, path, unix.O_DIRECTORY, 0)
 		if err != nil {
 			return nil, err

@@ -60,8 +60,8 @@ func (f *filesystem) newSide(root string) *side {
 	return s
 }
 
-// run makes a call in the side's thread, with the rights of a user.
-func (s *side) run(user int, call func(*side) (any, error)) outcome {
+// runAsUser makes a call in the side's thread, with the rights of a user.
+func (s *side) runAsUser(user int, call func(*side) (any, error)) outcome {
 	done := make(chan outcome)
 	s.calls <- func() {
 		_, _ = unix.Setfsgid(user), unix.Setfsuid(user) // they report no errors
@@ -114,21 +114,21 @@ func (s *side) path(x target) string {
 	return procPath(s.fds[x.slot])
 }
 
-// at returns the target for a call that takes a directory and a path.
-func (s *side) at(x target) (dir int, path string) {
+// dirAndPath returns the target for a call that takes a directory and a path.
+func (s *side) dirAndPath(x target) (dir int, path string) {
 	if x.way == byDirectory {
 		return s.fds[x.slot], x.name
 	}
 	return unix.AT_FDCWD, s.path(x)
 }
 
-// atFlags is like at, for a call that also knows AT_EMPTY_PATH and AT_SYMLINK_NOFOLLOW. The call
-// then follows no symbolic link at the end of a name.
-func (s *side) atFlags(x target) (dir int, path string, flags int) {
+// dirPathAndFlags is like dirAndPath, for a call that also knows AT_EMPTY_PATH and
+// AT_SYMLINK_NOFOLLOW. The call then follows no symbolic link at the end of a name.
+func (s *side) dirPathAndFlags(x target) (dir int, path string, flags int) {
 	if x.way == byDescriptor {
 		return s.fds[x.slot], "", unix.AT_EMPTY_PATH
 	}
-	if dir, path = s.at(x); x.way != byProc {
+	if dir, path = s.dirAndPath(x); x.way != byProc {
 		flags = unix.AT_SYMLINK_NOFOLLOW
 	}
 	return dir, path, flags

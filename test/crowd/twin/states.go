@@ -15,24 +15,24 @@ import (
 // expired, and the masters have freed the removed inodes. No result may depend on the time.
 func (t *twin) pause() {
 	length := 30 * time.Millisecond
-	if t.chance(20) {
+	if t.oneIn(20) {
 		length = 2100 * time.Millisecond
 	}
-	t.note(fmt.Sprint("pause ", length), "")
+	t.recordCall(fmt.Sprint("pause ", length), "")
 	time.Sleep(length)
 }
 
-// evict makes the kernel drop the clean pages of a file, or all names and inodes of the mount that
-// no program holds. The kernel does the latter when a mount is configured again, even with no
-// change.
-func (t *twin) evict() {
-	if slot, ok := t.chooseFile(); ok && t.chance(2) {
-		t.do(fmt.Sprint("drop the pages of fd", slot), func(s *side) error {
+// dropKernelCaches makes the kernel drop the clean pages of a file, or all names and inodes of the
+// mount that no program holds. The kernel does the latter when a mount is configured again, even
+// with no change.
+func (t *twin) dropKernelCaches() {
+	if slot, ok := t.chooseFile(); ok && t.oneIn(2) {
+		t.compareErrors(fmt.Sprint("drop the pages of fd", slot), func(s *side) error {
 			return unix.Fadvise(s.fds[slot], 0, 0, unix.FADV_DONTNEED)
 		})
 		return
 	}
-	t.note("drop the kernel's names and inodes", "")
+	t.recordCall("drop the kernel's names and inodes", "")
 	fd, err := unix.Fspick(unix.AT_FDCWD, t.point, 0)
 	if err == nil {
 		err = errors.Join(unix.FsconfigReconfigure(fd), unix.Close(fd))
@@ -40,18 +40,19 @@ func (t *twin) evict() {
 	t.must(err)
 }
 
-func (t *twin) changeMount() { t.goTo(pick(t, t.pairs...)) }
+func (t *twin) changeMount() { t.switchToMount(pickOne(t, t.pairs...)) }
 
-// goTo continues in another mount. Descriptors and the working directory stay in the mount that the
-// twin leaves. It does what docs/CONSISTENCY.md asks of programs that share files between mounts.
-func (t *twin) goTo(next *pair) {
+// switchToMount continues in another mount. Descriptors and the working directory stay in the mount
+// that the twin leaves. It does what docs/CONSISTENCY.md asks of programs that share files between
+// mounts.
+func (t *twin) switchToMount(next *pair) {
 	if next == t.pair {
 		return
 	}
-	t.asRoot()
+	t.becomeRoot()
 	t.leaveMount()
 	t.pair = next
-	t.note("go to "+t.point, "")
+	t.recordCall("go to "+t.point, "")
 	t.enterMount()
 }
 
@@ -67,7 +68,7 @@ func (t *twin) leaveMount() {
 	for slot, o := range t.held {
 		switch {
 		case o.kind == unix.S_IFIFO && o.flags&unix.O_PATH == 0:
-			t.release(slot)
+			t.releaseSlot(slot)
 		case o.isOpenFile() && o.flags&unix.O_ACCMODE != unix.O_RDONLY:
 			t.syncSlot(slot)
 		}
@@ -84,27 +85,27 @@ func (t *twin) enterMount() {
 				lock.Type = unix.F_RDLCK
 			}
 			t.lockRange(slot, unix.F_OFD_SETLK, lock)
-			if t.chance(3) {
+			if t.oneIn(3) {
 				t.seekTo(slot, 0, unix.SEEK_END)
 			}
 			lock.Type = unix.F_UNLCK
 			t.lockRange(slot, unix.F_OFD_SETLK, lock)
 		}
 	}
-	t.giveUpRemoved()
+	t.releaseRemoved()
 }
 
-// giveUpRemoved lets go of the objects that have no name, except for open files, if another mount
+// releaseRemoved lets go of the objects that have no name, except for open files, if another mount
 // may have removed them. Before Linux 6.18, a mount does not keep all that it has removed itself,
 // either. docs/CONSISTENCY.md lists both.
-func (t *twin) giveUpRemoved() {
+func (t *twin) releaseRemoved() {
 	if len(t.pairs) == 1 && !cluster.LinuxBefore(6, 18) {
 		return
 	}
-	t.asRoot()
+	t.becomeRoot()
 	for slot, o := range t.held {
-		if o.kind != 0 && !o.isOpenFile() && t.changeRemoved(descriptor(slot)) {
-			t.release(slot)
+		if o.kind != 0 && !o.isOpenFile() && t.changeRemoved(descriptorTarget(slot)) {
+			t.releaseSlot(slot)
 		}
 	}
 	if t.changeRemoved(workingDirectory) {
@@ -112,17 +113,19 @@ func (t *twin) giveUpRemoved() {
 	}
 }
 
-// refresh gives the kernel the present mode and owner of a target and of its directory, before a
-// call of an ordinary user; see "Permission checks" in docs/CONSISTENCY.md. It returns the target.
-func (t *twin) refresh(x target) target {
+// refreshPermissions gives the kernel the present mode and owner of a target and of its directory,
+// before a call of an ordinary user; see "Permission checks" in docs/CONSISTENCY.md. It returns the
+// target.
+func (t *twin) refreshPermissions(x target) target {
 	if t.user != 0 {
-		t.lookAt(x)
+		t.statIfChangedElsewhere(x)
 	}
 	return x
 }
 
-// lookAt calls stat in the mount, if another mount may have changed a target or its directory.
-func (t *twin) lookAt(x target) {
+// statIfChangedElsewhere calls stat in the mount, if another mount may have changed a target or its
+// directory.
+func (t *twin) statIfChangedElsewhere(x target) {
 	if len(t.pairs) > 1 {
 		t.statInMount(x)
 	}
@@ -134,9 +137,9 @@ func (t *twin) statInMount(x target) {
 	if x.name != "" {
 		above.name = path.Dir(x.name)
 	}
-	t.mount.run(0, func(s *side) (any, error) {
+	t.mount.runAsUser(0, func(s *side) (any, error) {
 		for _, x := range []target{above, above, x, x} { // the kernel may ignore the first answer
-			dir, path, flags := s.atFlags(x)
+			dir, path, flags := s.dirPathAndFlags(x)
 			_ = unix.Fstatat(dir, path, new(unix.Stat_t), flags) // the name need not exist
 		}
 		return nil, nil
@@ -153,8 +156,8 @@ func (t *twin) changeRemoved(x target) bool {
 	if st.Mode&(unix.S_ISUID|unix.S_ISGID) != 0 { // chown would clear them on one side only
 		return true
 	}
-	t.do(fmt.Sprint("chown of the removed ", x), func(s *side) error {
-		dir, path, flags := s.atFlags(x)
+	t.compareErrors(fmt.Sprint("chown of the removed ", x), func(s *side) error {
+		dir, path, flags := s.dirPathAndFlags(x)
 		if err := unix.Fchownat(dir, path, int(st.Uid), int(st.Gid), flags); !isGone(err) {
 			return err
 		}

@@ -22,9 +22,9 @@ type entry struct {
 	ino, parent uint64
 }
 
-// walk visits a directory and everything below it, in the order of the names. The directory itself
-// has the path ".".
-func walk(root string, visit func(path string, st *unix.Stat_t) error) error {
+// walkTree visits a directory and everything below it, in the order of the names. The directory
+// itself has the path ".".
+func walkTree(root string, visit func(path string, st *unix.Stat_t) error) error {
 	return filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		var st unix.Stat_t
 		if err == nil {
@@ -44,7 +44,7 @@ func walk(root string, visit func(path string, st *unix.Stat_t) error) error {
 func (t *twin) readTree() {
 	t.tree = t.tree[:0]
 	inodes := map[string]uint64{}
-	t.must(walk(t.Local, func(path string, st *unix.Stat_t) error {
+	t.must(walkTree(t.Local, func(path string, st *unix.Stat_t) error {
 		if inodes[path] = st.Ino; path != "." {
 			t.tree = append(t.tree, entry{path, st.Mode & unix.S_IFMT, st.Ino, inodes[filepath.Dir(path)]})
 		}
@@ -54,15 +54,15 @@ func (t *twin) readTree() {
 
 // compareTrees compares all names, attributes and contents, and which names share an inode.
 func (t *twin) compareTrees() {
-	t.asRoot()
-	t.compare("the tree", func(s *side) (any, error) {
+	t.becomeRoot()
+	t.compareResults("the tree", func(s *side) (any, error) {
 		var lines []string
 		first := map[uint64]string{}
-		err := walk(s.root, func(path string, st *unix.Stat_t) error {
+		err := walkTree(s.root, func(path string, st *unix.Stat_t) error {
 			x := target{name: path}
 			content, err := describeContent(s.path(x), st)
 			xattrs, xattrErr := s.describeXattrs(x)
-			lines = append(lines, fmt.Sprint(x, " ", s.describe(st), " ", content, " ", xattrs, " ", first[st.Ino]))
+			lines = append(lines, fmt.Sprint(x, " ", s.describeAttrs(st), " ", content, " ", xattrs, " ", first[st.Ino]))
 			if first[st.Ino] == "" {
 				first[st.Ino] = "same as " + x.String()
 			}
@@ -93,8 +93,8 @@ func describeBytes(b []byte) string {
 	return fmt.Sprintf("%d bytes, %d zeros, crc %08x", len(b), zeros, crc32.ChecksumIEEE(b))
 }
 
-// describe returns the attributes that POSIX defines for all filesystems alike.
-func (f *filesystem) describe(st *unix.Stat_t) string {
+// describeAttrs returns the attributes that POSIX defines for all filesystems alike.
+func (f *filesystem) describeAttrs(st *unix.Stat_t) string {
 	text := fmt.Sprintf("mode %o links %d owner %d:%d device %x atime %s", st.Mode, st.Nlink, st.Uid, st.Gid, st.Rdev,
 		describeTime(st.Atim))
 	if !f.stored[st.Ino] {

@@ -56,9 +56,9 @@ var steps = []step{
 	{14, (*twin).copyRange}, {8, (*twin).transferDirect}, {4, (*twin).setAppend}, {6, (*twin).sync},
 	{16, (*twin).lock},
 	// mapped.go
-	{14, (*twin).mapFile}, {25, (*twin).store}, {20, (*twin).load}, {4, (*twin).unmapAny},
+	{14, (*twin).mapFile}, {25, (*twin).storeToMapping}, {20, (*twin).loadFromMapping}, {4, (*twin).unmapAny},
 	// states.go
-	{3, (*twin).pause}, {5, (*twin).evict}, {25, (*twin).changeMount}, {3, (*twin).compareTrees},
+	{3, (*twin).pause}, {5, (*twin).dropKernelCaches}, {25, (*twin).changeMount}, {3, (*twin).compareTrees},
 }
 
 // Run makes random calls in the volume and in the local directory. It returns an error at the first
@@ -78,14 +78,14 @@ func Run(config Config) error {
 		}
 	}
 	for t.step = 1; t.step <= t.Steps && t.failed == nil; t.step++ {
-		t.user = pick(t, 0, 0, 0, 0, 0, 0, alice, bob)
-		pick(t, choices...)(t)
-		t.giveUpRemoved()
+		t.user = pickOne(t, 0, 0, 0, 0, 0, 0, alice, bob)
+		pickOne(t, choices...)(t)
+		t.releaseRemoved()
 	}
 	t.user = 0
 	t.compareTrees()
 	for _, p := range t.pairs {
-		t.goTo(p)
+		t.switchToMount(p)
 		t.releaseAll()
 		t.compareTrees()
 	}
@@ -98,10 +98,10 @@ const (
 	bob   = 1002
 )
 
-func pick[T any](t *twin, choices ...T) T { return choices[t.IntN(len(choices))] }
+func pickOne[T any](t *twin, choices ...T) T { return choices[t.IntN(len(choices))] }
 
-// chance returns true once in so many times.
-func (t *twin) chance(times int) bool { return t.IntN(times) == 0 }
+// oneIn returns true once in so many times.
+func (t *twin) oneIn(times int) bool { return t.IntN(times) == 0 }
 
 // outcome is the result of a call, in a form that is the same on all filesystems.
 type outcome struct {
@@ -116,35 +116,35 @@ func (o outcome) String() string {
 	return strings.TrimSpace("ok " + o.value)
 }
 
-// compare makes a call on both sides, and reports whether it has succeeded on both. call returns
-// what the program has learnt.
-func (t *twin) compare(what string, call func(*side) (any, error)) bool {
+// compareResults makes a call on both sides, and reports whether it has succeeded on both. call
+// returns what the program has learnt.
+func (t *twin) compareResults(what string, call func(*side) (any, error)) bool {
 	if t.failed != nil {
 		return false
 	}
-	want, got := t.local.run(t.user, call), t.mount.run(t.user, call)
-	if want.String() != got.String() && t.meetsMove(what, want.err, got.err) {
+	want, got := t.local.runAsUser(t.user, call), t.mount.runAsUser(t.user, call)
+	if want.String() != got.String() && t.mayFailAfterMove(what, want.err, got.err) {
 		// docs/CONSISTENCY.md says to use the new names of the directories that have moved
-		t.must(walk(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
-		got = t.mount.run(t.user, call)
+		t.must(walkTree(t.mount.root, func(string, *unix.Stat_t) error { return nil }))
+		got = t.mount.runAsUser(t.user, call)
 	}
-	t.note(what, want.String())
+	t.recordCall(what, want.String())
 	if want.String() != got.String() {
 		t.fail("%s differs:\n%s", what, differingLines(want.String(), got.String()))
 	}
 	return t.failed == nil && want.err == nil
 }
 
-// do is like compare, for a call that returns only an error.
-func (t *twin) do(what string, call func(*side) error) bool {
-	return t.compare(what, func(s *side) (any, error) { return "", call(s) })
+// compareErrors is like compareResults, for a call that returns only an error.
+func (t *twin) compareErrors(what string, call func(*side) error) bool {
+	return t.compareResults(what, func(s *side) (any, error) { return "", call(s) })
 }
 
-// asRoot makes the remaining calls of this step as root.
-func (t *twin) asRoot() { t.user = 0 }
+// becomeRoot makes the remaining calls of this step as root.
+func (t *twin) becomeRoot() { t.user = 0 }
 
-// note adds a call to those that a failure prints.
-func (t *twin) note(what, result string) {
+// recordCall adds a call to those that a failure prints.
+func (t *twin) recordCall(what, result string) {
 	const most = 60
 	result, _, _ = strings.Cut(result, "\n")
 	t.recent = append(t.recent[max(0, len(t.recent)-most+1):],
@@ -180,16 +180,16 @@ func differingLines(want, got string) string {
 	return strings.Join(lines, "\n")
 }
 
-// meetsMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the kernel
-// has a directory in the place from which another mount has moved it.
-func (t *twin) meetsMove(call string, want, got error) bool {
+// mayFailAfterMove reports whether a call may have failed as docs/CONSISTENCY.md allows while the
+// kernel has a directory in the place from which another mount has moved it.
+func (t *twin) mayFailAfterMove(call string, want, got error) bool {
 	return len(t.pairs) > 1 && got != nil &&
-		(seesLoop(call, want) || seesLoop(call, got) || t.Takeovers && errors.Is(got, unix.ESTALE))
+		(mayBeLoopRefusal(call, want) || mayBeLoopRefusal(call, got) || t.Takeovers && errors.Is(got, unix.ESTALE))
 }
 
-// seesLoop reports whether the kernel may have refused a call because it would make a directory its
-// own ancestor.
-func seesLoop(call string, err error) bool {
+// mayBeLoopRefusal reports whether the kernel may have refused a call because it would make a
+// directory its own ancestor.
+func mayBeLoopRefusal(call string, err error) bool {
 	return errors.Is(err, unix.ELOOP) ||
 		strings.HasPrefix(call, "rename ") && (errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOTEMPTY))
 }

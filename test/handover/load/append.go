@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// record returns a line that only the named worker writes, and only once.
-func record(name string, n int) []byte {
+// recordLine returns a line that only the named worker writes, and only once.
+func recordLine(name string, n int) []byte {
 	head := fmt.Appendf(nil, "%s %d ", name, n)
 	return append(bytes.Repeat(head, 1+int(checksum(head)%100)), '\n')
 }
@@ -22,17 +22,17 @@ const recordsPerRound = 2
 // appendRecords appends to a file together with other workers, of which the last uses the second
 // mount.
 func appendRecords(w *worker) {
-	w.enter("append", w.number() == 2)
+	w.enterDir("append", w.numberInName() == 2)
 	const how = unix.O_WRONLY | unix.O_CREAT | unix.O_APPEND
 	fd := w.open("log", how)
 	rest := 15 * time.Millisecond
 	if *other != "" { // steady appends from one mount can keep another mount's append waiting
 		rest *= 15
 	}
-	rounds := w.repeat(rest, func(round int) {
+	rounds := w.repeatRounds(rest, func(round int) {
 		for i := range recordsPerRound {
-			b := record(w.name, round*recordsPerRound+i)
-			w.call(fmt.Sprintf("append %.14s", b), func() error {
+			b := recordLine(w.name, round*recordsPerRound+i)
+			w.mustCall(fmt.Sprintf("append %.14s", b), func() error {
 				n, err := unix.Write(fd, b)
 				if err == nil && n != len(b) {
 					return io.ErrShortWrite
@@ -52,15 +52,16 @@ func appendRecords(w *worker) {
 // recordCounts has the number of records of each worker.
 type recordCounts map[string]int
 
-// add expects each whole line of log to be the next record of its worker, and returns the rest.
-func (counts recordCounts) add(log []byte) (rest []byte) {
+// countRecords expects each whole line of log to be the next record of its worker, and returns the
+// rest.
+func (counts recordCounts) countRecords(log []byte) (rest []byte) {
 	for line := range bytes.Lines(log) {
 		if line[len(line)-1] != '\n' {
 			return line
 		}
 		name, _, _ := strings.Cut(string(line), " ")
-		if !bytes.Equal(line, record(name, counts[name])) {
-			fail("after the records %v, the log has %.60q (%d bytes)", counts, line, len(line))
+		if !bytes.Equal(line, recordLine(name, counts[name])) {
+			exitWithError("after the records %v, the log has %.60q (%d bytes)", counts, line, len(line))
 		}
 		counts[name]++
 	}
@@ -69,29 +70,29 @@ func (counts recordCounts) add(log []byte) (rest []byte) {
 
 // followRecords reads the growing file through the kernel's cache, as tail -f does.
 func followRecords(w *worker) {
-	w.enter("append", false)
+	w.enterDir("append", false)
 	fd, counts, b := w.open("log", unix.O_RDONLY), recordCounts{}, make([]byte, pieceSize)
 	var rest []byte
-	w.repeat(5*time.Millisecond, func(int) {
+	w.repeatRounds(5*time.Millisecond, func(int) {
 		var n int
-		w.call("read", func() (err error) { n, err = unix.Read(fd, b); return err })
-		rest = counts.add(append(rest, b[:n]...))
+		w.mustCall("read", func() (err error) { n, err = unix.Read(fd, b); return err })
+		rest = counts.countRecords(append(rest, b[:n]...))
 	})
 }
 
 // checkRecords expects each record once, whole and in order.
 func checkRecords(w *worker) {
-	w.enter("append", false)
+	w.enterDir("append", false)
 	log, err := os.ReadFile("log")
 	must(err)
 	counts := recordCounts{}
-	if rest := counts.add(log); len(rest) > 0 {
-		fail("the log ends with %.60q", rest)
+	if rest := counts.countRecords(log); len(rest) > 0 {
+		exitWithError("the log ends with %.60q", rest)
 	}
 	for _, name := range []string{"append-0", "append-1", "append-2"} {
 		var want int
 		if loadState(name, &want); counts[name] != want {
-			fail("the log has %d records of %s, want %d", counts[name], name, want)
+			exitWithError("the log has %d records of %s, want %d", counts[name], name, want)
 		}
 	}
 }

@@ -42,20 +42,20 @@ func (k lockKind) lock(fd int, how int16, at int64, wait bool) error {
 }
 
 func (w *worker) lock(k lockKind, fd int, how int16, at int64) {
-	w.call(fmt.Sprint(k.name, " ", fd, " type ", how, " at ", at), func() error { return k.lock(fd, how, at, false) })
+	w.mustCall(fmt.Sprint(k.name, " ", fd, " type ", how, " at ", at), func() error { return k.lock(fd, how, at, false) })
 }
 
 // holdLocks holds a lock of each kind from start to end. Beside each range lock, it takes and
 // returns another one all the time.
 func holdLocks(w *worker) {
-	w.enter("locks", false)
+	w.enterDir("locks", false)
 	var fds []int
 	for _, k := range lockKinds {
 		fd := w.create(k.name)
 		w.lock(k, fd, unix.F_WRLCK, 0)
 		fds = append(fds, fd)
 	}
-	w.repeat(30*time.Millisecond, func(round int) {
+	w.repeatRounds(30*time.Millisecond, func(round int) {
 		for i, k := range lockKinds[1:] {
 			w.lock(k, fds[1+i], []int16{unix.F_WRLCK, unix.F_RDLCK, unix.F_UNLCK}[round%3], 10)
 		}
@@ -68,11 +68,11 @@ func holdLocks(w *worker) {
 
 // tryLocks must never get a lock of the locker.
 func tryLocks(w *worker) {
-	w.enter("locks", true)
-	w.repeat(50*time.Millisecond, func(int) {
+	w.enterDir("locks", true)
+	w.repeatRounds(50*time.Millisecond, func(int) {
 		for _, k := range lockKinds {
 			fd := w.open(k.name, unix.O_RDWR)
-			err := w.try(k.name+" of the locker", func() error { return k.lock(fd, unix.F_RDLCK, 0, false) })
+			err := w.timeCall(k.name+" of the locker", func() error { return k.lock(fd, unix.F_RDLCK, 0, false) })
 			if !errors.Is(err, unix.EAGAIN) {
 				w.fail("%s beside the locker's lock: %v, want EAGAIN", k.name, err)
 			}
@@ -83,22 +83,22 @@ func tryLocks(w *worker) {
 
 // awaitLock waits for a lock of the locker in one system call, from start to end.
 func awaitLock(w *worker) {
-	w.enter("locks", false)
-	k := lockKinds[w.number()]
+	w.enterDir("locks", false)
+	k := lockKinds[w.numberInName()]
 	fd := w.open(k.name, unix.O_RDWR)
-	w.report()
+	w.reportRound()
 	must(k.lock(fd, unix.F_WRLCK, 0, true))
-	w.expect("the file that the locker writes before it unlocks", fd, 0, []byte(k.name))
+	w.expectBytes("the file that the locker writes before it unlocks", fd, 0, []byte(k.name))
 }
 
 // countUnderLock adds to counters together with another worker. A lock that fails loses a count,
 // and a lock that stays blocks the workers.
 func countUnderLock(w *worker) {
-	w.enter("counters", w.number() == 1)
-	saveState(w.name, w.repeat(50*time.Millisecond, func(int) {
+	w.enterDir("counters", w.numberInName() == 1)
+	saveState(w.name, w.repeatRounds(50*time.Millisecond, func(int) {
 		for _, k := range lockKinds {
 			fd := w.open(k.name, unix.O_RDWR|unix.O_CREAT)
-			w.call(k.name+" and wait", func() error { return k.lock(fd, unix.F_WRLCK, 0, true) })
+			w.mustCall(k.name+" and wait", func() error { return k.lock(fd, unix.F_WRLCK, 0, true) })
 			w.write(fd, binary.BigEndian.AppendUint64(nil, w.readCounter(fd)+1), 0)
 			if w.IntN(2) == 0 {
 				w.lock(k, fd, unix.F_UNLCK, 0)
@@ -109,7 +109,7 @@ func countUnderLock(w *worker) {
 }
 
 func (w *worker) readCounter(fd int) uint64 {
-	if b := w.read(fd, 0, 8); len(b) > 0 {
+	if b := w.readUncached(fd, 0, 8); len(b) > 0 {
 		return binary.BigEndian.Uint64(b)
 	}
 	return 0
@@ -119,11 +119,11 @@ func checkCounters(w *worker) {
 	var first, second uint64
 	loadState("counter-0", &first)
 	loadState("counter-1", &second)
-	w.enter("counters", false)
+	w.enterDir("counters", false)
 	for _, k := range lockKinds {
 		fd := w.open(k.name, unix.O_RDONLY)
 		if got := w.readCounter(fd); got != first+second {
-			fail("the counter under %s is %d, want %d", k.name, got, first+second)
+			exitWithError("the counter under %s is %d, want %d", k.name, got, first+second)
 		}
 		w.close(fd)
 	}

@@ -40,8 +40,8 @@ var jobs = []job{
 	{"waiter-1", "locks", awaitLock, nil},
 	{"counter-0", "locks", countUnderLock, checkCounters},
 	{"counter-1", "locks", countUnderLock, nil},
-	{"frozen", "frozen", readFrozen, nil},
-	{"neighbour", "neighbour", disturb, nil},
+	{"frozen", "frozen", readUnchangingDir, nil},
+	{"neighbour", "neighbour", breakLeases, nil},
 	{"git", "git", runProgram, checkProgram},
 	{"compile", "compile", runProgram, checkProgram},
 	{"sqlite-delete", "sqlite", runProgram, checkProgram},
@@ -63,13 +63,13 @@ var (
 
 func main() {
 	if len(os.Args) < 2 || flags.Parse(os.Args[2:]) != nil || flags.NArg() != 2 {
-		fail("usage: load run|check [flags] STATE DIR")
+		exitWithError("usage: load run|check [flags] STATE DIR")
 	}
 	switch {
 	case os.Args[1] == "check":
 		checkAll()
 	case os.Args[1] != "run":
-		fail("unknown command %s; use run or check", os.Args[1])
+		exitWithError("unknown command %s; use run or check", os.Args[1])
 	case *jobName == "":
 		runAll()
 	default:
@@ -78,14 +78,14 @@ func main() {
 	}
 }
 
-func fail(format string, args ...any) {
+func exitWithError(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, "load %s at %s: %s\n", *jobName, time.Now().Format("15:04:05.000"), fmt.Sprintf(format, args...))
 	os.Exit(1)
 }
 
 func must(err error) {
 	if err != nil {
-		fail("%v", err)
+		exitWithError("%v", err)
 	}
 }
 
@@ -100,7 +100,7 @@ func checkAll() {
 	}
 }
 
-func (j job) chosen() bool {
+func (j job) isSelected() bool {
 	in := func(list string) bool { return slices.Contains(strings.Split(list, ","), j.group) }
 	switch j.name {
 	case "follower":
@@ -134,11 +134,11 @@ func runAll() {
 	var names, timed []string
 	var stops []func()
 	for _, j := range jobs {
-		if !j.chosen() {
+		if !j.isSelected() {
 			continue
 		}
-		names, stops = append(names, j.name), append(stops, c.start(j.name))
-		c.await([]string{j.name}, map[string]int{j.name: 1})
+		names, stops = append(names, j.name), append(stops, c.startWorker(j.name))
+		c.awaitReports([]string{j.name}, map[string]int{j.name: 1})
 		if _, program := programs[j.name]; !program && !strings.HasPrefix(j.name, "waiter") {
 			timed = append(timed, j.name)
 		}
@@ -163,9 +163,9 @@ func runAll() {
 	fmt.Println(c.overall)
 }
 
-// start starts a worker. stop ends the worker's input, and waits for its end unless the worker
-// itself waits for the locker's end.
-func (c *crew) start(name string) (stop func()) {
+// startWorker starts a worker. stop ends the worker's input, and waits for its end unless the
+// worker itself waits for the locker's end.
+func (c *crew) startWorker(name string) (stop func()) {
 	self, err := os.Executable()
 	must(err)
 	cmd := exec.Command(self, slices.Concat([]string{"run", "-job", name}, os.Args[2:])...)
@@ -178,9 +178,9 @@ func (c *crew) start(name string) (stop func()) {
 	ended := make(chan struct{})
 	c.running.Go(func() {
 		defer close(ended)
-		c.follow(name, out)
+		c.readReports(name, out)
 		if err := cmd.Wait(); err != nil {
-			fail("worker %s: %v", name, err)
+			exitWithError("worker %s: %v", name, err)
 		}
 	})
 	return func() {
@@ -191,8 +191,9 @@ func (c *crew) start(name string) (stop func()) {
 	}
 }
 
-// follow reads a worker's reports: a line before each round, with the longest call of the last.
-func (c *crew) follow(name string, out io.Reader) {
+// readReports reads a worker's reports: a line before each round, with the longest call of the
+// last.
+func (c *crew) readReports(name string, out io.Reader) {
 	for in := bufio.NewScanner(out); in.Scan(); {
 		var call timedCall
 		_, err := fmt.Sscan(in.Text(), &call.took, &call.name)
@@ -200,13 +201,13 @@ func (c *crew) follow(name string, out io.Reader) {
 		call.name += " by " + name
 		c.mu.Lock()
 		c.reports[name]++
-		c.longest, c.overall = longer(c.longest, call), longer(c.overall, call)
+		c.longest, c.overall = longerCall(c.longest, call), longerCall(c.overall, call)
 		c.mu.Unlock()
 		c.changed.Broadcast()
 	}
 }
 
-func (c *crew) await(names []string, reports map[string]int) {
+func (c *crew) awaitReports(names []string, reports map[string]int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for slices.ContainsFunc(names, func(name string) bool { return c.reports[name] < reports[name] }) {
@@ -222,7 +223,7 @@ func (c *crew) awaitRounds(names []string) (longest timedCall) {
 		want[name] = c.reports[name] + 2
 	}
 	c.mu.Unlock()
-	c.await(names, want)
+	c.awaitReports(names, want)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	longest, c.longest = c.longest, timedCall{}

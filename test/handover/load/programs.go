@@ -36,11 +36,11 @@ var programs = map[string]program{
 		TMPDIR=$PWD cc -o program part.o main.o
 		test "$(./program)" = $((n + 1))`, check: `
 		test "$(./program)" = $n`},
-	"sqlite-delete": sqlite("delete"),
-	"sqlite-wal":    sqlite("wal"),
+	"sqlite-delete": sqliteProgram("delete"),
+	"sqlite-wal":    sqliteProgram("wal"),
 }
 
-func sqlite(mode string) program {
+func sqliteProgram(mode string) program {
 	const check = `
 		test "$(sqlite3 db "PRAGMA integrity_check; SELECT count(*), sum(changes) FROM t WHERE sum = sha3(v);")" = \
 			"$(printf 'ok\n%d|%d' $((n * 50)) $((n * 10)))"`
@@ -58,14 +58,14 @@ func sqlite(mode string) program {
 }
 
 func runProgram(w *worker) {
-	w.enter(w.name, false)
-	saveState(w.name, w.repeat(200*time.Millisecond, func(n int) { runScript(programs[w.name].round, n) }))
+	w.enterDir(w.name, false)
+	saveState(w.name, w.repeatRounds(200*time.Millisecond, func(n int) { runScript(programs[w.name].round, n) }))
 }
 
 func checkProgram(w *worker) {
 	var rounds int
 	loadState(w.name, &rounds)
-	w.enter(w.name, false)
+	w.enterDir(w.name, false)
 	runScript(programs[w.name].check, rounds)
 }
 
@@ -74,6 +74,6 @@ func runScript(script string, n int) {
 	cmd.Env = append(os.Environ(), fmt.Sprint("n=", n), "GIT_CONFIG_GLOBAL=/dev/null", "GIT_AUTHOR_NAME=t",
 		"GIT_AUTHOR_EMAIL=t@t", "GIT_COMMITTER_NAME=t", "GIT_COMMITTER_EMAIL=t@t")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		fail("after %d rounds: %v\n%s", n, err, out)
+		exitWithError("after %d rounds: %v\n%s", n, err, out)
 	}
 }

@@ -25,29 +25,29 @@ type entry struct {
 	Mtime  int64             `json:",omitempty"` // in a model, 0 unless the worker has set the time
 }
 
-func (e *entry) is(kind uint16) bool { return e.Mode&unix.S_IFMT == kind }
+func (e *entry) isKind(kind uint16) bool { return e.Mode&unix.S_IFMT == kind }
 
-// describe reads all that an entry has.
-func (w *worker) describe(path string) entry {
+// readEntry reads all that an entry has.
+func (w *worker) readEntry(path string) entry {
 	st := w.stat(unix.AT_FDCWD, path)
 	e := entry{Ino: st.Ino, Mode: st.Mode, Links: st.Nlink, Mtime: st.Mtime.Sec*1e9 + int64(st.Mtime.Nsec)}
 	b := make([]byte, 4096)
 	text := func(what string, get func() (int, error)) string {
 		var n int
-		w.call(what+" "+path, func() (err error) { n, err = get(); return err })
+		w.mustCall(what+" "+path, func() (err error) { n, err = get(); return err })
 		return string(b[:n])
 	}
 	switch {
-	case e.is(unix.S_IFLNK):
+	case e.isKind(unix.S_IFLNK):
 		e.Target = text("readlink", func() (int, error) { return unix.Readlink(path, b) })
 		return e
-	case e.is(unix.S_IFDIR):
+	case e.isKind(unix.S_IFDIR):
 		e.Links = 0
 	default:
 		e.Size = int64(st.Size)
 		fd := w.open(path, unix.O_RDONLY)
 		for at := int64(0); at < e.Size; at += pieceSize {
-			e.Sums = append(e.Sums, checksum(w.read(fd, at, int(min(pieceSize, e.Size-at+1)))))
+			e.Sums = append(e.Sums, checksum(w.readUncached(fd, at, int(min(pieceSize, e.Size-at+1)))))
 		}
 		w.close(fd)
 	}
@@ -62,7 +62,7 @@ func (w *worker) describe(path string) entry {
 }
 
 func (w *worker) expectEntry(path string, want entry) {
-	got := w.describe(path)
+	got := w.readEntry(path)
 	if want.Mtime == 0 {
 		got.Mtime = 0
 	}
@@ -74,13 +74,13 @@ func (w *worker) expectEntry(path string, want entry) {
 	}
 }
 
-// list returns the sorted paths in a directory, without the files of the neighbour.
-func (w *worker) list(dir string) (paths []string) {
+// listPaths returns the sorted paths in a directory, without the files of the neighbour.
+func (w *worker) listPaths(dir string) (paths []string) {
 	fd := w.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	defer w.close(fd)
 	for more := true; more; {
 		var names []string
-		names, more = w.names(fd, 8192)
+		names, more = w.readNames(fd, 8192)
 		for _, name := range names {
 			if name != neighbourFile {
 				paths = append(paths, filepath.Join(dir, name))
@@ -94,7 +94,7 @@ func (w *worker) list(dir string) (paths []string) {
 // expectNames compares the names in a directory with a model of the tree, and returns them.
 func (w *worker) expectNames(dir string, tree map[string]*entry) []string {
 	want := slices.DeleteFunc(slices.Sorted(maps.Keys(tree)), func(p string) bool { return filepath.Dir(p) != dir })
-	if got := w.list(dir); !slices.Equal(got, want) {
+	if got := w.listPaths(dir); !slices.Equal(got, want) {
 		w.fail("directory %s has\n\t%q, want\n\t%q", dir, got, want)
 	}
 	return want
@@ -103,7 +103,7 @@ func (w *worker) expectNames(dir string, tree map[string]*entry) []string {
 func (w *worker) expectTree(dir string, tree map[string]*entry) {
 	for _, path := range w.expectNames(dir, tree) {
 		w.expectEntry(path, *tree[path])
-		if tree[path].is(unix.S_IFDIR) {
+		if tree[path].isKind(unix.S_IFDIR) {
 			w.expectTree(path, tree)
 		}
 	}
@@ -113,7 +113,7 @@ func (w *worker) expectTree(dir string, tree map[string]*entry) {
 func checkTree(w *worker) {
 	var tree map[string]*entry
 	loadState(w.name, &tree)
-	w.enter(w.name, false)
+	w.enterDir(w.name, false)
 	w.expectTree(".", tree)
 }
 

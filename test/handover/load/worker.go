@@ -23,7 +23,7 @@ type timedCall struct {
 
 func (c timedCall) String() string { return fmt.Sprintf("%.3fs %s", c.took.Seconds(), c.name) }
 
-func longer(a, b timedCall) timedCall {
+func longerCall(a, b timedCall) timedCall {
 	if b.took > a.took {
 		return b
 	}
@@ -47,12 +47,12 @@ func newWorker(name string) *worker {
 	return &worker{Rand: rand.New(source), name: name, source: source}
 }
 
-// number returns the digit at the end of a name such as append-1.
-func (w *worker) number() int { return int(w.name[len(w.name)-1] - '0') }
+// numberInName returns the digit at the end of a name such as append-1.
+func (w *worker) numberInName() int { return int(w.name[len(w.name)-1] - '0') }
 
-// enter makes a directory below DIR the working directory. With far, the path leads through the
+// enterDir makes a directory below DIR the working directory. With far, the path leads through the
 // second mount, if there is one.
-func (w *worker) enter(name string, far bool) {
+func (w *worker) enterDir(name string, far bool) {
 	dir := filepath.Join(flags.Arg(1), name)
 	if far {
 		dir = filepath.Join(cmp.Or(*other, flags.Arg(1)), name)
@@ -61,18 +61,19 @@ func (w *worker) enter(name string, far bool) {
 	must(os.Chdir(dir))
 }
 
-// repeat runs rounds, with a rest after each, until standard input ends. It runs at least one.
-func (w *worker) repeat(rest time.Duration, round func(n int)) (rounds int) {
+// repeatRounds runs rounds, with a rest after each, until standard input ends. It runs at least
+// one.
+func (w *worker) repeatRounds(rest time.Duration, round func(n int)) (rounds int) {
 	ended := make(chan struct{})
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		close(ended)
 	}()
-	w.report()
+	w.reportRound()
 	for {
 		round(rounds)
 		rounds++
-		w.report()
+		w.reportRound()
 		select {
 		case <-ended:
 			return rounds
@@ -81,35 +82,35 @@ func (w *worker) repeat(rest time.Duration, round func(n int)) (rounds int) {
 	}
 }
 
-func (w *worker) report() {
+func (w *worker) reportRound() {
 	fmt.Println(int64(w.longest.took), cmp.Or(w.longest.name, "nothing"))
 	w.longest = timedCall{}
 }
 
 func (w *worker) fail(format string, args ...any) {
-	fail("%s\nthe last calls:\n\t%s", fmt.Sprintf(format, args...), strings.Join(w.recent, "\n\t"))
+	exitWithError("%s\nthe last calls:\n\t%s", fmt.Sprintf(format, args...), strings.Join(w.recent, "\n\t"))
 }
 
-// try times a system call. The first word of what is the call's name.
-func (w *worker) try(what string, do func() error) error {
+// timeCall times a system call. The first word of what is the call's name.
+func (w *worker) timeCall(what string, do func() error) error {
 	began := time.Now()
 	err := do()
 	call := timedCall{time.Since(began), strings.Fields(what)[0]}
-	w.longest = longer(w.longest, call)
+	w.longest = longerCall(w.longest, call)
 	w.recent = append(w.recent[max(0, len(w.recent)-40):],
 		fmt.Sprint(began.Format("15:04:05.000 "), what, " ", call.took.Round(time.Millisecond)))
 	return err
 }
 
-// call is try for a call that must succeed.
-func (w *worker) call(what string, do func() error) {
-	if err := w.try(what, do); err != nil {
+// mustCall is timeCall for a call that must succeed.
+func (w *worker) mustCall(what string, do func() error) {
+	if err := w.timeCall(what, do); err != nil {
 		w.fail("%s: %v", what, err)
 	}
 }
 
 func (w *worker) open(path string, how int) (fd int) {
-	w.call(fmt.Sprintf("open %s %#o", path, how), func() (err error) {
+	w.mustCall(fmt.Sprintf("open %s %#o", path, how), func() (err error) {
 		fd, err = unix.Open(path, how|unix.O_CLOEXEC, 0o644)
 		return err
 	})
@@ -118,17 +119,17 @@ func (w *worker) open(path string, how int) (fd int) {
 
 func (w *worker) create(path string) int { return w.open(path, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL) }
 func (w *worker) close(fd int) {
-	w.call(fmt.Sprint("close ", fd), func() error { return unix.Close(fd) })
+	w.mustCall(fmt.Sprint("close ", fd), func() error { return unix.Close(fd) })
 }
 func (w *worker) sync(fd int) {
-	w.call(fmt.Sprint("fsync ", fd), func() error { return unix.Fsync(fd) })
+	w.mustCall(fmt.Sprint("fsync ", fd), func() error { return unix.Fsync(fd) })
 }
 func (w *worker) unlink(path string) {
-	w.call("unlink "+path, func() error { return unix.Unlink(path) })
+	w.mustCall("unlink "+path, func() error { return unix.Unlink(path) })
 }
 
 func (w *worker) write(fd int, b []byte, at int64) {
-	w.call(fmt.Sprintf("pwrite %d: %d at %d", fd, len(b), at), func() error {
+	w.mustCall(fmt.Sprintf("pwrite %d: %d at %d", fd, len(b), at), func() error {
 		n, err := unix.Pwrite(fd, b, at)
 		if err == nil && n != len(b) {
 			return io.ErrShortWrite
@@ -137,10 +138,11 @@ func (w *worker) write(fd int, b []byte, at int64) {
 	})
 }
 
-// read returns up to n bytes. It first drops the kernel's pages, so the mount has to answer.
-func (w *worker) read(fd int, at int64, n int) []byte {
+// readUncached returns up to n bytes. It first drops the kernel's pages, so the mount has to
+// answer.
+func (w *worker) readUncached(fd int, at int64, n int) []byte {
 	b := make([]byte, n)
-	w.call(fmt.Sprintf("pread %d: %d at %d", fd, n, at), func() (err error) {
+	w.mustCall(fmt.Sprintf("pread %d: %d at %d", fd, n, at), func() (err error) {
 		if err = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED); err == nil {
 			n, err = unix.Pread(fd, b, at)
 		}
@@ -149,12 +151,12 @@ func (w *worker) read(fd int, at int64, n int) []byte {
 	return b[:n]
 }
 
-// expect reads a range and compares it.
-func (w *worker) expect(what string, fd int, at int64, want []byte) {
-	w.compare(what, at, w.read(fd, at, len(want)), want)
+// expectBytes reads a range and compares it.
+func (w *worker) expectBytes(what string, fd int, at int64, want []byte) {
+	w.compareBytes(what, at, w.readUncached(fd, at, len(want)), want)
 }
 
-func (w *worker) compare(what string, at int64, got, want []byte) {
+func (w *worker) compareBytes(what string, at int64, got, want []byte) {
 	if len(got) != len(want) {
 		w.fail("%s has %d bytes at %d, want %d", what, len(got), at, len(want))
 	}
@@ -174,17 +176,17 @@ func (w *worker) compare(what string, at int64, got, want []byte) {
 
 // stat asks the mount, not the kernel's cache. An empty path means fd itself.
 func (w *worker) stat(fd int, path string) (st unix.Statx_t) {
-	w.call(fmt.Sprint("statx ", fd, " ", path), func() error {
+	w.mustCall(fmt.Sprint("statx ", fd, " ", path), func() error {
 		return unix.Statx(fd, path, unix.AT_EMPTY_PATH|unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_FORCE_SYNC,
 			unix.STATX_BASIC_STATS, &st)
 	})
 	return st
 }
 
-// names returns the next names of an open directory, as many as fit into size bytes.
-func (w *worker) names(fd, size int) (names []string, more bool) {
+// readNames returns the next names of an open directory, as many as fit into size bytes.
+func (w *worker) readNames(fd, size int) (names []string, more bool) {
 	b := make([]byte, size)
-	w.call(fmt.Sprint("getdents ", fd), func() (err error) {
+	w.mustCall(fmt.Sprint("getdents ", fd), func() (err error) {
 		size, err = unix.Getdents(fd, b)
 		return err
 	})
@@ -192,14 +194,14 @@ func (w *worker) names(fd, size int) (names []string, more bool) {
 	return names, size > 0
 }
 
-func (w *worker) bytes(n int) []byte {
+func (w *worker) randomBytes(n int) []byte {
 	b := make([]byte, n)
 	_, _ = w.source.Read(b) // never fails
 	return b
 }
 
-// length returns a number from 1 to 1<<bits. Each magnitude is equally likely.
-func (w *worker) length(bits int) int { return 1 + w.IntN(1<<w.IntN(bits+1)) }
+// randomLength returns a number from 1 to 1<<bits. Each magnitude is equally likely.
+func (w *worker) randomLength(bits int) int { return 1 + w.IntN(1<<w.IntN(bits+1)) }
 
 func checksum(b []byte) uint32 { return crc32.ChecksumIEEE(b) }
 

@@ -17,13 +17,13 @@ import (
 func (j *journal) clone(from, to string, power bool, seed uint64) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	c := &cloning{old: j, files: map[uint64]string{}, dirs: map[int]int{}, trash: map[place]place{},
+	c := &cloner{old: j, files: map[uint64]string{}, dirs: map[int]int{}, trash: map[place]place{},
 		journal: journal{files: map[uint64]*content{}, dirs: map[uint64]int{}, trash: j.trash}}
-	if err := c.tree(from, to); err != nil {
+	if err := c.cloneTree(from, to); err != nil {
 		return err
 	}
 	for _, n := range j.names {
-		if err := c.naming(n); err != nil {
+		if err := c.cloneNameChange(n); err != nil {
 			return err
 		}
 	}
@@ -37,7 +37,7 @@ func (j *journal) clone(from, to string, power bool, seed uint64) (err error) {
 		j.names = append(j.names, c.journal.names...)
 		return nil
 	}
-	err = c.lose(seed)
+	err = c.loseUnsynced(seed)
 	for _, p := range c.trash {
 		_ = os.RemoveAll(p.path())
 	}
@@ -50,8 +50,8 @@ func (j *journal) clone(from, to string, power bool, seed uint64) (err error) {
 	return err
 }
 
-// cloning is the journal of the copy, and what stands for what in it.
-type cloning struct {
+// cloner is the journal of the copy, and what stands for what in it.
+type cloner struct {
 	journal
 	old   *journal
 	files map[uint64]string // copies, by the inode of the original
@@ -59,7 +59,7 @@ type cloning struct {
 	trash map[place]place
 }
 
-func (c *cloning) tree(from, to string) error {
+func (c *cloner) cloneTree(from, to string) error {
 	return filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -76,7 +76,7 @@ func (c *cloning) tree(from, to string) error {
 			return unix.Mknod(filepath.Join(to, rel), st.Mode, int(st.Rdev))
 		}
 		if !e.IsDir() {
-			return c.file(path, filepath.Join(to, rel), &st)
+			return c.cloneFile(path, filepath.Join(to, rel), &st)
 		}
 		if err := os.Mkdir(filepath.Join(to, rel), e.Type().Perm()|0o700); err != nil {
 			return err
@@ -86,14 +86,14 @@ func (c *cloning) tree(from, to string) error {
 			if err := unix.Lstat(filepath.Join(to, rel), &copied); err != nil {
 				return err
 			}
-			c.dirs[fd] = c.dir(copied.Ino, filepath.Join(to, rel))
+			c.dirs[fd] = c.openDirOnce(copied.Ino, filepath.Join(to, rel))
 		}
 		return nil
 	})
 }
 
-// file copies a file, once if it has several names.
-func (c *cloning) file(from, to string, st *unix.Stat_t) error {
+// cloneFile copies a file, once if it has several names.
+func (c *cloner) cloneFile(from, to string, st *unix.Stat_t) error {
 	if first, ok := c.files[st.Ino]; ok {
 		return os.Link(first, to)
 	}
@@ -148,9 +148,9 @@ func copyFile(from, to string, st *unix.Stat_t) error {
 	return os.Chtimes(to, time.Unix(st.Atim.Unix()), time.Unix(st.Mtim.Unix()))
 }
 
-// naming takes over what happened to names in the directory that is copied.
-func (c *cloning) naming(n naming) (err error) {
-	var copied naming
+// cloneNameChange takes over what happened to names in the directory that is copied.
+func (c *cloner) cloneNameChange(n nameChange) (err error) {
+	var copied nameChange
 	for from, to := range map[*place]*place{&n.from: &copied.from, &n.to: &copied.to, &n.replaced: &copied.replaced} {
 		switch dir, inside := c.dirs[from.dir]; {
 		case *from == place{}:
@@ -164,20 +164,20 @@ func (c *cloning) naming(n naming) (err error) {
 		return nil
 	}
 	if n.to.dir == c.old.trash {
-		copied.to, err = c.trashed(n.to)
+		copied.to, err = c.cloneTrashed(n.to)
 	}
 	if err == nil && n.replaced != (place{}) {
-		copied.replaced, err = c.trashed(n.replaced)
+		copied.replaced, err = c.cloneTrashed(n.replaced)
 	}
 	c.names = append(c.names, copied)
 	return err
 }
 
-// trashed copies what may come back.
-func (c *cloning) trashed(p place) (place, error) {
+// cloneTrashed copies what may come back.
+func (c *cloner) cloneTrashed(p place) (place, error) {
 	to := place{c.old.trash, ""}
 	c.old.trashed++
 	to.name = strconv.Itoa(c.old.trashed)
 	c.trash[p] = to
-	return to, c.tree(p.path(), to.path())
+	return to, c.cloneTree(p.path(), to.path())
 }

@@ -23,13 +23,15 @@ func (n *node) WrapChild(_ context.Context, child fs.InodeEmbedder) fs.InodeEmbe
 
 func (n *node) path() string { return filepath.Join(n.RootData.Path, n.Path(n.Root())) }
 
-func (n *node) at(name string) place { return place{n.j.dir(n.StableAttr().Ino, n.path()), name} }
+func (n *node) placeOf(name string) place {
+	return place{n.j.openDirOnce(n.StableAttr().Ino, n.path()), name}
+}
 
-// make lets do make name in this directory.
-func (n *node) make(name string, do func() (*fs.Inode, syscall.Errno)) (child *fs.Inode, errno syscall.Errno) {
-	errno = n.j.change(func() (errno syscall.Errno) {
+// createChild lets do make name in this directory.
+func (n *node) createChild(name string, do func() (*fs.Inode, syscall.Errno)) (child *fs.Inode, errno syscall.Errno) {
+	errno = n.j.applyChange(func() (errno syscall.Errno) {
 		if child, errno = do(); errno == 0 {
-			n.j.names = append(n.j.names, naming{to: n.at(name)})
+			n.j.names = append(n.j.names, nameChange{to: n.placeOf(name)})
 		}
 		return errno
 	})
@@ -37,26 +39,30 @@ func (n *node) make(name string, do func() (*fs.Inode, syscall.Errno)) (child *f
 }
 
 func (n *node) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.make(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mkdir(ctx, name, mode, out) })
+	return n.createChild(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mkdir(ctx, name, mode, out) })
 }
 
 func (n *node) Mknod(ctx context.Context, name string, mode, rdev uint32, out *fuse.EntryOut) (*fs.Inode,
 	syscall.Errno) {
-	return n.make(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Mknod(ctx, name, mode, rdev, out) })
+	return n.createChild(name, func() (*fs.Inode, syscall.Errno) {
+		return n.LoopbackNode.Mknod(ctx, name, mode, rdev, out)
+	})
 }
 
 func (n *node) Symlink(ctx context.Context, target, name string, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
-	return n.make(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Symlink(ctx, target, name, out) })
+	return n.createChild(name, func() (*fs.Inode, syscall.Errno) {
+		return n.LoopbackNode.Symlink(ctx, target, name, out)
+	})
 }
 
 func (n *node) Link(ctx context.Context, target fs.InodeEmbedder, name string, out *fuse.EntryOut) (*fs.Inode,
 	syscall.Errno) {
-	return n.make(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Link(ctx, target, name, out) })
+	return n.createChild(name, func() (*fs.Inode, syscall.Errno) { return n.LoopbackNode.Link(ctx, target, name, out) })
 }
 
 func (n *node) Create(ctx context.Context, name string, flags, mode uint32, out *fuse.EntryOut) (*fs.Inode,
 	fs.FileHandle, uint32, syscall.Errno) {
-	child, errno := n.make(name, func() (*fs.Inode, syscall.Errno) {
+	child, errno := n.createChild(name, func() (*fs.Inode, syscall.Errno) {
 		child, h, _, errno := n.LoopbackNode.Create(ctx, name, flags|unix.O_EXCL, mode, out)
 		if errno == 0 {
 			errno = h.(fs.FileReleaser).Release(ctx)
@@ -77,7 +83,7 @@ func (n *node) Tmpfile(context.Context, uint32, uint32, *fuse.EntryOut) (*fs.Ino
 }
 
 func (n *node) Unlink(_ context.Context, name string) syscall.Errno {
-	return n.j.change(func() syscall.Errno { return n.j.remove(n.at(name)) })
+	return n.j.applyChange(func() syscall.Errno { return n.j.remove(n.placeOf(name)) })
 }
 
 func (n *node) Rmdir(ctx context.Context, name string) syscall.Errno { return n.Unlink(ctx, name) }
@@ -88,18 +94,18 @@ func (n *node) Rename(_ context.Context, name string, newParent fs.InodeEmbedder
 	if !ok || flags != 0 {
 		return unix.EINVAL
 	}
-	return n.j.change(func() syscall.Errno { return n.j.rename(n.at(name), to.at(newName)) })
+	return n.j.applyChange(func() syscall.Errno { return n.j.rename(n.placeOf(name), to.placeOf(newName)) })
 }
 
 func (n *node) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn, out *fuse.AttrOut) syscall.Errno {
-	return n.j.change(func() syscall.Errno {
+	return n.j.applyChange(func() syscall.Errno {
 		if size, ok := in.GetSize(); ok {
 			fd, err := unix.Open(n.path(), unix.O_RDWR|unix.O_CLOEXEC, 0)
 			if err != nil {
 				return fs.ToErrno(err)
 			}
 			defer unix.Close(fd)
-			if err := n.j.resizing(fd, n.StableAttr().Ino, int64(size)); err != nil {
+			if err := n.j.recordResize(fd, n.StableAttr().Ino, int64(size)); err != nil {
 				return fs.ToErrno(err)
 			}
 		}
@@ -140,7 +146,7 @@ type dirHandle struct {
 }
 
 func (d *dirHandle) Fsyncdir(context.Context, uint32) syscall.Errno {
-	return d.n.j.change(func() syscall.Errno { d.n.j.syncDir(d.n.at("").dir); return 0 })
+	return d.n.j.applyChange(func() syscall.Errno { d.n.j.syncDir(d.n.placeOf("").dir); return 0 })
 }
 
 // file is an open file.
@@ -157,8 +163,8 @@ func (f *file) Read(_ context.Context, buf []byte, off int64) (fuse.ReadResult, 
 }
 
 func (f *file) Write(_ context.Context, p []byte, off int64) (written uint32, errno syscall.Errno) {
-	errno = f.j.change(func() syscall.Errno {
-		if err := f.j.writing(f.fd, f.ino, off, len(p)); err != nil {
+	errno = f.j.applyChange(func() syscall.Errno {
+		if err := f.j.recordOverwrite(f.fd, f.ino, off, len(p)); err != nil {
 			return fs.ToErrno(err)
 		}
 		n, err := unix.Pwrite(f.fd, p, off)
@@ -173,9 +179,9 @@ func (f *file) Allocate(_ context.Context, off, size uint64, mode uint32) syscal
 	if mode&^unix.FALLOC_FL_KEEP_SIZE != 0 {
 		return unix.EOPNOTSUPP
 	}
-	return f.j.change(func() syscall.Errno {
+	return f.j.applyChange(func() syscall.Errno {
 		if mode == 0 {
-			if err := f.j.writing(f.fd, f.ino, 0, 0); err != nil { // notes the size
+			if err := f.j.recordOverwrite(f.fd, f.ino, 0, 0); err != nil { // notes the size
 				return fs.ToErrno(err)
 			}
 		}
@@ -184,7 +190,7 @@ func (f *file) Allocate(_ context.Context, off, size uint64, mode uint32) syscal
 }
 
 func (f *file) Fsync(context.Context, uint32) syscall.Errno {
-	return f.j.change(func() syscall.Errno { f.j.syncFile(f.ino, f.path); return 0 })
+	return f.j.applyChange(func() syscall.Errno { f.j.syncFile(f.ino, f.path); return 0 })
 }
 
 func (f *file) Getattr(_ context.Context, out *fuse.AttrOut) syscall.Errno {

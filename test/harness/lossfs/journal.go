@@ -25,7 +25,7 @@ type journal struct {
 	failed   chan struct{}       // closed when it has
 	released chan struct{}       // closed when the changes that came too late may return
 	files    map[uint64]*content // by inode
-	names    []naming            // oldest first
+	names    []nameChange        // oldest first
 	dirs     map[uint64]int      // open directories, by inode; they stay open
 	trash    int                 // the directory for what may come back
 	trashed  int                 // how many names it has had
@@ -53,8 +53,8 @@ type place struct {
 	name string
 }
 
-// naming is a name that was made (from is nowhere), changed or removed (to is in the trash).
-type naming struct {
+// nameChange is a name that was made (from is nowhere), changed or removed (to is in the trash).
+type nameChange struct {
 	from, to place
 	replaced place // in the trash: what had the name before
 }
@@ -69,9 +69,9 @@ func newJournal(trash string) (*journal, error) {
 		dirs: map[uint64]int{}, trash: fd}, err
 }
 
-// change does something to the disk, unless the power has failed. Then it returns when those who
-// wait for it have been killed.
-func (j *journal) change(do func() syscall.Errno) syscall.Errno {
+// applyChange does something to the disk, unless the power has failed. Then it returns when those
+// who wait for it have been killed.
+func (j *journal) applyChange(do func() syscall.Errno) syscall.Errno {
 	j.mu.Lock()
 	if j.left > 0 {
 		if j.left--; j.left == 0 {
@@ -89,8 +89,7 @@ func (j *journal) change(do func() syscall.Errno) syscall.Errno {
 	return do()
 }
 
-// dir opens a directory once.
-func (j *journal) dir(ino uint64, path string) int {
+func (j *journal) openDirOnce(ino uint64, path string) int {
 	fd, ok := j.dirs[ino]
 	if !ok {
 		var err error
@@ -103,7 +102,7 @@ func (j *journal) dir(ino uint64, path string) int {
 	return fd
 }
 
-func (j *journal) content(fd int, ino uint64) (*content, int64, error) {
+func (j *journal) contentOf(fd int, ino uint64) (*content, int64, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(fd, &st); err != nil {
 		return nil, 0, err
@@ -120,9 +119,9 @@ func (j *journal) content(fd int, ino uint64) (*content, int64, error) {
 	return c, st.Size, nil
 }
 
-// writing notes what n bytes at off are before they are written over.
-func (j *journal) writing(fd int, ino uint64, off int64, n int) error {
-	c, size, err := j.content(fd, ino)
+// recordOverwrite notes what n bytes at off are before they are written over.
+func (j *journal) recordOverwrite(fd int, ino uint64, off int64, n int) error {
+	c, size, err := j.contentOf(fd, ino)
 	if err == nil {
 		old := make([]byte, n)
 		_, err = unix.Pread(fd, old, off)
@@ -131,9 +130,9 @@ func (j *journal) writing(fd int, ino uint64, off int64, n int) error {
 	return err
 }
 
-// resizing notes what is cut off.
-func (j *journal) resizing(fd int, ino uint64, to int64) error {
-	c, size, err := j.content(fd, ino)
+// recordResize notes what is cut off.
+func (j *journal) recordResize(fd int, ino uint64, to int64) error {
+	c, size, err := j.contentOf(fd, ino)
 	if err == nil {
 		old := make([]byte, max(0, size-to))
 		_, err = unix.Pread(fd, old, to)
@@ -152,8 +151,8 @@ func (j *journal) syncFile(ino uint64, path string) {
 	}
 }
 
-// away moves what has a name, if there is something, to the trash.
-func (j *journal) away(p place) (place, syscall.Errno) {
+// moveToTrash moves what has a name, if there is something, to the trash.
+func (j *journal) moveToTrash(p place) (place, syscall.Errno) {
 	path := p.path()
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -170,20 +169,20 @@ func (j *journal) away(p place) (place, syscall.Errno) {
 }
 
 func (j *journal) remove(p place) syscall.Errno {
-	to, errno := j.away(p)
+	to, errno := j.moveToTrash(p)
 	if errno == 0 {
-		j.names = append(j.names, naming{from: p, to: to})
+		j.names = append(j.names, nameChange{from: p, to: to})
 	}
 	return errno
 }
 
 func (j *journal) rename(from, to place) syscall.Errno {
-	replaced, errno := j.away(to)
+	replaced, errno := j.moveToTrash(to)
 	if errno != 0 && errno != unix.ENOENT {
 		return errno
 	}
 	if errno = from.move(to); errno == 0 {
-		j.names = append(j.names, naming{from, to, replaced})
+		j.names = append(j.names, nameChange{from, to, replaced})
 	} else if replaced != (place{}) {
 		replaced.move(to)
 	}
@@ -216,8 +215,8 @@ func (j *journal) syncDir(dir int) {
 	}
 }
 
-// lose takes back what was not synced, a part of it if there is a seed.
-func (j *journal) lose(seed uint64) error {
+// loseUnsynced takes back what was not synced, a part of it if there is a seed.
+func (j *journal) loseUnsynced(seed uint64) error {
 	var rnd *rand.Rand
 	names := 0
 	if seed != 0 {
@@ -230,7 +229,7 @@ func (j *journal) lose(seed uint64) error {
 	}
 	slices.Sort(inos)
 	for _, ino := range inos {
-		if err := j.files[ino].lose(rnd); err != nil {
+		if err := j.files[ino].loseUnsynced(rnd); err != nil {
 			return fmt.Errorf("lose writes: %w", err)
 		}
 	}
@@ -242,7 +241,7 @@ func (j *journal) lose(seed uint64) error {
 	return nil
 }
 
-func (c *content) lose(rnd *rand.Rand) error {
+func (c *content) loseUnsynced(rnd *rand.Rand) error {
 	var st unix.Stat_t
 	if err := unix.Fstat(c.fd, &st); err != nil {
 		return err
@@ -275,7 +274,7 @@ func (c *content) lose(rnd *rand.Rand) error {
 	return unix.Ftruncate(c.fd, size)
 }
 
-func (n naming) undo() error {
+func (n nameChange) undo() error {
 	if n.from == (place{}) {
 		return os.RemoveAll(n.to.path())
 	}

@@ -31,31 +31,31 @@ func TestLose(t *testing.T) {
 		must(t, os.Mkdir(dir, 0o755))
 		must(t, os.Mkdir(at("sub"), 0o755))
 		for _, name := range []string{"kept", "removed", "renamed", "replaced", "cut", "other"} {
-			put(t, at(name), 1, size, true)
+			fillFile(t, at(name), 1, size, true)
 		}
 		syncDir(t, dir)
 		syncDir(t, disk.Dir)
 
-		put(t, at("synced"), 1, size, true) // its name is not
-		put(t, at("kept"), 2, size, false)
-		put(t, at("other"), 2, size, true)
+		fillFile(t, at("synced"), 1, size, true) // its name is not
+		fillFile(t, at("kept"), 2, size, false)
+		fillFile(t, at("other"), 2, size, true)
 		must(t, os.Remove(at("removed")))
 		must(t, os.Rename(at("renamed"), at("sub/renamed")))
-		put(t, at("new"), 3, size, true)
+		fillFile(t, at("new"), 3, size, true)
 		must(t, os.Rename(at("new"), at("replaced")))
 		must(t, os.Truncate(at("cut"), sector))
-		put(t, at("sub/new"), 1, size, false)
+		fillFile(t, at("sub/new"), 1, size, false)
 		must(t, os.Mkdir(at("newdir"), 0o755))
 
 		name := filepath.Base(dir)
 		disk.Clone(name, name+"-cut", false, seed)
 		disk.Clone(name, name+"-killed", true, 0)
-		if got := look(t, dir+"-killed"); !maps.EqualFunc(got, look(t, dir), bytes.Equal) {
-			t.Errorf("a copy with power has lost something: %v", lengths(got))
+		if got := readTree(t, dir+"-killed"); !maps.EqualFunc(got, readTree(t, dir), bytes.Equal) {
+			t.Errorf("a copy with power has lost something: %v", fileLengths(got))
 		}
 		disk.Lose(seed)
 		for _, dir := range []string{dir, dir + "-cut", dir + "-killed"} {
-			t.Run(filepath.Base(dir), func(t *testing.T) { checkLoss(t, seed, look(t, dir)) })
+			t.Run(filepath.Base(dir), func(t *testing.T) { checkLoss(t, seed, readTree(t, dir)) })
 		}
 	}
 }
@@ -84,7 +84,7 @@ func checkLoss(t *testing.T, seed uint64, got map[string][]byte) {
 		want[name] = bytes.Repeat([]byte{1}, size)
 	}
 	if !maps.EqualFunc(got, want, bytes.Equal) {
-		t.Errorf("left without power: %v", lengths(got))
+		t.Errorf("left without power: %v", fileLengths(got))
 	}
 }
 
@@ -110,8 +110,8 @@ func TestFail(t *testing.T) {
 	if err := <-late; !errors.Is(err, unix.EIO) {
 		t.Errorf("the change gave %v", err)
 	}
-	if got := look(t, disk.Dir); len(got) != 1 {
-		t.Errorf("left: %v", lengths(got))
+	if got := readTree(t, disk.Dir); len(got) != 1 {
+		t.Errorf("left: %v", fileLengths(got))
 	}
 }
 
@@ -123,13 +123,13 @@ func TestRemovedDir(t *testing.T) {
 	disk := Mount(t)
 	dir := filepath.Join(disk.Dir, "dir")
 	must(t, os.Mkdir(dir, 0o755))
-	put(t, filepath.Join(dir, "file"), 1, size, true)
+	fillFile(t, filepath.Join(dir, "file"), 1, size, true)
 	syncDir(t, dir)
 	must(t, os.RemoveAll(dir))
 	syncDir(t, disk.Dir)
 	disk.Lose(0)
-	if got := look(t, disk.Dir); len(got) != 0 {
-		t.Errorf("left: %v", lengths(got))
+	if got := readTree(t, disk.Dir); len(got) != 0 {
+		t.Errorf("left: %v", fileLengths(got))
 	}
 }
 
@@ -140,8 +140,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// put fills a file with the same byte.
-func put(t *testing.T, path string, b byte, n int, synced bool) {
+// fillFile fills a file with the same byte.
+func fillFile(t *testing.T, path string, b byte, n int, synced bool) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	must(t, err)
@@ -161,8 +161,8 @@ func syncDir(t *testing.T, dir string) {
 	must(t, d.Close())
 }
 
-// look returns all names below dir, and the bytes of the files.
-func look(t *testing.T, dir string) map[string][]byte {
+// readTree returns all names below dir, and the bytes of the files.
+func readTree(t *testing.T, dir string) map[string][]byte {
 	t.Helper()
 	all := map[string][]byte{}
 	must(t, filepath.WalkDir(dir, func(path string, d os.DirEntry, err error) error {
@@ -177,7 +177,7 @@ func look(t *testing.T, dir string) map[string][]byte {
 	return all
 }
 
-func lengths(all map[string][]byte) map[string]int {
+func fileLengths(all map[string][]byte) map[string]int {
 	n := map[string]int{}
 	for name, p := range all {
 		n[name] = len(p)

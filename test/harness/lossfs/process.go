@@ -27,24 +27,24 @@ func Main() {
 	if len(os.Args) != 3 || os.Args[1] != argument {
 		return
 	}
-	if err := serve(os.Args[2]); err != nil {
+	if err := serveCommands(os.Args[2]); err != nil {
 		fmt.Fprintln(os.Stderr, "lossfs:", err)
 		os.Exit(1)
 	}
 	os.Exit(0)
 }
 
-// serve mounts, and then does what the lines on stdin say: "fail N", "lose SEED", "clone POWER SEED
-// FROM TO", "lie PATH". Without more of them it waits until nobody uses the mount any more, so that
-// programs that outlive the test can be ended in peace, and removes everything.
-func serve(dir string) error {
+// serveCommands mounts, and then does what the lines on stdin say: "fail N", "lose SEED", "clone
+// POWER SEED FROM TO", "lie PATH". Without more of them it waits until nobody uses the mount any
+// more, so that programs that outlive the test can be ended in peace, and removes everything.
+func serveCommands(dir string) error {
 	signal.Ignore(os.Interrupt) // of a terminal: meant for the test
 	j, err := newJournal(filepath.Join(dir, "trash"))
 	if err != nil {
 		return err
 	}
 	mnt := filepath.Join(dir, "mnt")
-	server, err := mount(filepath.Join(dir, "data"), mnt, j)
+	server, err := mountFS(filepath.Join(dir, "data"), mnt, j)
 	if err != nil {
 		return err
 	}
@@ -70,7 +70,7 @@ func serve(dir string) error {
 				return fmt.Errorf("unmount: %w", err)
 			}
 			server.Wait() // until the last who had something open has gone
-			return j.lose(seed)
+			return j.loseUnsynced(seed)
 		} else if _, err := fmt.Sscanf(lines.Text(), "clone %t %d %s %s", &power, &seed, &from, &to); err == nil {
 			if err := j.clone(filepath.Join(dir, "data", from), filepath.Join(dir, "data", to), power,
 				seed); err != nil {
@@ -92,7 +92,7 @@ func serve(dir string) error {
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-func mount(data, mnt string, j *journal) (*fuse.Server, error) {
+func mountFS(data, mnt string, j *journal) (*fuse.Server, error) {
 	var st syscall.Stat_t
 	if err := syscall.Stat(data, &st); err != nil {
 		return nil, err
@@ -136,7 +136,7 @@ func Mount(t testing.TB) *Disk {
 	d := &Disk{Dir: filepath.Join(own, "mnt"), Guest: filepath.Join(own, "guest"), t: t, own: own}
 	d.start()
 	t.Cleanup(func() {
-		if err := errors.Join(d.stdin.Close(), d.wait()); err != nil {
+		if err := errors.Join(d.stdin.Close(), d.awaitAnswer()); err != nil {
 			t.Errorf("lossfs ended with %v", err)
 		}
 	})
@@ -187,7 +187,7 @@ func (d *Disk) start() {
 // is closed when the power has failed.
 func (d *Disk) FailAfter(n int) <-chan struct{} {
 	d.t.Helper()
-	d.have("fail %d\n", n)
+	d.sendAndWait("fail %d\n", n)
 	return d.failed
 }
 
@@ -195,14 +195,14 @@ func (d *Disk) FailAfter(n int) <-chan struct{} {
 // use the disk must have been killed. Afterwards the disk works again.
 func (d *Disk) Lose(seed uint64) {
 	d.t.Helper()
-	d.tell("lose %d\n", seed)
-	if err := errors.Join(d.wait(), d.stdin.Close()); err != nil {
+	d.sendCommand("lose %d\n", seed)
+	if err := errors.Join(d.awaitAnswer(), d.stdin.Close()); err != nil {
 		d.t.Fatalf("lossfs ended with %v", err)
 	}
 	d.start()
 }
 
-func (d *Disk) wait() error {
+func (d *Disk) awaitAnswer() error {
 	<-d.ended // or Wait would take the rest away
 	return d.process.Wait()
 }
@@ -212,20 +212,20 @@ func (d *Disk) wait() error {
 // as in Lose. Programs that use from notice nothing.
 func (d *Disk) Clone(from, to string, power bool, seed uint64) {
 	d.t.Helper()
-	d.have("clone %t %d %s %s\n", power, seed, from, to)
+	d.sendAndWait("clone %t %d %s %s\n", power, seed, from, to)
 }
 
 // Lie makes syncs do nothing, from now on, for all files whose path relative to Dir begins with
 // path.
 func (d *Disk) Lie(path string) {
 	d.t.Helper()
-	d.have("lie %s\n", path)
+	d.sendAndWait("lie %s\n", path)
 }
 
-// have tells the process something and waits until it is so.
-func (d *Disk) have(format string, args ...any) {
+// sendAndWait tells the process something and waits until it is so.
+func (d *Disk) sendAndWait(format string, args ...any) {
 	d.t.Helper()
-	d.tell(format, args...)
+	d.sendCommand(format, args...)
 	select {
 	case <-d.done:
 	case <-d.ended:
@@ -233,7 +233,7 @@ func (d *Disk) have(format string, args ...any) {
 	}
 }
 
-func (d *Disk) tell(format string, args ...any) {
+func (d *Disk) sendCommand(format string, args ...any) {
 	d.t.Helper()
 	if _, err := fmt.Fprintf(d.stdin, format, args...); err != nil {
 		d.t.Fatal(err)

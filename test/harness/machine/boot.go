@@ -40,8 +40,8 @@ umount -l /mnt /proc
 echo
 read -r`
 
-// assemble returns a process in the namespaces that each boot of a new machine begins with.
-func assemble(t testing.TB, image, name, hosts string) (pid int) {
+// createNamespaces returns a process in the namespaces that each boot of a new machine begins with.
+func createNamespaces(t testing.TB, image, name, hosts string) (pid int) {
 	t.Helper()
 	var said bytes.Buffer
 	cmd := exec.Command("bash", "-c", assembleScript, "assemble", image, name, hosts)
@@ -76,7 +76,7 @@ exec env -i container=lcfs-test PATH=/usr/sbin:/usr/bin /lib/systemd/systemd`
 // boot starts the machine's first process. When that process ends, the kernel ends all others.
 func (m *Machine) boot(t testing.TB) {
 	t.Helper()
-	group := newGroup(t, m.Name)
+	group := newCgroup(t, m.Name)
 	var console bytes.Buffer
 	cmd := exec.Command("nsenter", "--target", fmt.Sprint(m.frame), "--mount", "--net", "--uts",
 		"/usr/bin/unshare", "--mount", "/bin/bash", "-c", "PATH=/usr/sbin:/usr/bin; "+bootScript)
@@ -98,7 +98,7 @@ func (m *Machine) boot(t testing.TB) {
 		}
 	})
 	m.pid, m.off = cmd.Process.Pid, off
-	t.Cleanup(func() { m.findUndo(t) })
+	t.Cleanup(func() { m.failOnUndo(t) })
 }
 
 // guardScript waits for its stdin to end, and removes the control group $0 as soon as the processes
@@ -112,9 +112,9 @@ done
 echo "processes are left in $0"
 exit 1`
 
-// newGroup makes a control group, as systemd takes over the whole one that it is in. A process of
+// newCgroup makes a control group, as systemd takes over the whole one that it is in. A process of
 // its own removes the group, also if the test is killed.
-func newGroup(t testing.TB, name string) *os.File {
+func newCgroup(t testing.TB, name string) *os.File {
 	t.Helper()
 	mounts, err := os.ReadFile("/proc/self/mounts")
 	must(t, err)

@@ -57,15 +57,15 @@ func Start(t testing.TB, config Config) []*Machine {
 	t.Logf("the image took %v", time.Since(started).Round(time.Millisecond))
 	hosts := "127.0.0.1 localhost\n"
 	for i, name := range config.Names {
-		hosts += fmt.Sprintf("%s %s\n", address(i), name)
+		hosts += fmt.Sprintf("%s %s\n", machineIP(i), name)
 	}
 	var all []*Machine
 	for _, name := range config.Names {
-		all = append(all, &Machine{Name: name, frame: assemble(t, image, name, hosts)})
+		all = append(all, &Machine{Name: name, frame: createNamespaces(t, image, name, hosts)})
 	}
-	connect(t, all)
+	connectMachines(t, all)
 	for _, m := range all {
-		m.prepare(t, config.Prepare)
+		m.runWhileOff(t, config.Prepare)
 		m.boot(t)
 	}
 	for _, m := range all {
@@ -75,8 +75,8 @@ func Start(t testing.TB, config Config) []*Machine {
 	return all
 }
 
-// prepare runs a script on the files of a machine that is off.
-func (m *Machine) prepare(t testing.TB, script string) {
+// runWhileOff runs a script on the files of a machine that is off.
+func (m *Machine) runWhileOff(t testing.TB, script string) {
 	t.Helper()
 	cmd := exec.Command("nsenter", "--target", fmt.Sprint(m.frame), "--mount", "--net", "--uts",
 		"/bin/bash", "-ec", "PATH=/usr/sbin:/usr/bin; "+script)
@@ -95,9 +95,9 @@ func (m *Machine) waitForBoot(t testing.TB) {
 	m.Run(t, "systemctl is-system-running --wait")
 }
 
-// findUndo fails the test if a mount has undone a change or begun a new session. Services log to
+// failOnUndo fails the test if a mount has undone a change or begun a new session. Services log to
 // the journal, and other mounts to files.
-func (m *Machine) findUndo(t testing.TB) {
+func (m *Machine) failOnUndo(t testing.TB) {
 	select {
 	case <-m.off:
 		return
@@ -133,29 +133,29 @@ func (m *Machine) CutPower(t testing.TB) {
 	<-m.off
 }
 
-func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
+func machineIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
-// connect makes a network. The first machine has the switch, so that nothing of this shows in the
-// network of the machine that tests.
-func connect(t testing.TB, all []*Machine) {
+// connectMachines makes a network. The first machine has the switch, so that nothing of this shows
+// in the network of the machine that tests.
+func connectMachines(t testing.TB, all []*Machine) {
 	t.Helper()
 	for i, m := range all {
 		port := "switch"
 		if i == 0 {
-			m.ip(t, "link", "add", "name", port, "type", "bridge")
+			m.runIP(t, "link", "add", "name", port, "type", "bridge")
 		} else {
 			port = "eth0"
-			all[0].ip(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", port, "netns", fmt.Sprint(m.frame))
-			all[0].ip(t, "link", "set", "dev", m.Name, "master", "switch", "up")
+			all[0].runIP(t, "link", "add", "name", m.Name, "type", "veth", "peer", "name", port, "netns", fmt.Sprint(m.frame))
+			all[0].runIP(t, "link", "set", "dev", m.Name, "master", "switch", "up")
 		}
-		m.ip(t, "link", "set", "dev", "lo", "up")
-		m.ip(t, "address", "add", address(i)+"/24", "dev", port)
-		m.ip(t, "link", "set", "dev", port, "up")
+		m.runIP(t, "link", "set", "dev", "lo", "up")
+		m.runIP(t, "address", "add", machineIP(i)+"/24", "dev", port)
+		m.runIP(t, "link", "set", "dev", port, "up")
 	}
 }
 
-// ip calls ip in the network of the machine, and with the processes of this one.
-func (m *Machine) ip(t testing.TB, args ...string) {
+// runIP calls ip in the network of the machine, and with the processes of this one.
+func (m *Machine) runIP(t testing.TB, args ...string) {
 	t.Helper()
 	cmd := exec.Command("nsenter", append([]string{fmt.Sprintf("--net=/proc/%d/ns/net", m.frame), "ip"}, args...)...)
 	if out, err := cmd.CombinedOutput(); err != nil {

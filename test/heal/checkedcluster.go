@@ -17,25 +17,26 @@ import (
 	"lcfs/test/cluster"
 )
 
-// Ward is a cluster with two mounts, and the files that have to be in it.
-type Ward struct {
+// CheckedCluster is a cluster with two mounts, and the files that have to be in it.
+type CheckedCluster struct {
 	*testing.T
 	*cluster.Cluster
 	Rand *rand.Rand
 	Sums map[string]string // SHA-256 by name
 }
 
-// NewWard starts a cluster with two mounts, which ends with the test. LCFS_TEST_SEED seeds Rand.
-func NewWard(t *testing.T, config cluster.Config) *Ward {
+// NewCheckedCluster starts a cluster with two mounts, which ends with the test. LCFS_TEST_SEED
+// seeds Rand.
+func NewCheckedCluster(t *testing.T, config cluster.Config) *CheckedCluster {
 	seed := Number(t, "LCFS_TEST_SEED", 1)
 	dir, _ := os.Getwd() // only for the hint
 	t.Logf("again with: scripts/test --seed %d -run=%s ./test/%s", seed, t.Name(), filepath.Base(dir))
 	config.Mounts = 2
-	return &Ward{t, cluster.New(t, config), rand.New(rand.NewPCG(seed, 0)), map[string]string{}}
+	return &CheckedCluster{t, cluster.New(t, config), rand.New(rand.NewPCG(seed, 0)), map[string]string{}}
 }
 
 // SmallDisk mounts a tmpfs of a size such as 640m at dir, until the test ends. Call it before
-// NewWard, so that the cluster ends first.
+// NewCheckedCluster, so that the cluster ends first.
 func SmallDisk(t *testing.T, dir, size string) {
 	if why := cluster.Unavailable(); why != "" {
 		t.Skip(why)
@@ -68,7 +69,7 @@ func Server(i int) string { return fmt.Sprint("chunkserver-", i+1) }
 
 // Write makes a file of random bytes in the first mount and syncs it. It calls do, if set, once
 // at bytes have been written.
-func (w *Ward) Write(name string, size, at int64, do func()) error {
+func (w *CheckedCluster) Write(name string, size, at int64, do func()) error {
 	f, err := os.Create(filepath.Join(w.Mounts[0], name))
 	if err != nil {
 		return err
@@ -93,7 +94,7 @@ func (w *Ward) Write(name string, size, at int64, do func()) error {
 }
 
 // Read compares a file, as a mount gives it, with what was written.
-func (w *Ward) Read(mount int, name string) error {
+func (w *CheckedCluster) Read(mount int, name string) error {
 	f, err := os.Open(filepath.Join(w.Mounts[mount], name))
 	if err != nil {
 		return err
@@ -110,7 +111,7 @@ func (w *Ward) Read(mount int, name string) error {
 }
 
 // Sound waits until no chunk lacks a replica, and every replica of every file is right on its disk.
-func (w *Ward) Sound() {
+func (w *CheckedCluster) Sound() {
 	w.Helper()
 	began := time.Now()
 	w.Whole()
@@ -127,7 +128,7 @@ func (w *Ward) Sound() {
 
 // ReadAll reads every file in a mount that has nothing in its cache. Servers that were killed are
 // there again.
-func (w *Ward) ReadAll() {
+func (w *CheckedCluster) ReadAll() {
 	w.Helper()
 	w.Remount(1)
 	for name := range w.Sums {
@@ -138,7 +139,7 @@ func (w *Ward) ReadAll() {
 }
 
 // Whole waits until every chunk has its replicas. Servers may be dead, and disks have failed.
-func (w *Ward) Whole() {
+func (w *CheckedCluster) Whole() {
 	w.Helper()
 	cluster.Wait(w, "every chunk to have its replicas", func() error {
 		s, err := w.Status()
@@ -151,14 +152,14 @@ func (w *Ward) Whole() {
 }
 
 // Remount starts a mount's process anew, so that nothing is cached there and its chunks are closed.
-func (w *Ward) Remount(mount int) {
+func (w *CheckedCluster) Remount(mount int) {
 	w.Helper()
 	w.End(fmt.Sprint("mount-", mount+1))
 	w.Up(w)
 }
 
 // End ends a process as its service would.
-func (w *Ward) End(name string) {
+func (w *CheckedCluster) End(name string) {
 	w.Helper()
 	w.Signal(w, name, syscall.SIGTERM)
 	cluster.Wait(w, name+" to end", func() error {
@@ -170,7 +171,7 @@ func (w *Ward) End(name string) {
 }
 
 // Leader waits until a master leads, and returns its name.
-func (w *Ward) Leader() (name string) {
+func (w *CheckedCluster) Leader() (name string) {
 	w.Helper()
 	cluster.Wait(w, "a leader", func() error {
 		s, err := w.Status()
@@ -186,7 +187,7 @@ func (w *Ward) Leader() (name string) {
 }
 
 // Votes waits until masters have been made voters so many times in all.
-func (w *Ward) Votes(times int) {
+func (w *CheckedCluster) Votes(times int) {
 	w.Helper()
 	cluster.Wait(w, "masters to vote", func() error {
 		n := 0
@@ -205,7 +206,7 @@ func (w *Ward) Votes(times int) {
 }
 
 // Must ends the test if there is an error.
-func (w *Ward) Must(err error) {
+func (w *CheckedCluster) Must(err error) {
 	w.Helper()
 	if err != nil {
 		w.Fatal(err)
@@ -213,7 +214,7 @@ func (w *Ward) Must(err error) {
 }
 
 // Change writes a file anew, in its place.
-func (w *Ward) Change(path string, f func([]byte) []byte) {
+func (w *CheckedCluster) Change(path string, f func([]byte) []byte) {
 	w.Helper()
 	b, err := os.ReadFile(path)
 	w.Must(err)
