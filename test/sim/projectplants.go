@@ -47,7 +47,7 @@ var projectPlants = []plant{
 		"now >= r.trusted ||", "now >= r.trusted && !PLANTED ||"},
 	{"quota: an idle mount keeps its room", quota + "rooms.go",
 		"idle := now-r.used", "idle := !PLANTED && now-r.used"},
-	{"quota: an overwrite needs room", "fs/internal/ops/quota.go",
+	{"quota: an overwrite needs room", "fs/internal/ops/project_quota.go",
 		"if !f.Append {", "if !f.Append && !PLANTED {"},
 	{"quota: a mount lets names cross a border", "fs/internal/metadata/projects.go",
 		"case pair[0] == pair[1] ||", "case PLANTED || pair[0] == pair[1] ||"},

@@ -5,17 +5,17 @@
 //
 // Write copies bytes into the file's buffers and records them in an interval map, the dirty ranges
 // (file.go). Sequential writes are flushed at once, in pieces of 4 MiB. Other dirty bytes are
-// flushed after 5 s, under memory pressure, or by Flush (write.go, flush.go). A flush moves the
-// bytes to a second map, file.flushing, where they never change, and hands them to package chunkio
-// as jobs. When a job is committed, its bytes are in the file's extents and leave that map.
+// flushed after 5 s, under memory pressure, or by Flush (write.go, write_flush.go). A flush moves
+// the bytes to a second map, file.flushing, where they never change, and hands them to package
+// chunkio as jobs. When a job is committed, its bytes are in the file's extents and leave that map.
 //
 // The jobs in flight for one file never overlap, so they may be committed in any order. Bytes that
 // a program overwrites meanwhile stay dirty until their older version is committed.
 //
-// A job that fails loses the file's uncommitted bytes (lost.go). The exception is a file with pages
-// from a mapping, on a full cluster: its bytes become dirty again, while all such files together
-// have at most three quarters of the memory for dirty data (mapped.go). They are lost after all if
-// another mount changes the file meanwhile.
+// A job that fails loses the file's uncommitted bytes (write_lost.go). The exception is a file with
+// pages from a mapping, on a full cluster: its bytes become dirty again, while all such files
+// together have at most three quarters of the memory for dirty data (write_mapped.go). They are
+// lost after all if another mount changes the file meanwhile.
 //
 // # Reading
 //
@@ -23,18 +23,18 @@
 // because a commit moves bytes from the second source to the third.
 //
 // Blocks are fetched in segments of up to 1 MiB and opened in place. A segment stays cached until
-// the kernel has received all of it (cache.go). A read that needs a block which is being fetched
-// waits for that fetch. Sequential and strided reads start a prefetch (ahead.go). Small files that
-// lie next to each other in a chunk are fetched together as ciphertext, and opened on demand
-// (regions.go). A chunk's bytes never change, so the cache is never stale.
+// the kernel has received all of it (read_cache.go). A read that needs a block which is being
+// fetched waits for that fetch. Sequential and strided reads start a prefetch (read_ahead.go).
+// Small files that lie next to each other in a chunk are fetched together as ciphertext, and opened
+// on demand (read_regions.go). A chunk's bytes never change, so the cache is never stale.
 //
 // # Memory
 //
 // Half of Config.MemoryLimit is for dirty data and data in flight; Write waits while its party
-// has its share of that half (budget.go, package shares). A quarter is for the cache, including
-// prefetched data. An eighth is for free buffers that await reuse. The requests being handled, one
-// or two from the kernel, can exceed each limit. While the segments in use exceed the cache's limit
-// by half, reads wait and nothing is prefetched.
+// has its share of that half (write_budget.go, package shares). A quarter is for the cache,
+// including prefetched data. An eighth is for free buffers that await reuse. The requests being
+// handled, one or two from the kernel, can exceed each limit. While the segments in use exceed the
+// cache's limit by half, reads wait and nothing is prefetched.
 //
 // With Config.Shared, dirty data lies outside Go's heap, where the next process finds it
 // (inherit.go). The next process also finds a copy of the lost bytes that are not saved yet.

@@ -38,7 +38,7 @@ type file struct {
 	party    shares.Party // of the last write
 	// the file's creation was undone, and Config.Keep already has its bytes
 	unmade bool
-	// see mapped.go
+	// see write_mapped.go
 	mapped  bool      // the file has got pages from a mapping
 	waiting int64     // the memory of the file, while it has bytes that have found no room
 	failed  time.Time // when bytes last found no room

@@ -1,6 +1,10 @@
 // Package ops implements the POSIX operations of a mounted volume, independent of FUSE: lookup,
-// create, rename, read, write and the rest, with one file for each family. A metadata operation is
-// a function of a metadata.Tx. File content goes through package filedata.
+// create, rename, read, write and the rest. A metadata operation is a function of a metadata.Tx.
+// File content goes through package filedata.
+//
+// The files come in families. name_* change names, inode* read and change attributes, and file*
+// serve open files. extent_* commit and defragment extents, lock* hold locks, and project* keep
+// quotas.
 //
 // Volume embeds its parts: inodes (lookups and attributes), xattrs, openFiles (file content and
 // when it is committed), heldLocks and defragmenter. Volume's own methods change names, attributes
@@ -10,7 +14,7 @@
 // methods, because package fs exports every method of Volume.
 //
 // The masters decide about locks. If programs often lock a file that no other mount locks,
-// heldLocks gets a lease and decides locally (locklease.go). Package locks has the rules.
+// heldLocks gets a lease and decides locally (lock_lease.go). Package locks has the rules.
 //
 // The kernel checks permissions (default_permissions) and locks the directories and files that an
 // operation changes. So this package checks only facts of the volume: whether an inode exists,
@@ -20,9 +24,9 @@
 // gets them in the commit that brings the data, so no size is ever committed without its bytes. If
 // other mounts could read the file meanwhile, its mtime is the time of the commit (WriteTimes).
 //
-// In a project, an operation claims room before it grows anything (quota.go, package quota),
-// and spends the cost of the metadata that it adds (allowance.go).
-// There, fallocate fills holes with extents of zeros (allocate.go).
+// In a project, an operation claims room before it grows anything (project_quota.go, package
+// quota), and spends the cost of the metadata that it adds (project_allowance.go). There, fallocate
+// fills holes with extents of zeros (project_allocate.go).
 //
 // The next process may run an operation again. An operation that must not take effect twice begins
 // with inheritedChange, and calls completeRequest in its transaction (inherit.go).

@@ -29,7 +29,7 @@
 // wait when it is full.
 //
 // Run does the rest in the background, once the masters answer. It compares the changes with the
-// volume (look.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
+// volume (plan.go), creates the names in HOST-TIME.unfinished (tree.go), fills the files (fill.go),
 // and removes the suffix ".unfinished".
 //
 // The package shares functions with package ops, but does not call the methods of ops.Volume. Its

@@ -98,9 +98,9 @@ const (
 )
 
 // Allocate implements fallocate(2): it extends the file, or makes a range read as zeros. In a
-// project, the range counts towards the quota (allocate.go). It reserves no space on the disks.
-// Kinds: Unsupported for other modes, NoSpace or Quota if the range needs more than the space or
-// the room that is left.
+// project, the range counts towards the quota (project_allocate.go). It reserves no space on the
+// disks. Kinds: Unsupported for other modes, NoSpace or Quota if the range needs more than the
+// space or the room that is left.
 func (v *Volume) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.Range) error {
 	zeroes := mode&(AllocatePunchHole|AllocateZeroRange) != 0
 	if mode&^(AllocateKeepSize|AllocatePunchHole|AllocateZeroRange) != 0 || mode == AllocatePunchHole {
