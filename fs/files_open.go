@@ -106,7 +106,8 @@ func (f Files) regular(ctx context.Context, op string, ino lcfs.Ino) (lcfs.FID, 
 func (f Files) checkFile(ctx context.Context, op string, ino lcfs.Ino, fid lcfs.FID) error {
 	own, err := f.regular(ctx, op, ino)
 	if err == nil && own != fid {
-		return lcfs.Errorf(op, lcfs.Invalid, "inode %d has another FID; take it from Open or from the Attr", ino)
+		return lcfs.Errorf(op, lcfs.Invalid, "inode %d has another FID", ino).
+			WithRemedy("take it from Open or from the Attr")
 	}
 	return err
 }

@@ -122,7 +122,8 @@ func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.I
 				open, parts = in.past.FindUTC, parts[1:]
 			}
 			if parts = parts[1:]; len(parts) == 0 {
-				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots; name one snapshot in it")
+				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots").
+					WithRemedy("name one snapshot in it")
 			}
 			var s *snapshotfs.Snapshot
 			if s, err = open(ctx, parts[0]); err != nil {

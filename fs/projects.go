@@ -46,7 +46,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		return 0, err
 	}
 	if v.past.Hidden(ctx, name) {
-		return 0, lcfs.Errorf(op, lcfs.Exist, "this name shows the snapshots; choose another name")
+		return 0, lcfs.Errorf(op, lcfs.Exist, "this name shows the snapshots").WithRemedy("choose another name")
 	}
 	session := v.names.Session()
 	r, err := v.manage(ctx, &wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}})
@@ -80,7 +80,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 func CheckProjectName(parent lcfs.Ino, name string) error {
 	if parent == lcfs.RootIno && name == salvage.HomeName(1) {
 		return lcfs.Errorf("create project", lcfs.Invalid,
-			"mounts rescue data into lost+found, which no quota may hinder; choose another directory")
+			"mounts rescue data into lost+found, which no quota may hinder").WithRemedy("choose another directory")
 	}
 	return nil
 }
@@ -127,8 +127,8 @@ func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
 // manage sends a command about a project.
 func (v *Volume) manage(ctx context.Context, cmd *wire.Command) (*wire.Result, error) {
 	if v.cfg.ReadOnly {
-		return nil, lcfs.Errorf("change projects", lcfs.NotPermitted,
-			"this mount is read-only; use a mount that may write")
+		return nil, lcfs.Errorf("change projects", lcfs.NotPermitted, "this mount is read-only").
+			WithRemedy("use a mount that may write")
 	}
 	r, err := v.session.Do(ctx, cmd)
 	return r, explainOldMaster(err)
@@ -136,8 +136,8 @@ func (v *Volume) manage(ctx context.Context, cmd *wire.Command) (*wire.Result, e
 
 func explainOldMaster(err error) error {
 	if lcfs.KindOf(err) == lcfs.Unsupported {
-		return lcfs.Errorf("use projects", lcfs.Unsupported,
-			"a master runs a release without projects; upgrade all masters")
+		return lcfs.Errorf("use projects", lcfs.Unsupported, "a master runs a release without projects").
+			WithRemedy("upgrade all masters")
 	}
 	return err
 }

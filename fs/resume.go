@@ -132,7 +132,7 @@ func (v *Volume) Resumable() error {
 	if v.shared.Whole() {
 		return nil
 	}
-	return fmt.Errorf("%w; raise 'ulimit -f' and 'ulimit -v', and mount again", handover.ErrPartial)
+	return lcfs.WithRemedy(handover.ErrPartial, "raise 'ulimit -f' and 'ulimit -v', and mount again")
 }
 
 // Persist makes the changes durable that the volume has accepted so far. Unlike Sync, it leaves

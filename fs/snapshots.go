@@ -66,11 +66,13 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 		return "", ErrNoSnapshots
 	}
 	if v.cfg.ReadOnly {
-		return "", lcfs.Errorf(op, lcfs.NotPermitted, "this mount is read-only; use a mount that may write")
+		return "", lcfs.Errorf(op, lcfs.NotPermitted, "this mount is read-only").
+			WithRemedy("use a mount that may write")
 	}
 	name, err := v.session.TakeTemporary(ctx, v.cfg.Keys.HashTag(tag))
 	if lcfs.KindOf(err) == lcfs.Unsupported {
-		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release; upgrade all masters")
+		return "", lcfs.Errorf(op, lcfs.Unsupported, "a master runs an older release").
+			WithRemedy("upgrade all masters")
 	} else if err != nil {
 		return "", err
 	}

@@ -344,11 +344,12 @@ func (v *Volume) CutOff() error {
 	before := v.left.Swap(left)
 	switch {
 	case v.session.Trust() <= 0:
-		return lcfs.Errorf("reach the masters", lcfs.Unavailable,
-			"no master answers, and none has the last changes%s; start the masters", amongThem(left))
+		return lcfs.Errorf("reach the masters", lcfs.Unavailable, "no master answers, and none has the last changes%s",
+			amongThem(left)).WithRemedy("start the masters")
 	case left > 0 && left == before:
 		return lcfs.Errorf("reach the chunkservers", lcfs.Unavailable,
-			"too few chunkservers take the last changes, up to %d KiB of data; start them, or see 'lcfs status'", left)
+			"too few chunkservers take the last changes, up to %d KiB of data", left).
+			WithRemedy("start them, or see 'lcfs status'")
 	}
 	return nil
 }

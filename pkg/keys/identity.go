@@ -151,7 +151,8 @@ func LoadIdentity(path string) (*Identity, error) {
 		return nil, lcfs.E(op, lcfs.IO, err)
 	}
 	if st.Mode().Perm()&0o077 != 0 {
-		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s; run 'chmod 600 %[1]s'", path)
+		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the secret key in %s", path).
+			WithRemedy("run 'chmod 600 %s'", path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, 64<<10))
 	if err != nil {

@@ -132,8 +132,8 @@ func Load(dir string) (*Identity, error) {
 		return nil, lcfs.E(op, lcfs.KindOf(err), err)
 	}
 	if st.Mode().Perm()&0o077 != 0 {
-		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the private key in %s; run 'chmod 600 %[1]s'",
-			path)
+		return nil, lcfs.Errorf(op, lcfs.AccessDenied, "others can read the private key in %s", path).
+			WithRemedy("run 'chmod 600 %s'", path)
 	}
 	if st.Size() > maxIdentityFile {
 		return nil, lcfs.Errorf(op, lcfs.Corrupt, "%s: %d bytes are no identity", path, st.Size())

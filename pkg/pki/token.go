@@ -54,10 +54,11 @@ func Admits(role, want lcfs.Role) bool {
 func CheckTokenLimits(ttl time.Duration, uses int) error {
 	const op, maxLife, maxUses = "create token", 30 * 24 * time.Hour, 1000
 	if ttl < time.Second || ttl > maxLife {
-		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %v; give --ttl 1s to %v", ttl, maxLife)
+		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot last %v", ttl).WithRemedy("give --ttl 1s to %v", maxLife)
 	}
 	if uses < 1 || uses > maxUses {
-		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot have %d uses; give --uses 1 to %d", uses, maxUses)
+		return lcfs.Errorf(op, lcfs.Invalid, "a token cannot have %d uses", uses).
+			WithRemedy("give --uses 1 to %d", maxUses)
 	}
 	return nil
 }

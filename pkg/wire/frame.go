@@ -183,10 +183,5 @@ func ParseFailure(kind lcfs.Kind, b []byte) *lcfs.Error {
 	if !r.Done() || len(text) > maxFailureText || !server.Valid() {
 		return lcfs.Errorf("read failure", lcfs.Corrupt, "%d bytes are no error", len(b))
 	}
-	return &lcfs.Error{Op: "chunkserver", Kind: kind, Server: server, Err: remoteError(text)}
+	return &lcfs.Error{Op: "chunkserver", Kind: kind, Server: server, Err: RemoteError(kind, string(text))}
 }
-
-// remoteError is the text of an error that happened in another process.
-type remoteError string
-
-func (e remoteError) Error() string { return string(e) }

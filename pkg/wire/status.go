@@ -13,7 +13,8 @@ import (
 // kindCode is the gRPC status code of lcfs.Kind 0. gRPC itself uses 17 codes.
 const kindCode = 1000
 
-// ToStatus converts an error for a gRPC handler to return. FromStatus recovers its Kind and text.
+// ToStatus converts an error for a gRPC handler to return. FromStatus recovers its Kind, its
+// text and its remedy.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
@@ -42,7 +43,8 @@ func FromStatus(err error) error {
 	s := status.Convert(err)
 	switch c := s.Code(); {
 	case c >= kindCode && c < kindCode+1<<16:
-		return lcfs.E(fromMaster, lcfs.Kind(c-kindCode), remoteError(s.Message()))
+		kind := lcfs.Kind(c - kindCode)
+		return lcfs.E(fromMaster, kind, RemoteError(kind, s.Message()))
 	case c == codes.Canceled:
 		return lcfs.E(fromMaster, lcfs.Interrupted, context.Canceled)
 	case c == codes.Unavailable || c == codes.DeadlineExceeded || c == codes.ResourceExhausted:

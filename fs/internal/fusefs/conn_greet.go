@@ -9,6 +9,8 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/lcfs"
 )
 
 // wantedCaps lists the capabilities that the mount asks for if the kernel offers them.
@@ -43,8 +45,8 @@ func (c *conn) answerInit(others bool) error {
 	in := argsOf[fuse.InitIn](r)
 	if in.Major != 7 || in.Minor < 31 {
 		r.answer(fuse.Status(unix.EPROTO))
-		return fmt.Errorf("this kernel's FUSE protocol is %d.%d; 7.31 (Linux 5.4) or newer is needed", in.Major,
-			in.Minor)
+		return lcfs.WithRemedy(fmt.Errorf("this kernel's FUSE protocol is %d.%d", in.Major, in.Minor),
+			"7.31 (Linux 5.4) or newer is needed")
 	}
 	out := resultOf[fuse.InitOut](r)
 	*out = fuse.InitOut{Major: 7, Minor: min(in.Minor, 36), Flags: in.Flags & wantedCaps,

@@ -41,8 +41,8 @@ type Config struct {
 }
 
 // ErrOff is the error of Find with Config.Off.
-var ErrOff = lcfs.Errorf("find snapshot", lcfs.Unsupported,
-	"the mount has --snapshots=off; use a mount of the volume without that option")
+var ErrOff = lcfs.Errorf("find snapshot", lcfs.Unsupported, "the mount has --snapshots=off").
+	WithRemedy("use a mount of the volume without that option")
 
 // Snapshots finds and opens the snapshots of a volume. Snapshots is safe for concurrent use.
 type Snapshots struct {

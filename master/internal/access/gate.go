@@ -70,8 +70,8 @@ func (g *Gate) CheckMember(role lcfs.Role, id string) error {
 		return nil
 	}
 	if known && (s.State == state.ServerLeft || s.Role != role) { // older releases reused names across roles
-		return lcfs.Errorf(op, lcfs.Unauthenticated,
-			"%s has left the cluster for good; its machine can join again with a new token, an empty directory and another name", id)
+		return lcfs.Errorf(op, lcfs.Unauthenticated, "%s has left the cluster for good", id).
+			WithRemedy("its machine can join again with a new token, an empty directory and another name")
 	}
 	return nil
 }

@@ -259,9 +259,8 @@ func (a *admission) check(role lcfs.Role) error {
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the token is for a %s, not for a %s", a.Role, role)
 	}
 	if role == lcfs.RoleMaster && a.Role == lcfs.RoleMachine && a.seat.Names[role] == "" && a.masters >= enoughMasters {
-		return lcfs.Errorf(op, lcfs.Limit,
-			"the cluster has %d masters already; for another one, make a token with 'lcfs token create --role master'",
-			a.masters)
+		return lcfs.Errorf(op, lcfs.Limit, "the cluster has %d masters already", a.masters).
+			WithRemedy("for another one, make a token with 'lcfs token create --role master'")
 	}
 	return nil
 }

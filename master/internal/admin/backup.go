@@ -46,7 +46,7 @@ func WriteBackup(self *local.Master, w io.Writer) error {
 	var formatted bool
 	self.State.View(func(v *state.View) { ring, formatted = v.Keyring() })
 	if !formatted {
-		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet; the first mount makes it")
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
 	}
 	k, err := keys.ParseKeyring(ring.Data)
 	if err != nil {

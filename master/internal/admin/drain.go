@@ -21,10 +21,11 @@ func (l *Leader) Drain(ctx context.Context, id lcfs.ServerID, send func(*wire.Dr
 	switch {
 	// After an interrupted call, a master may have left and still be a member: then go on.
 	case row.ID == "" || row.State == state.ServerLeft && !l.Self.IsMember(id):
-		return lcfs.Errorf(op, lcfs.NotFound, "there is no server %q; 'lcfs status' names them", state.CleanText(string(id)))
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no server %q", state.CleanText(string(id))).
+			WithRemedy("'lcfs status' names them")
 	case id == l.Term.ID && len(l.Term.Node.Members()) == 1:
-		return lcfs.Errorf(op, lcfs.Invalid,
-			"%s is the only master, and without it all files are lost; add another one first", id)
+		return lcfs.Errorf(op, lcfs.Invalid, "%s is the only master, and without it all files are lost", id).
+			WithRemedy("add another one first")
 	case id == l.Term.ID:
 		if err := l.findSuccessor(ctx); err != nil {
 			return err
@@ -64,7 +65,8 @@ func (l *Leader) findSuccessor(ctx context.Context) (err error) {
 			})
 		}
 		if m.AwaitsThird {
-			err = lcfs.Errorf("drain server", lcfs.Invalid, "%s has to take the lead, and does not run; start it first", m.ID)
+			err = lcfs.Errorf("drain server", lcfs.Invalid, "%s has to take the lead, and does not run", m.ID).
+				WithRemedy("start it first")
 		}
 	}
 	return err
@@ -109,8 +111,8 @@ func (l *Leader) CheckMajority(ctx context.Context, id lcfs.ServerID) error {
 	}
 	if run <= stay/2 {
 		return lcfs.Errorf("drain server", lcfs.Invalid,
-			"without %s only %d of %d masters would run, and nothing works unless more than half do; "+
-				"start the dead masters first, or drain them", id, run, stay)
+			"without %s only %d of %d masters would run, and nothing works unless more than half do", id, run, stay).
+			WithRemedy("start the dead masters first, or drain them")
 	}
 	return nil
 }

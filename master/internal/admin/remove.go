@@ -28,7 +28,8 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 	case row.State == state.ServerLeft && !l.Self.IsMember(id):
 		return nil, lcfs.Errorf(op, lcfs.NotFound, "%s is out already", id)
 	case id == l.Term.ID:
-		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s leads the masters; 'lcfs drain %s' has another one lead", id, id)
+		return nil, lcfs.Errorf(op, lcfs.Invalid, "%s leads the masters", id).
+			WithRemedy("'lcfs drain %s' has another one lead", id)
 	case row.Role == lcfs.RoleMaster:
 		if err := l.CheckMajority(ctx, id); err != nil {
 			return nil, err
@@ -44,8 +45,8 @@ func (l *Leader) Remove(ctx context.Context, id lcfs.ServerID, force bool) (*wir
 		if r.Lost == 1 {
 			chunks = "chunk"
 		}
-		return nil, lcfs.Errorf(op, lcfs.Invalid, why+"; bring it back and drain it, or lose their files with --force",
-			id, r.Lost, chunks)
+		return nil, lcfs.Errorf(op, lcfs.Invalid, why, id, r.Lost, chunks).
+			WithRemedy("bring it back and drain it, or lose their files with --force")
 	}
 	return r, l.takeOut(ctx, id, false)
 }
@@ -129,8 +130,8 @@ func (l *Leader) shutOut(id lcfs.ServerID) (*wire.RemoveReply, error) {
 		number, is = strings.CutPrefix(string(id), access.ClientPrefix)
 	}
 	if _, err := hex.DecodeString(number); !is || err != nil || len(number) != 16 {
-		return nil, lcfs.Errorf("remove", lcfs.NotFound,
-			"there is no server or client %q; 'lcfs status' names servers, and with --json clients", state.CleanText(string(id)))
+		return nil, lcfs.Errorf("remove", lcfs.NotFound, "there is no server or client %q",
+			state.CleanText(string(id))).WithRemedy("'lcfs status' names servers, and with --json clients")
 	}
 	if err := l.Issuer.RevokeSharedTokens(); err != nil {
 		return nil, err

@@ -87,7 +87,7 @@ func checkTaker(v *state.View, role lcfs.Role, id string) error {
 		return CheckWriter(v, id)
 	}
 	if _, formatted := v.Keyring(); !formatted {
-		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet; the first mount makes it")
+		return lcfs.Errorf(op, lcfs.NotFound, "there is no volume yet").WithRemedy("the first mount makes it")
 	}
 	if role != lcfs.RoleClient || !access.HasShownKey(v, id) {
 		return lcfs.Errorf(op, lcfs.AccessDenied,

@@ -128,8 +128,8 @@ func (n *Node) recover() error {
 	switch {
 	case applied > max(last, snapshot):
 		return lcfs.Errorf("open log", lcfs.Corrupt,
-			"the state has entry %d but the log in %s ends at %d: entries were lost; "+logstore.RejoinRemedy,
-			applied, n.cfg.Dir, max(last, snapshot))
+			"the state has entry %d but the log in %s ends at %d: entries were lost",
+			applied, n.cfg.Dir, max(last, snapshot)).WithRemedy(logstore.RejoinRemedy)
 	case applied == snapshot:
 		return nil
 	case first > 0 && applied >= first:

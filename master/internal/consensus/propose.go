@@ -47,8 +47,8 @@ func (n *Node) Submit(cmd []byte, freeing bool) (wait func() (any, error)) {
 	case n.log.LacksRoom() || !freeing && n.log.IsInReserve():
 		return refuse(lcfs.Errorf("propose", lcfs.NoSpace, "the disk of the masters' log is full"))
 	case len(cmd) > lcfs.MaxCommand+slack:
-		return refuse(lcfs.Errorf("propose", lcfs.Limit, "a command of %d bytes; at most %d", len(cmd),
-			lcfs.MaxCommand))
+		return refuse(lcfs.Errorf("propose", lcfs.Limit, "a command of %d bytes", len(cmd)).
+			WithRemedy("at most %d", lcfs.MaxCommand))
 	case n.leads() == 0:
 		return refuse(n.notLeading("propose", nil))
 	case !n.gate.enter():

@@ -135,7 +135,8 @@ func (s *snapshots) restore() error {
 			return lcfs.E("restore state", lcfs.IO, err)
 		}
 		if len(list) == 0 {
-			return lcfs.Errorf("restore state", lcfs.Corrupt, "no snapshot in %s can be read; "+logstore.RejoinRemedy, s.dir)
+			return lcfs.Errorf("restore state", lcfs.Corrupt, "no snapshot in %s can be read", s.dir).
+				WithRemedy(logstore.RejoinRemedy)
 		}
 		_, r, err := s.Open(list[0].ID) // checks the whole file
 		if err != nil {

@@ -68,9 +68,8 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 		return createVote(fs, dir, path, fatal)
 	}
 	if err != nil {
-		return nil, lcfs.Errorf("open log", lcfs.KindOf(err),
-			"without its record of votes a master must not vote: %w; move "+
-				"the directory %s away and let this master join the others as a new one", err, dir)
+		return nil, lcfs.Errorf("open log", lcfs.KindOf(err), "without its record of votes a master must not vote: %w",
+			err).WithRemedy("move the directory %s away and let this master join the others as a new one", dir)
 	}
 	v := &vote{file: f, fatal: fatal}
 	found := false
@@ -82,8 +81,8 @@ func openVote(fs disk.FS, dir string, fresh bool, fatal func(error)) (*vote, err
 		found = v.decode(p) || found
 	}
 	if !found {
-		return nil, errors.Join(lcfs.Errorf("open log", lcfs.Corrupt, "both copies in %s are damaged; "+logstore.RejoinRemedy,
-			path), f.Close())
+		return nil, errors.Join(lcfs.Errorf("open log", lcfs.Corrupt, "both copies in %s are damaged", path).
+			WithRemedy(logstore.RejoinRemedy), f.Close())
 	}
 	err = v.save() // makes both copies alike again
 	if err == nil {

@@ -123,10 +123,11 @@ func (s *search) noteRefusal(err error) {
 	if lcfs.KindOf(err) != lcfs.Unauthenticated {
 		return
 	}
-	why, _, _ := strings.Cut(err.Error(), "; ") // without the remedy
+	why, _ := wire.Explain(err)
+	why = strings.TrimSpace(why[strings.LastIndex(why, ": ")+1:]) // without a prefix such as "x509: "
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refusal, s.refused = strings.TrimSpace(why[strings.LastIndex(why, ": ")+1:]), time.Now()
+	s.refusal, s.refused = why, time.Now()
 }
 
 func (s *search) noteLeader() {

@@ -24,7 +24,7 @@ const (
 )
 
 var errLeased = lcfs.Errorf("read for upkeep", lcfs.Busy,
-	"another mount has the write lease on the directory, and is silent or slow; the upkeep goes on later")
+	"another mount has the write lease on the directory, and is silent or slow").WithRemedy("the upkeep goes on later")
 
 // answer collects the rows for a Get, each inode and chunk once.
 type answer struct {

@@ -37,9 +37,8 @@ func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 	case right == 0:
 		err = lacksRight(op, "the right", "--projects")
 	case !upgraded:
-		err = lcfs.Errorf(op, lcfs.Unsupported,
-			"%s is of an older release, or does not answer; upgrade and start all masters, then try again",
-			t.term.OlderMaster())
+		err = lcfs.Errorf(op, lcfs.Unsupported, "%s is of an older release, or does not answer", t.term.OlderMaster()).
+			WithRemedy("upgrade and start all masters, then try again")
 	case id == nil || right == keys.RightProjects:
 	case !exists || p.Deleted:
 		err = lcfs.Errorf(op, lcfs.NotFound, "there is no such project")
@@ -50,9 +49,9 @@ func (t *mountStream) checkManager(seq uint64, id *uint64) (err error) {
 }
 
 func lacksRight(op, right, flag string) error {
-	return lcfs.Errorf(op, lcfs.NotPermitted,
-		"this machine's key lacks %s; run 'lcfs key add %s RECIPIENT MEMBERKEY' "+
-			"on the machine that made the volume, with the two values that 'lcfs key show' prints here", right, flag)
+	return lcfs.Errorf(op, lcfs.NotPermitted, "this machine's key lacks %s", right).
+		WithRemedy("run 'lcfs key add %s RECIPIENT MEMBERKEY' on the machine that made the volume, "+
+			"with the two values that 'lcfs key show' prints here", flag)
 }
 
 // prepareProjects makes a cluster that is new, or has just been upgraded, ready for its first

@@ -174,8 +174,8 @@ func (m *Manager) RoomForReplicas(replicas int) error {
 	now.Replicas = replicas
 	if needed, room := m.takeCensus(&now, policy{}).unfreed, now.roomOnDisks(replicas); needed > room {
 		return lcfs.Errorf("turn shards into replicas", lcfs.NoSpace,
-			"whole replicas need %s more on the chunkservers, which have room for %s; delete files or add disks first",
-			status.Size(needed), status.Size(room))
+			"whole replicas need %s more on the chunkservers, which have room for %s", status.Size(needed),
+			status.Size(room)).WithRemedy("delete files or add disks first")
 	}
 	return nil
 }

@@ -46,23 +46,23 @@ func (m *Manager) DrainServer(ctx context.Context, id lcfs.ServerID, send func(*
 		// began is in the state.
 		wanted, others := int(m.term.Cluster().Settings.Replicas), d.countOthers()
 		if others == 0 {
-			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks; add a chunkserver first")
+			return lcfs.Errorf(op, lcfs.Invalid, "no other chunkserver is alive to take its chunks").
+				WithRemedy("add a chunkserver first")
 		} else if others < wanted {
-			return lcfs.Errorf(op, lcfs.Invalid,
-				"%d copies of each chunk are wanted, and %d other chunkservers live; add one first, or "+
-					"lower the number with 'lcfs set replicas=%d'", wanted, others, others)
+			return lcfs.Errorf(op, lcfs.Invalid, "%d copies of each chunk are wanted, and %d other chunkservers live",
+				wanted, others).WithRemedy("add one first, or lower the number with 'lcfs set replicas=%d'", others)
 		}
 		left, most, stuck := d.needing()
 		if others < most {
 			return lcfs.Errorf(op, lcfs.Invalid,
-				"a project wants %d copies of chunks on this server, and %d other chunkservers live; add one first, "+
-					"or lower the number with 'lcfs project set PATH --replicas %d'", most, others, others)
+				"a project wants %d copies of chunks on this server, and %d other chunkservers live", most, others).
+				WithRemedy("add one first, or lower the number with 'lcfs project set PATH --replicas %d'", others)
 		}
 		if left > 0 && left == uint64(len(stuck)) {
 			return lcfs.E(op, lcfs.Invalid, d.explainStuck(stuck))
 		} else if d.lacksRoom(left) {
-			return lcfs.Errorf(op, lcfs.NoSpace, "the other chunkservers have no room for %d of its chunks; "+
-				"delete files, or add a disk or a chunkserver, and run the command again", left)
+			return lcfs.Errorf(op, lcfs.NoSpace, "the other chunkservers have no room for %d of its chunks", left).
+				WithRemedy("delete files, or add a disk or a chunkserver, and run the command again")
 		} else if left > 0 {
 			empty = 0
 		} else if empty++; empty == 2 {
@@ -224,9 +224,9 @@ func (d *drain) explainStuck(stuck map[lcfs.ChunkID]bool) error {
 	if names := d.m.nameSnapshots(d.m.findKeepers(kept)); remedy == "" && len(names) > 0 {
 		remedy = "run '" + CommandToDelete(names) + "': no present file has bytes in them"
 	}
-	return fmt.Errorf("no live chunkserver can give %d of the chunks of %s; bring back the servers that have them, "+
-		"or %s, or give them up with 'lcfs server remove --force %[2]s'", len(stuck), d.id,
-		cmp.Or(remedy, "wait a minute"))
+	return lcfs.WithRemedy(fmt.Errorf("no live chunkserver can give %d of the chunks of %s", len(stuck), d.id),
+		"bring back the servers that have them, or %s, or give them up with 'lcfs server remove --force %s'",
+		cmp.Or(remedy, "wait a minute"), d.id)
 }
 
 // prove has the other servers show that their disks hold the chunks as committed, until the drain

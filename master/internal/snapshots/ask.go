@@ -73,7 +73,8 @@ func onWire(s state.Snapshot) *wire.Snapshot {
 // Unsupported, a master is of an older release.
 func (m *Manager) Take(ctx context.Context, name string) (taken *wire.Snapshot, without []string, err error) {
 	if !m.isVolume() {
-		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet; the first mount makes it")
+		return nil, nil, lcfs.Errorf("take snapshot", lcfs.NotFound, "there is no volume yet").
+			WithRemedy("the first mount makes it")
 	}
 	_, all := m.look()
 	if err := mayTake(all, name); err != nil {

@@ -66,12 +66,14 @@ func (m *Manager) TakeTemporary(ctx context.Context, sid lcfs.SessionID, tag uin
 	}
 	switch {
 	case others >= maxOfSession:
-		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already; try again when one is dropped", others)
+		return "", lcfs.Errorf(op, lcfs.Limit, "this mount has %d already", others).
+			WithRemedy("try again when one is dropped")
 	case total >= maxTemporary:
-		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already; try again when one is freed", total)
+		return "", lcfs.Errorf(op, lcfs.Limit, "the volume has %d already", total).
+			WithRemedy("try again when one is freed")
 	case m.Term.State.IsFull() || m.Room.LowOnSpace() && m.gain(all):
 		// makeRoom would drop one new snapshot after another, and never get to the scheduled ones
-		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full; try again when there is room")
+		return "", lcfs.Errorf(op, lcfs.Limit, "disks are nearly full").WithRemedy("try again when there is room")
 	}
 	if _, err := m.dropTagged(sid, tag); err != nil {
 		return "", err

@@ -87,7 +87,7 @@ func (m *Machine) verifyRows(s *boltstore.Store) {
 		}
 		if err != nil {
 			m.damaged.Store(true)
-			m.fatal(lcfs.Errorf("check state", lcfs.Corrupt, "%w; the next start makes it anew from the log", err))
+			m.fatal(lcfs.E("check state", lcfs.Corrupt, err).WithRemedy("the next start makes it anew from the log"))
 		}
 		if !more {
 			m.markIntact(true)

@@ -287,7 +287,8 @@ type readEntry struct {
 
 func (m *Machine) applyOne(index uint64, e *readEntry) any {
 	if e.err != nil {
-		m.fatal(lcfs.Errorf("apply", lcfs.KindOf(e.err), "log entry %d: %w; a newer lcfs may know it", index, e.err))
+		m.fatal(lcfs.Errorf("apply", lcfs.KindOf(e.err), "log entry %d: %w", index, e.err).
+			WithRemedy("a newer lcfs may know it"))
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()

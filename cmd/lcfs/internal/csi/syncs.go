@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+
+	"lcfs/pkg/lcfs"
 )
 
 // syncs lets several jobs sync one mount. The mount reports each loss once, to whichever job asks
@@ -28,7 +30,7 @@ func (s *syncs) begin(syncMount func(context.Context) error) func(context.Contex
 			return err
 		}
 		if s.failed.Load() != before {
-			return askAgain(errors.New("the mount has lost changes meanwhile; see its log"))
+			return askAgain(lcfs.WithRemedy(errors.New("the mount has lost changes meanwhile"), "see its log"))
 		}
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lcfs/cmd/lcfs/internal/treecopy"
+	"lcfs/pkg/lcfs"
 )
 
 // target is the place where a volume is published, as the mount table shows it.
@@ -106,7 +107,7 @@ func (t target) bind(data *treecopy.Dir, attributes uint64) error {
 			&unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_PRIVATE})
 	}
 	if err == unix.ENOSYS || err == unix.EPERM {
-		err = fmt.Errorf("%w; a node needs Linux 5.12, and the driver root with CAP_SYS_ADMIN", err)
+		err = lcfs.WithRemedy(err, "a node needs Linux 5.12, and the driver root with CAP_SYS_ADMIN")
 	}
 	if err != nil {
 		return pathError("bind", data.Path, err)

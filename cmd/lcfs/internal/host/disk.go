@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/lcfs"
 )
 
 // User is the account under which the services run.
@@ -41,7 +43,8 @@ func CheckDisk(dir string) (Disk, error) {
 	}
 	for _, place := range hidden {
 		if strings.HasPrefix(real+"/", place+"/") {
-			return Disk{}, fmt.Errorf("the services may not write below %s; choose a directory elsewhere, such as /srv/lcfs", place)
+			return Disk{}, lcfs.WithRemedy(fmt.Errorf("the services may not write below %s", place),
+				"choose a directory elsewhere, such as /srv/lcfs")
 		}
 	}
 	if present == dir {
@@ -53,7 +56,8 @@ func CheckDisk(dir string) (Disk, error) {
 		return Disk{}, err
 	}
 	if err := unix.Access(real, unix.W_OK); err != nil {
-		return Disk{}, fmt.Errorf("%s: %w; choose a directory on a disk that can be written", real, err)
+		return Disk{}, lcfs.WithRemedy(fmt.Errorf("%s: %w", real, err),
+			"choose a directory on a disk that can be written")
 	}
 	var file unix.Stat_t
 	var disk unix.Statfs_t
@@ -67,7 +71,7 @@ func CheckDisk(dir string) (Disk, error) {
 func checkSearchable(dir string) error {
 	account, err := user.Lookup(User)
 	if err != nil {
-		return fmt.Errorf("%w; run 'useradd --system --user-group %s'", err, User)
+		return lcfs.WithRemedy(err, "run 'useradd --system --user-group %s'", User)
 	}
 	for ; dir != "/"; dir = filepath.Dir(dir) {
 		info, err := os.Stat(dir)
@@ -81,7 +85,8 @@ func checkSearchable(dir string) error {
 			search = 0o010
 		}
 		if info.Mode()&search == 0 {
-			return fmt.Errorf("the user %s may not enter %s; run 'chmod a+x %[2]s', or choose another directory", User, dir)
+			return lcfs.WithRemedy(fmt.Errorf("the user %s may not enter %s", User, dir),
+				"run 'chmod a+x %s', or choose another directory", dir)
 		}
 	}
 	return nil

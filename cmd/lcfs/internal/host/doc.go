@@ -4,6 +4,6 @@
 //   - settings.go adds settings of the services to the settings file, and keeps the rest of it.
 //   - disk.go checks that a service can keep its data in a directory.
 //
-// Every function can be repeated. An error's text ends with "; " and a remedy. The package has no
+// Every function can be repeated. Errors have a remedy (lcfs.RemedyOf). The package has no
 // goroutines and no locks.
 package host

@@ -14,6 +14,7 @@ import (
 	"github.com/BurntSushi/toml"
 
 	"lcfs/pkg/disk"
+	"lcfs/pkg/lcfs"
 )
 
 // Setting is one line of the settings file, for one service.
@@ -44,7 +45,8 @@ func WriteSettings(path string, settings []Setting) error {
 	text := string(old)
 	for _, s := range settings {
 		if text = withSetting(text, s); !hasSetting(text, s) {
-			return fmt.Errorf("%s sets %s in a way that lcfs cannot change; edit it so that %s", path, s.Key, s)
+			return lcfs.WithRemedy(fmt.Errorf("%s sets %s in a way that lcfs cannot change", path, s.Key),
+				"edit it so that %s", s)
 		}
 	}
 	mode, uid, gid := fs.FileMode(0o644), os.Geteuid(), os.Getegid()

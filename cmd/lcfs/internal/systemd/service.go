@@ -8,12 +8,16 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+
+	"lcfs/pkg/lcfs"
+	"lcfs/pkg/wire"
 )
 
 // CheckServices refuses a machine on which the units cannot run.
 func CheckServices(ctx context.Context, units ...string) error {
 	if _, err := os.Stat("/run/systemd/system"); err != nil { // sd_booted(3)
-		return errors.New("systemd does not run on this machine; see 'Without systemd' in INSTALL.md")
+		return lcfs.WithRemedy(errors.New("systemd does not run on this machine"),
+			"see 'Without systemd' in INSTALL.md")
 	}
 	for _, unit := range units {
 		state, err := systemctl(ctx, "show", "--property=LoadState", "--value", unit)
@@ -21,10 +25,10 @@ func CheckServices(ctx context.Context, units ...string) error {
 		case err != nil:
 			return err
 		case state == "masked":
-			return fmt.Errorf("the service %s is masked; run 'systemctl unmask %[1]s'", unit)
+			return lcfs.WithRemedy(fmt.Errorf("the service %s is masked", unit), "run 'systemctl unmask %s'", unit)
 		case state != "loaded":
-			return fmt.Errorf("systemd has no service %s (%s); install the package of lcfs, which scripts/package makes",
-				unit, state)
+			return lcfs.WithRemedy(fmt.Errorf("systemd has no service %s (%s)", unit, state),
+				"install the package of lcfs, which scripts/package makes")
 		}
 	}
 	return nil
@@ -56,9 +60,9 @@ func Start(ctx context.Context, unit string, restart bool) error {
 		return ctx.Err()
 	}
 	if why, _ := systemctl(ctx, "show", "--property=StatusText", "--value", unit); why != "" {
-		return errors.New(why) // the server's own message
+		return wire.RemoteError(lcfs.Other, why) // the server's own message
 	}
-	return fmt.Errorf("the service has failed; see 'journalctl -u %s'", unit)
+	return lcfs.WithRemedy(errors.New("the service has failed"), "see 'journalctl -u %s'", unit)
 }
 
 // NeededForSleep returns the services that a sleep waits for: systemd's own, and those that an

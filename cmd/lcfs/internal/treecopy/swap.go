@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"lcfs/pkg/lcfs"
 )
 
 // Swap replaces a directory by a copy of it, in one step. The copy has a hidden name until then,
@@ -45,7 +47,8 @@ func (d *Dir) Swap(ctx context.Context, name string, waiting func()) (*Swap, err
 	var st unix.Stat_t
 	if err = unix.Fstat(int(s.draft.lock.Fd()), &st); err == nil &&
 		(int(st.Uid) != os.Geteuid() || st.Mode&(unix.S_IFMT|0o022) != unix.S_IFREG || st.Nlink != 1) {
-		err = errors.New("the file is not this user's own; let its owner finish the conversion, or remove it")
+		err = lcfs.WithRemedy(errors.New("the file is not this user's own"),
+			"let its owner finish the conversion, or remove it")
 	}
 	if err != nil {
 		s.draft.lock.Close()

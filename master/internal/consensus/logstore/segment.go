@@ -76,7 +76,7 @@ func (s *segment) read(index uint64, e *raft.Log) error {
 
 func damaged(path string, off int64, index uint64, why string) error {
 	return lcfs.Errorf("open log", lcfs.Corrupt,
-		"%s is damaged at offset %d, where entry %d should be (%s); "+RejoinRemedy, path, off, index, why)
+		"%s is damaged at offset %d, where entry %d should be (%s)", path, off, index, why).WithRemedy(RejoinRemedy)
 }
 
 // RejoinRemedy is the remedy for a master that has lost part of its log or votes.
@@ -110,9 +110,8 @@ func (s *segment) scan(number uint64) (configs []uint64, err error) {
 	case version == 0 || version == segmentVersion && (h.number != number || h.first == 0) || s.size > math.MaxUint32:
 		return nil, damaged(s.path, 0, 0, "its header is unreadable")
 	case version != segmentVersion:
-		return nil, lcfs.Errorf("open log", lcfs.VersionMismatch,
-			"%s has format %d, this lcfs knows %d; use a newer one",
-			s.path, version, segmentVersion)
+		return nil, lcfs.Errorf("open log", lcfs.VersionMismatch, "%s has format %d, this lcfs knows %d", s.path,
+			version, segmentVersion).WithRemedy("use a newer one")
 	}
 	s.header = h
 	for {

@@ -132,8 +132,9 @@ func readHeader(f *os.File) (newest header, err error) {
 		}
 	}
 	if v := versions[0]; v == versions[1] && v != 0 && v != formatVersion {
-		return newest, lcfs.Errorf("check state", lcfs.VersionMismatch, "the file has bbolt's format %d, "+
-			"this lcfs knows %d; run the release of lcfs that wrote the file", v, formatVersion)
+		return newest, lcfs.Errorf("check state", lcfs.VersionMismatch,
+			"the file has bbolt's format %d, this lcfs knows %d", v, formatVersion).
+			WithRemedy("run the release of lcfs that wrote the file")
 	}
 	if !found {
 		return newest, lcfs.Errorf("check state", lcfs.Corrupt, "no header is whole")
