@@ -51,7 +51,7 @@ func TestChangedAppend(t *testing.T) {
 				if n := r.Length(); i >= at && n != uint32(length) {
 					t.Errorf("changed on the way to server %d: server %d has %d bytes of %d", at, i, n, length)
 				}
-				_, err = s.carryOut(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: order}})
+				_, err = s.executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: order}})
 				check(t, err)
 				c.has(i, lcfs.ChunkID(w.row.Id), root)
 			}

@@ -52,7 +52,7 @@ func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &chain{s: s, conn: conn, frame: f, ctx: ctx, syncs: make(chan struct{}, maxSyncs)}
 	opened := make(chan struct{})
-	c.wg.Go(func() { c.heartbeat(opened) })
+	c.wg.Go(func() { c.sendHeartbeats(opened) })
 	err := c.open(b)
 	close(opened)
 	var last wire.Frame
@@ -60,7 +60,7 @@ func (s *Server) serveChain(conn *wire.DataConn, f wire.Frame) error {
 		c.fail(f.ID, err)
 		err = io.EOF // the peer will send nothing more
 	} else if err = s.reply(conn, f, nil, nil); err == nil {
-		last, err = c.receive()
+		last, err = c.receiveFrames()
 	}
 	cancel()
 	if c.next != nil {
@@ -83,7 +83,7 @@ func (c *chain) open(payload []byte) error {
 	if h.Hops[0].Server != c.s.id || !merkle.Algo(h.Tree).Valid() {
 		return lcfs.Errorf(op, lcfs.Invalid, "sent to %s with tree %d", h.Hops[0].Server, h.Tree)
 	}
-	c.allowed, c.key, err = c.s.keys.OpenCapability(h.Hops[0].Capability, c.s.now())
+	c.allowed, c.key, err = c.s.keys.OpenCapability(h.Hops[0].Capability, c.s.masterTime())
 	if err != nil {
 		return err
 	}
@@ -112,9 +112,9 @@ func (c *chain) open(payload []byte) error {
 	return nextErr
 }
 
-// heartbeat tells the peer that this server is alive, and reports a failed next server or a hanging
-// disk. The disk operation itself cannot be stopped, and continues.
-func (c *chain) heartbeat(opened <-chan struct{}) {
+// sendHeartbeats tells the peer that this server is alive, and reports a failed next server or a
+// hanging disk. The disk operation itself cannot be stopped, and continues.
+func (c *chain) sendHeartbeats(opened <-chan struct{}) {
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
 	var nextFailed <-chan struct{}
@@ -163,8 +163,8 @@ func (c *chain) hasFailed() bool {
 	return c.failed
 }
 
-// receive handles frames until OpClose, which it returns.
-func (c *chain) receive() (wire.Frame, error) {
+// receiveFrames handles frames until OpClose, which it returns.
+func (c *chain) receiveFrames() (wire.Frame, error) {
 	var b []byte
 	defer func() { c.s.buffers.Put(b) }()
 	for {
@@ -204,9 +204,9 @@ func (c *chain) receive() (wire.Frame, error) {
 	}
 }
 
-// permits checks that the chain's capability allows an operation.
-func (c *chain) permits(op pki.Ops, end int64) error {
-	if c.s.now().UnixMilli() >= c.allowed.Expiry {
+// checkCapability checks that the chain's capability allows an operation.
+func (c *chain) checkCapability(op pki.Ops, end int64) error {
+	if c.s.masterTime().UnixMilli() >= c.allowed.Expiry {
 		return lcfs.Errorf("use capability", lcfs.Unauthenticated, "expired")
 	}
 	return c.allowed.Permits(&c.conn.Ticket, op, &c.replica.Header, c.replica.Epoch, end)
@@ -216,7 +216,7 @@ func (c *chain) permits(op pki.Ops, end int64) error {
 // authenticates the bytes, so that it forwards nothing that does not fit here or does not come from
 // the peer.
 func (c *chain) append(f wire.Frame, p []byte) error {
-	if err := c.permits(pki.OpAppend, int64(f.Offset)+int64(len(p))); err != nil {
+	if err := c.checkCapability(pki.OpAppend, int64(f.Offset)+int64(len(p))); err != nil {
 		return err
 	}
 	if err := c.s.cfg.Fault.At("chunkserver.append"); err != nil {
@@ -238,7 +238,7 @@ func (c *chain) append(f wire.Frame, p []byte) error {
 		}
 	}
 	c.s.counts.appended.Add(int64(len(p)))
-	defer c.s.took.since(time.Now(), "append", c.replica)
+	defer c.s.latency.observeSince(time.Now(), "append", c.replica)
 	return c.replica.Append(f.Offset, p)
 }
 
@@ -249,7 +249,7 @@ func (c *chain) sync(f wire.Frame, payload []byte) error {
 		return lcfs.Errorf("sync", lcfs.Invalid, "%d bytes are no root", len(payload))
 	}
 	root, nonce := lcfs.Hash(payload), binary.BigEndian.Uint64(payload[32:])
-	if err := c.permits(pki.OpSync, int64(f.Offset)); err != nil {
+	if err := c.checkCapability(pki.OpSync, int64(f.Offset)); err != nil {
 		return err
 	}
 	var wait func(context.Context) ([]byte, error)
@@ -267,7 +267,7 @@ func (c *chain) sync(f wire.Frame, payload []byte) error {
 		defer func() { <-c.syncs }()
 		began := time.Now()
 		err := c.replica.Flush()
-		c.s.took.since(began, "sync", c.replica)
+		c.s.latency.observeSince(began, "sync", c.replica)
 		var rest []byte
 		if err == nil && wait != nil {
 			rest, err = wait(c.ctx)

@@ -118,7 +118,7 @@ func Join(ctx context.Context, c Config, token string) error {
 	}
 	t.Seat = c.Seat
 	if Exists(c.Disks[0]) && Ended(c.Disks[0]) {
-		return rejoin(ctx, c, t)
+		return replaceExpiredCertificate(ctx, c, t)
 	}
 	var undos []func()
 	for _, dir := range c.Disks {
@@ -145,8 +145,8 @@ func Join(ctx context.Context, c Config, token string) error {
 	return Setup(c, identity, reply.Masters)
 }
 
-// rejoin gets a new certificate for a chunkserver whose certificate has expired.
-func rejoin(ctx context.Context, c Config, t pki.Token) error {
+// replaceExpiredCertificate gets a new certificate for a chunkserver whose certificate has expired.
+func replaceExpiredCertificate(ctx context.Context, c Config, t pki.Token) error {
 	old, err := pki.Load(c.Disks[0])
 	if err != nil {
 		return err

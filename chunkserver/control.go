@@ -33,15 +33,15 @@ const (
 	version      = "lcfs 1"
 )
 
-// control keeps a control stream to the leader open until ctx ends. It returns an error only if
-// this server has left the cluster.
-func (s *Server) control(ctx context.Context) (err error) {
+// runControlLoop keeps a control stream to the leader open until ctx ends. It returns an error only
+// if this server has left the cluster.
+func (s *Server) runControlLoop(ctx context.Context) (err error) {
 	g := gossip{s: s}
 	defer g.close()
 	if len(s.masters.Addrs()) == 0 {
 		s.log.Error("no master is known: give the address of one")
 	}
-	rival := rivalry{s: s}
+	rival := duplicateGuard{s: s}
 	var leave removalNotices
 	s.masters.Search(ctx, func(visit context.Context, master *client.Visit) bool {
 		c := &controlStream{s: s, reports: make(chan *wire.Report, 16), orders: make(chan *wire.Order, maxOrders),
@@ -49,7 +49,7 @@ func (s *Server) control(ctx context.Context) (err error) {
 		c.attached = func(a *wire.Attached) {
 			s.masters.SetAddrs(a.Masters)
 			master.Leads()
-			rival.accepted()
+			rival.noteAccepted()
 			s.noteMasters(a.Masters)
 			g.join(a)
 		}
@@ -58,11 +58,11 @@ func (s *Server) control(ctx context.Context) (err error) {
 			return false
 		}
 		s.log.Info("no control stream", "master", master.Addr, "err", ended)
-		if leave.certain(c, time.Now()) {
+		if leave.confirmsRemoval(c, time.Now()) {
 			err = lcfs.E("run chunkserver", lcfs.Unauthenticated, fmt.Errorf("%s %w", s.id, ErrLeft))
 			return false
 		}
-		rival.giveWay(ctx, c, ended)
+		rival.yieldToDuplicate(ctx, c, ended)
 		return true
 	}, func(rounds int) time.Duration {
 		if rounds == roundsToWarn && !rival.keptOut {
@@ -136,7 +136,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	if a == nil {
 		return lcfs.Errorf("attach", lcfs.Unavailable, "the master did not answer as one")
 	}
-	if err := c.accept(first); err != nil {
+	if err := c.refusePastLeader(first); err != nil {
 		return err
 	}
 	c.s.setClock(a.Now)
@@ -148,15 +148,15 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 	running := &c.s.running
 	running.Go(func() {
 		defer cancel() // run may be blocked on a report that will never be sent
-		c.send(ctx)
+		c.runSender(ctx)
 	})
 	for range orderWorkers {
-		running.Go(func() { c.work(ctx, c.orders) })
+		running.Go(func() { c.runOrderWorker(ctx, c.orders) })
 	}
 	for range copyWorkers {
-		running.Go(func() { c.work(ctx, c.copies) })
+		running.Go(func() { c.runOrderWorker(ctx, c.copies) })
 	}
-	running.Go(func() { c.tellHeld(ctx, a) }) // waits until all disks are loaded; orders wait, too
+	running.Go(func() { c.reportReplicas(ctx, a) }) // waits until all disks are loaded; orders wait, too
 	c.attached(a)
 	late := time.AfterFunc(silence, cancel)
 	defer late.Stop()
@@ -167,7 +167,7 @@ func (c *controlStream) run(ctx context.Context, master *client.Visit, gossipAdd
 		if err != nil {
 			return wire.FromStatus(err)
 		}
-		if err := c.dispatch(ctx, o); err != nil {
+		if err := c.dispatchOrder(ctx, o); err != nil {
 			return err
 		}
 	}
@@ -179,8 +179,8 @@ func (s *Server) setClock(now int64) {
 	}
 }
 
-// send is the only goroutine that writes to the stream.
-func (c *controlStream) send(ctx context.Context) {
+// runSender is the only goroutine that writes to the stream.
+func (c *controlStream) runSender(ctx context.Context) {
 	tick := time.NewTicker(usageEvery)
 	defer tick.Stop()
 	told := map[*store.Replica]time.Time{}
@@ -189,7 +189,7 @@ func (c *controlStream) send(ctx context.Context) {
 		select {
 		case r = <-c.reports:
 		case <-tick.C:
-			for _, d := range c.s.damages(told) {
+			for _, d := range c.s.unreportedDamage(told) {
 				damaged := &wire.Damaged{Chunk: uint64(d.ID), Epoch: uint64(d.Epoch), Why: d.Why}
 				// if this Send fails, the next one fails, too
 				_ = c.stream.Send(&wire.Report{Body: &wire.Report_Damaged{Damaged: damaged}})
@@ -218,12 +218,12 @@ func (c *controlStream) usage() *wire.Usage {
 
 func (c *controlStream) usageReport() *wire.Report {
 	u := c.usage()
-	return &wire.Report{Body: &wire.Report_Usage{Usage: u}, Error: trouble(u)}
+	return &wire.Report{Body: &wire.Report_Usage{Usage: u}, Error: describeDiskTrouble(u)}
 }
 
-// trouble lists the disks that take no writes now but may recover by themselves; "" if there are
-// none.
-func trouble(u *wire.Usage) string {
+// describeDiskTrouble lists the disks that take no writes now but may recover by themselves; "" if
+// there are none.
+func describeDiskTrouble(u *wire.Usage) string {
 	var disks []string
 	for _, d := range u.Sick {
 		if !d.Failed {
@@ -233,15 +233,15 @@ func trouble(u *wire.Usage) string {
 	return strings.Join(disks, ", ")
 }
 
-func (c *controlStream) report(ctx context.Context, r *wire.Report) {
+func (c *controlStream) queueReport(ctx context.Context, r *wire.Report) {
 	select {
 	case c.reports <- r:
 	case <-ctx.Done():
 	}
 }
 
-// accept refuses the order of a past leader. Kind Fenced.
-func (c *controlStream) accept(o *wire.Order) error {
+// refusePastLeader refuses the order of a past leader. Kind Fenced.
+func (c *controlStream) refusePastLeader(o *wire.Order) error {
 	if o.Group != 0 { // each group of masters counts its own terms
 		return lcfs.Errorf("obey", lcfs.VersionMismatch, "an order of the masters' group %d, this lcfs knows one group",
 			o.Group)
@@ -258,10 +258,10 @@ func (c *controlStream) accept(o *wire.Order) error {
 	return err
 }
 
-// dispatch carries out quick orders at once, and queues the rest. An order of a past leader ends
-// the stream.
-func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
-	if err := c.accept(o); err != nil {
+// dispatchOrder carries out quick orders at once, and queues the rest. An order of a past leader
+// ends the stream.
+func (c *controlStream) dispatchOrder(ctx context.Context, o *wire.Order) error {
+	if err := c.refusePastLeader(o); err != nil {
 		return err
 	}
 	queue := c.orders
@@ -300,18 +300,18 @@ func (c *controlStream) dispatch(ctx context.Context, o *wire.Order) error {
 	return nil
 }
 
-// work carries out queued orders and reports the results.
-func (c *controlStream) work(ctx context.Context, orders <-chan *wire.Order) {
+// runOrderWorker carries out queued orders and reports the results.
+func (c *controlStream) runOrderWorker(ctx context.Context, orders <-chan *wire.Order) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case o := <-orders:
 			if ask := o.GetGetInventory(); ask != nil {
-				c.inventory(ctx, ask.Ranges)
+				c.reportInventory(ctx, ask.Ranges)
 				continue
 			}
-			r, err := c.s.carryOut(ctx, o)
+			r, err := c.s.executeOrder(ctx, o)
 			if ctx.Err() != nil {
 				return
 			}
@@ -328,15 +328,16 @@ func (c *controlStream) work(ctx context.Context, orders <-chan *wire.Order) {
 			}
 			r.Id = o.Id
 			if o.GetErase() != nil || o.GetCopy() != nil { // the leader needs the new free space
-				c.report(ctx, c.usageReport())
+				c.queueReport(ctx, c.usageReport())
 			}
-			c.report(ctx, r)
+			c.queueReport(ctx, r)
 		}
 	}
 }
 
-// carryOut carries out one order. The report has a body even after an error, to identify the chunk.
-func (s *Server) carryOut(ctx context.Context, o *wire.Order) (*wire.Report, error) {
+// executeOrder carries out one order. The report has a body even after an error, to identify the
+// chunk.
+func (s *Server) executeOrder(ctx context.Context, o *wire.Order) (*wire.Report, error) {
 	finalized := func(chunk, epoch uint64, length uint32, root []byte) *wire.Report {
 		return &wire.Report{Body: &wire.Report_Finalized{Finalized: &wire.Finalized{Chunk: chunk, Epoch: epoch,
 			Length: length, Root: root}}}

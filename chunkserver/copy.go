@@ -36,7 +36,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	}
 	defer s.copying.Delete(o.Chunk)
 	old, _ := s.store.Get(id)
-	if old != nil && fulfils(old, &t) {
+	if old != nil && matchesTarget(old, &t) {
 		return nil // the report was lost
 	}
 	if err := s.store.Admits(id, &t); err != nil {
@@ -62,7 +62,7 @@ func (s *Server) copyChunk(ctx context.Context, o *wire.Copy) error {
 	}
 	var bad []client.Replica
 	if o.Code == nil {
-		bad, err = s.fetch(ctx, c, sources, int(o.Length))
+		bad, err = s.fetchMissingLeaves(ctx, c, sources, int(o.Length))
 	} else {
 		bad, err = s.fetchCoded(ctx, c, o, old)
 		s.counts.bad.Add(int64(len(bad))) // at least one leaf each
@@ -112,9 +112,9 @@ func targetOf(o *wire.Copy) (t store.Target, err error) {
 	return t, nil
 }
 
-// fulfils reports whether r is the replica that an order asks for. A shard that has grown since
-// still is.
-func fulfils(r *store.Replica, t *store.Target) bool {
+// matchesTarget reports whether r is the replica that an order asks for. A shard that has grown
+// since still is.
+func matchesTarget(r *store.Replica, t *store.Target) bool {
 	state, length, root := r.Status()
 	return r.Epoch == t.Epoch && state == store.Good && length == t.Length && root == t.Root &&
 		(!r.IsShard() || r.Part() == t.Part)
@@ -164,7 +164,7 @@ func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []c
 			}
 		}
 	}
-	if leaves := combine(tree, wrong, root); leaves != nil {
+	if leaves := combineLeafLists(tree, wrong, root); leaves != nil {
 		return tree, leaves, nil
 	}
 	return 0, nil, err
@@ -172,9 +172,9 @@ func (s *Server) findLeaves(ctx context.Context, old *store.Replica, sources []c
 
 const maxCombined = 1 << 12 // combinations tried
 
-// combine picks leaves that match the root from lists that each have some wrong leaves. All lists
-// have the same length. combine returns nil if it finds no match.
-func combine(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []lcfs.Hash {
+// combineLeafLists picks leaves that match the root from lists that each have some wrong leaves.
+// All lists have the same length. combineLeafLists returns nil if it finds no match.
+func combineLeafLists(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []lcfs.Hash {
 	if len(lists) < 2 {
 		return nil
 	}
@@ -210,10 +210,11 @@ func combine(tree merkle.Algo, lists [][]lcfs.Hash, root lcfs.Hash) []lcfs.Hash 
 	return nil
 }
 
-// fetch reads the missing leaves. It asks each source only for the leaves that earlier sources did
-// not supply intact. bad lists the sources that sent wrong leaves. Kinds as for copyChunk.
-func (s *Server) fetch(ctx context.Context, c *store.Copy, sources []client.Replica, length int) (bad []client.Replica,
-	err error) {
+// fetchMissingLeaves reads the missing leaves. It asks each source only for the leaves that earlier
+// sources did not supply intact. bad lists the sources that sent wrong leaves. Kinds as for
+// copyChunk.
+func (s *Server) fetchMissingLeaves(ctx context.Context, c *store.Copy, sources []client.Replica, length int) (
+	bad []client.Replica, err error) {
 	if _, n := c.Missing(0, 1); n == 0 {
 		return nil, nil
 	}

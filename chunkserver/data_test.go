@@ -181,7 +181,8 @@ func TestReadGathersLeaves(t *testing.T) {
 	header, err := seal.ParseHeader(w.row.Header)
 	check(t, err)
 	for i := range 2 {
-		_, err := c.servers[i].carryOut(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: &wire.Finalize{
+		s := c.servers[i]
+		_, err := s.executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: &wire.Finalize{
 			Chunk: w.row.Id, Salt: header.Salt[:], Epoch: 7, Length: length, Root: root[:],
 		}}})
 		check(t, err)
@@ -314,7 +315,8 @@ func TestCopy(t *testing.T) {
 	header, err := seal.ParseHeader(row.Header)
 	check(t, err)
 	for i := range 2 {
-		_, err := c.servers[i].carryOut(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: &wire.Finalize{
+		s := c.servers[i]
+		_, err := s.executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Finalize{Finalize: &wire.Finalize{
 			Chunk: row.Id, Salt: header.Salt[:], Epoch: 7, Length: length, Root: root[:],
 		}}})
 		check(t, err)
@@ -328,7 +330,7 @@ func TestCopy(t *testing.T) {
 		Chunk: row.Id, Header: row.Header, Epoch: 8, Length: length, Root: root[:], Sources: row.Replicas,
 	}}}
 	for range 2 {
-		if _, err = c.servers[2].carryOut(t.Context(), order); err != nil {
+		if _, err = c.servers[2].executeOrder(t.Context(), order); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -340,13 +342,13 @@ func TestCopy(t *testing.T) {
 
 	// The source was told, looks for itself, and is repaired with the one leaf that it lacks.
 	s := c.servers[0]
-	s.check(<-s.store.ToCheck(), nil)
+	s.scrubReplica(<-s.store.ToCheck(), nil)
 	told := map[*store.Replica]time.Time{}
-	if d := s.damages(told); len(d) != 1 || d[0].ID != 1 || len(s.damages(told)) != 0 {
+	if d := s.unreportedDamage(told); len(d) != 1 || d[0].ID != 1 || len(s.unreportedDamage(told)) != 0 {
 		t.Errorf("damages: %v", d)
 	}
 	order.GetCopy().Epoch, order.GetCopy().Sources = 9, row.Replicas[1:2]
-	_, err = s.carryOut(t.Context(), order)
+	_, err = s.executeOrder(t.Context(), order)
 	check(t, err)
 	c.has(0, 1, root)
 	if n, u := s.counts.fetched.Load(), s.store.Usage(); n != 1 || u.Damaged != 0 {
@@ -357,8 +359,8 @@ func TestCopy(t *testing.T) {
 	check(t, os.Truncate(filepath.Join(c.dirs[0], "chunks", "01", "0000000000000001.chunk"), 0))
 	r, err := s.store.Get(1)
 	check(t, err)
-	s.check(r, nil)
-	if d := s.damages(told); len(d) != 1 {
+	s.scrubReplica(r, nil)
+	if d := s.unreportedDamage(told); len(d) != 1 {
 		t.Errorf("damages: %v", d)
 	}
 }

@@ -14,25 +14,26 @@ const (
 	refusedPause = 3 * time.Second
 )
 
-// rivalry makes this server give way to another process with its identity. Only the control loop
-// uses it.
-type rivalry struct {
+// duplicateGuard makes this server give way to another process with its identity. Only the control
+// loop uses it.
+type duplicateGuard struct {
 	s        *Server
 	detector duplicateDetector
 	keptOut  bool // the leader has refused this server, and not accepted it since
 }
 
-// giveWay records the end of a stream, and pauses if another process has this server's identity.
-func (r *rivalry) giveWay(ctx context.Context, c *controlStream, ended error) {
+// yieldToDuplicate records the end of a stream, and pauses if another process has this server's
+// identity.
+func (r *duplicateGuard) yieldToDuplicate(ctx context.Context, c *controlStream, ended error) {
 	const advice = "another server with this identity is running, 'lcfs status' shows where; " +
 		"one of them is a copy: stop it and empty its disk"
-	s, rest := r.s, r.detector.pause(c, ended)
+	s, rest := r.s, r.detector.pauseAfterStream(c, ended)
 	switch {
 	case c.refused:
 		if rest = min(rest, refusedPause); !r.keptOut {
 			r.keptOut = true
 			s.log.Error(advice, "server", s.id, "addr", s.Addr(), "err", ended)
-			r.tell(ended)
+			r.notifyKeptOut(ended)
 		}
 	case rest > 0: // an older leader lets the two take turns
 		s.log.Error(advice, "server", s.id, "addr", s.Addr(), "pause", rest)
@@ -45,15 +46,14 @@ func (r *rivalry) giveWay(ctx context.Context, c *controlStream, ended error) {
 	}
 }
 
-// accepted records that the leader has accepted this server.
-func (r *rivalry) accepted() {
+func (r *duplicateGuard) noteAccepted() {
 	if r.keptOut {
 		r.keptOut = false
-		r.tell(nil)
+		r.notifyKeptOut(nil)
 	}
 }
 
-func (r *rivalry) tell(why error) {
+func (r *duplicateGuard) notifyKeptOut(why error) {
 	if r.s.cfg.KeptOut != nil {
 		r.s.cfg.KeptOut(why)
 	}
@@ -66,9 +66,9 @@ type duplicateDetector struct {
 	lost int    // how often in a row that leader preferred the other server
 }
 
-// pause records the end of a stream, and returns how long to yield to the duplicate server. It
-// returns 0 if there is no duplicate.
-func (r *duplicateDetector) pause(c *controlStream, err error) time.Duration {
+// pauseAfterStream records the end of a stream, and returns how long to yield to the duplicate
+// server. It returns 0 if there is no duplicate.
+func (r *duplicateDetector) pauseAfterStream(c *controlStream, err error) time.Duration {
 	switch {
 	case c.term == 0 && !c.refused: // no leader was reached, so no evidence
 		return 0

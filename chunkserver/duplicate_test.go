@@ -57,24 +57,24 @@ func TestDuplicateDetector(t *testing.T) {
 	var r duplicateDetector
 	taken := func(term uint64) *controlStream { return &controlStream{term: term, since: time.Now()} }
 	for i := range uint64(10) {
-		if r.pause(taken(i+1), io.EOF) != 0 {
+		if r.pauseAfterStream(taken(i+1), io.EOF) != 0 {
 			t.Error("new leaders are taken for another server")
 		}
 	}
 	for range 10 {
-		if r.pause(taken(1), lcfs.Unavailable) != 0 {
+		if r.pauseAfterStream(taken(1), lcfs.Unavailable) != 0 {
 			t.Error("a bad network is taken for another server")
 		}
 	}
 	for _, l := range []*controlStream{taken(1), {refused: true}} {
 		last := time.Duration(0)
 		for range 10 {
-			rest := r.pause(l, io.EOF)
+			rest := r.pauseAfterStream(l, io.EOF)
 			if rest < last {
 				t.Errorf("a pause of %v after one of %v", rest, last)
 			}
 			last = rest
-			r.pause(&controlStream{}, lcfs.Unavailable) // a master that does not lead
+			r.pauseAfterStream(&controlStream{}, lcfs.Unavailable) // a master that does not lead
 		}
 		if last != longestRivalPause {
 			t.Errorf("the last pause is %v", last)

@@ -46,7 +46,7 @@ func newCluster(t testing.TB, n int, change ...func(*Config)) *cluster {
 			f(&cfg)
 		}
 		check(t, Setup(cfg, id, nil))
-		s, err := start(cfg, id)
+		s, err := startServer(cfg, id)
 		check(t, err)
 		s.keys.Set(c.key.ServerKeys(s.id, time.Now())...)
 		close(s.keyed)

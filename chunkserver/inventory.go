@@ -14,19 +14,19 @@ const (
 	rangesPage    = 10000 // ranges in a report
 )
 
-// tellHeld reports this server's replicas to a new leader: as sums over ranges of chunk ids if the
-// leader supports that, and otherwise one by one.
-func (c *controlStream) tellHeld(ctx context.Context, a *wire.Attached) {
+// reportReplicas reports this server's replicas to a new leader: as sums over ranges of chunk ids
+// if the leader supports that, and otherwise one by one.
+func (c *controlStream) reportReplicas(ctx context.Context, a *wire.Attached) {
 	if a.Ranges {
-		c.heldRanges(ctx)
+		c.reportRangeSums(ctx)
 	} else {
-		c.inventory(ctx, nil)
+		c.reportInventory(ctx, nil)
 	}
 }
 
-// heldRanges reports, for each range, the number of replicas and a checksum over the finalized
+// reportRangeSums reports, for each range, the number of replicas and a checksum over the finalized
 // ones. The leader then requests the inventory of the ranges that differ from its state.
-func (c *controlStream) heldRanges(ctx context.Context) {
+func (c *controlStream) reportRangeSums(ctx context.Context) {
 	type held struct {
 		replicas uint32
 		sum      uint64
@@ -46,7 +46,7 @@ func (c *controlStream) heldRanges(ctx context.Context) {
 	page := &wire.HeldRanges{}
 	for id, h := range ranges {
 		if len(page.Ranges) == rangesPage {
-			c.report(ctx, &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: page}})
+			c.queueReport(ctx, &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: page}})
 			page = &wire.HeldRanges{}
 		}
 		page.Ranges = append(page.Ranges, id)
@@ -54,11 +54,11 @@ func (c *controlStream) heldRanges(ctx context.Context) {
 		page.Sums = append(page.Sums, h.sum)
 	}
 	page.Done = true
-	c.report(ctx, &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: page}})
+	c.queueReport(ctx, &wire.Report{Body: &wire.Report_HeldRanges{HeldRanges: page}})
 }
 
-// inventory reports every replica in the ranges, or all replicas if ranges is empty.
-func (c *controlStream) inventory(ctx context.Context, ranges []uint64) {
+// reportInventory reports every replica in the ranges, or all replicas if ranges is empty.
+func (c *controlStream) reportInventory(ctx context.Context, ranges []uint64) {
 	wanted := map[uint64]bool{}
 	for _, id := range ranges {
 		wanted[id] = true
@@ -69,19 +69,19 @@ func (c *controlStream) inventory(ctx context.Context, ranges []uint64) {
 			continue
 		}
 		if len(page.Replicas) == inventoryPage {
-			c.report(ctx, &wire.Report{Body: &wire.Report_Inventory{Inventory: page}})
+			c.queueReport(ctx, &wire.Report{Body: &wire.Report_Inventory{Inventory: page}})
 			page = &wire.Inventory{}
 		}
 		if ctx.Err() != nil {
 			return
 		}
-		page.Replicas = append(page.Replicas, heldOf(r))
+		page.Replicas = append(page.Replicas, describeReplica(r))
 	}
 	page.Done = true
-	c.report(ctx, &wire.Report{Body: &wire.Report_Inventory{Inventory: page}})
+	c.queueReport(ctx, &wire.Report{Body: &wire.Report_Inventory{Inventory: page}})
 }
 
-func heldOf(r *store.Replica) *wire.Held {
+func describeReplica(r *store.Replica) *wire.Held {
 	state, length, root := r.Status()
 	salt := r.Salt()
 	held := &wire.Held{Chunk: uint64(r.ID), Salt: salt[:], Epoch: uint64(r.Epoch), Length: length, State: uint32(state)}

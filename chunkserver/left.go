@@ -21,8 +21,8 @@ type removalNotices struct {
 	first time.Time
 }
 
-// certain records the end of a stream, and reports whether this server has certainly left.
-func (f *removalNotices) certain(c *controlStream, now time.Time) bool {
+// confirmsRemoval records the end of a stream, and reports whether this server has certainly left.
+func (f *removalNotices) confirmsRemoval(c *controlStream, now time.Time) bool {
 	if c.term != 0 { // a leader has accepted this server
 		*f = removalNotices{}
 	}

@@ -14,7 +14,7 @@ func TestRemovalNotices(t *testing.T) {
 	hears := func(after time.Duration, c controlStream, want bool) {
 		t.Helper()
 		now = now.Add(after)
-		if got := f.certain(&c, now); got != want {
+		if got := f.confirmsRemoval(&c, now); got != want {
 			t.Errorf("after %d times in %v: %v", f.times, now.Sub(f.first), got)
 		}
 	}

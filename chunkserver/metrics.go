@@ -18,33 +18,33 @@ import (
 	"lcfs/pkg/tally"
 )
 
-// counts holds the counters of the data plane since the start.
-type counts struct {
+// dataCounters holds the counters of the data plane since the start.
+type dataCounters struct {
 	appended, read, syncs atomic.Int64 // bytes, bytes, number
 	// leaves that copies fetched from other servers or computed: intact ones, and wrong ones
 	fetched, bad atomic.Int64
 	checked      atomic.Int64 // bytes read back
 }
 
-// took is a histogram of the latency of disk operations, by disk and operation.
-type took struct{ *prometheus.HistogramVec }
+// diskLatency is a histogram of the latency of disk operations, by disk and operation.
+type diskLatency struct{ *prometheus.HistogramVec }
 
-func newTook() took {
-	return took{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "lcfs_chunkserver_disk_operation_seconds",
+func newDiskLatency() diskLatency {
+	return diskLatency{prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "lcfs_chunkserver_disk_operation_seconds",
 		Help: "How long operations on chunks took: sync, until the disk has the bytes; append, mostly to the page " +
 			"cache; read, also until the reader has taken them. Mounts on this machine read without the server.",
 		Buckets: prometheus.ExponentialBuckets(10e-6, 4, 11)}, // 10 µs to 10 s
 		[]string{"disk", "operation"})}
 }
 
-func (t took) since(began time.Time, operation string, r *store.Replica) {
-	t.WithLabelValues(label(store.DiskOf(r)), operation).Observe(time.Since(began).Seconds())
+func (t diskLatency) observeSince(began time.Time, operation string, r *store.Replica) {
+	t.WithLabelValues(toLabelValue(store.DiskOf(r)), operation).Observe(time.Since(began).Seconds())
 }
 
-// label turns a path into a valid Prometheus label.
-func label(dir string) string { return strings.ToValidUTF8(dir, "?") }
+// toLabelValue turns a path into a valid Prometheus label.
+func toLabelValue(dir string) string { return strings.ToValidUTF8(dir, "?") }
 
-func (s *Server) registry() *prometheus.Registry {
+func (s *Server) newMetricsRegistry() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	counter := func(name, help string, v *atomic.Int64) {
 		r.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
@@ -57,7 +57,7 @@ func (s *Server) registry() *prometheus.Registry {
 		&s.counts.fetched)
 	counter("lcfs_chunkserver_bad_leaves_total", "Leaves that other servers had wrong.", &s.counts.bad)
 	counter("lcfs_chunkserver_checked_bytes_total", "Bytes read back from the disks and hashed.", &s.counts.checked)
-	r.MustRegister(s.took, &usageMetrics{s}, tally.BuildInfo(s.cfg.Version), collectors.NewGoCollector(),
+	r.MustRegister(s.latency, &usageMetrics{s}, tally.BuildInfo(s.cfg.Version), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
 }
@@ -65,20 +65,20 @@ func (s *Server) registry() *prometheus.Registry {
 // usageMetrics exports the state of the disks, which it reads once for each scrape.
 type usageMetrics struct{ s *Server }
 
-func gauge(name, help string, labels ...string) *prometheus.Desc {
+func newGaugeDesc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("lcfs_chunkserver_"+name, help, labels, nil)
 }
 
 var (
-	damaged     = gauge("damaged_chunks", "Replicas that are damaged or on failed disks.")
-	connections = gauge("connections", "Data connections.")
-	chunks      = gauge("chunks", "Replicas on all disks.")
-	free        = gauge("free_bytes", "Free space on disks that have not failed.")
-	failed      = gauge("failed_disks",
+	damaged     = newGaugeDesc("damaged_chunks", "Replicas that are damaged or on failed disks.")
+	connections = newGaugeDesc("connections", "Data connections.")
+	chunks      = newGaugeDesc("chunks", "Replicas on all disks.")
+	free        = newGaugeDesc("free_bytes", "Free space on disks that have not failed.")
+	failed      = newGaugeDesc("failed_disks",
 		"Disks that nothing new is written to, for a while or until they are repaired.")
-	diskSize = gauge("disk_size_bytes", "Size of a disk, 0 if it cannot be read.", "disk")
-	diskFree = gauge("disk_free_bytes", "Free space on a disk.", "disk")
-	diskSick = gauge("disk_failed", "1 if nothing new is written to a disk, for a while or until it is repaired.",
+	diskSize = newGaugeDesc("disk_size_bytes", "Size of a disk, 0 if it cannot be read.", "disk")
+	diskFree = newGaugeDesc("disk_free_bytes", "Free space on a disk.", "disk")
+	diskSick = newGaugeDesc("disk_failed", "1 if nothing new is written to a disk, for a while or until it is repaired.",
 		"disk")
 )
 
@@ -96,7 +96,7 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	u := m.s.store.Usage()
 	show(damaged, float64(u.Damaged))
-	show(connections, float64(m.s.places.count()))
+	show(connections, float64(m.s.slots.count()))
 	show(chunks, float64(u.Chunks))
 	show(free, float64(u.Free))
 	show(failed, float64(len(u.Sick)))
@@ -105,9 +105,9 @@ func (m *usageMetrics) Collect(ch chan<- prometheus.Metric) {
 		if d.Sick {
 			sick = 1
 		}
-		show(diskSize, float64(d.Capacity), label(d.Dir))
-		show(diskFree, float64(d.Free), label(d.Dir))
-		show(diskSick, sick, label(d.Dir))
+		show(diskSize, float64(d.Capacity), toLabelValue(d.Dir))
+		show(diskFree, float64(d.Free), toLabelValue(d.Dir))
+		show(diskSick, sick, toLabelValue(d.Dir))
 	}
 }
 
@@ -118,7 +118,7 @@ func (s *Server) serveHTTP() (stop func(), err error) {
 		return nil, lcfs.E("listen", lcfs.Invalid, err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(s.registry(), promhttp.HandlerOpts{}))
+	mux.Handle("/metrics", promhttp.HandlerFor(s.newMetricsRegistry(), promhttp.HandlerOpts{}))
 	h := plainhttp.New(l, mux)
 	s.running.Go(func() {
 		if err := h.Serve(); !errors.Is(err, http.ErrServerClosed) {

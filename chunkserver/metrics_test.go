@@ -8,5 +8,5 @@ import (
 
 // TestMetricNames holds that alert rules, the dashboard and the docs name metrics that are there.
 func TestMetricNames(t *testing.T) {
-	monitoring.Check(t, "..", (&Server{took: newTook()}).registry(), "lcfs_chunkserver_")
+	monitoring.Check(t, "..", (&Server{latency: newDiskLatency()}).newMetricsRegistry(), "lcfs_chunkserver_")
 }

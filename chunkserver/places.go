@@ -10,27 +10,28 @@ import (
 // fewPlaces is enough connections for a mount or a server to go on working.
 const fewPlaces = 16
 
-// places counts the authenticated data connections, by the holders of their tickets. The last
+// connSlots counts the authenticated data connections, by the holders of their tickets. The last
 // quarter is kept for holders that have few, so one holder cannot lock the others out.
-type places struct {
+type connSlots struct {
 	most int
 
 	mu    sync.Mutex
-	taken int            // guarded by mu
-	of    map[holder]int // guarded by mu
+	taken int                  // guarded by mu
+	of    map[ticketHolder]int // guarded by mu
 }
 
-// holder is a mount or a server. A mount chooses its session's id, and may choose that of a server.
-type holder struct {
+// ticketHolder is a mount or a server. A mount chooses its session's id, and may choose that of a
+// server.
+type ticketHolder struct {
 	role    lcfs.Role
 	session lcfs.SessionID
 }
 
-func newPlaces(most int) *places { return &places{most: most, of: map[holder]int{}} }
+func newConnSlots(most int) *connSlots { return &connSlots{most: most, of: map[ticketHolder]int{}} }
 
-// take takes a place for a ticket's holder. Kind Limit.
-func (p *places) take(t pki.Ticket) error {
-	who := holder{t.Role, t.Session}
+// acquire takes a place for a ticket's holder. Kind Limit.
+func (p *connSlots) acquire(t pki.Ticket) error {
+	who := ticketHolder{t.Role, t.Session}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if own := p.of[who]; p.taken >= p.most || p.taken >= p.most-p.most/4 && own >= fewPlaces {
@@ -42,9 +43,9 @@ func (p *places) take(t pki.Ticket) error {
 	return nil
 }
 
-// free undoes a take.
-func (p *places) free(t pki.Ticket) {
-	who := holder{t.Role, t.Session}
+// release undoes a take.
+func (p *connSlots) release(t pki.Ticket) {
+	who := ticketHolder{t.Role, t.Session}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.taken--
@@ -53,7 +54,7 @@ func (p *places) free(t pki.Ticket) {
 	}
 }
 
-func (p *places) count() int {
+func (p *connSlots) count() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.taken

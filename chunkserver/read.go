@@ -27,7 +27,7 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 	if err := c.ReadPayload(capability, 0); err != nil {
 		return err
 	}
-	r, err := s.readable(c, f, capability)
+	r, err := s.authorizeRead(c, f, capability)
 	if err == nil {
 		err = s.cfg.Fault.At("chunkserver.read")
 	}
@@ -56,7 +56,7 @@ func (s *Server) serveRead(c *wire.DataConn, f wire.Frame) error {
 // serveBytes sends f.Count bytes from f.Offset of the replica's file.
 func (s *Server) serveBytes(c *wire.DataConn, f wire.Frame, r *store.Replica) error {
 	s.counts.read.Add(int64(f.Count))
-	defer s.took.since(time.Now(), "read", r)
+	defer s.latency.observeSince(time.Now(), "read", r)
 	defer store.Reading(r)()
 	if f.Count >= sendFileFrom {
 		file, err := r.File(f.Offset, f.Count)
@@ -74,9 +74,9 @@ func (s *Server) serveBytes(c *wire.DataConn, f wire.Frame, r *store.Replica) er
 	return c.WriteFrame(f, b)
 }
 
-// readable returns the replica that f names, if the capability allows f.
-func (s *Server) readable(c *wire.DataConn, f wire.Frame, capability []byte) (*store.Replica, error) {
-	allowed, _, err := s.keys.OpenCapability(capability, s.now())
+// authorizeRead returns the replica that f names, if the capability allows f.
+func (s *Server) authorizeRead(c *wire.DataConn, f wire.Frame, capability []byte) (*store.Replica, error) {
+	allowed, _, err := s.keys.OpenCapability(capability, s.masterTime())
 	if err != nil {
 		return nil, err
 	}

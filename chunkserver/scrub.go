@@ -11,7 +11,7 @@ import (
 
 // scrub reads replicas back from the disks until ctx ends: new replicas within Config.ReadBack, all
 // replicas within Config.ScrubPeriod, and at once those on which a read has failed.
-// controlStream.send reports the damage.
+// controlStream.runSender reports the damage.
 func (s *Server) scrub(ctx context.Context) {
 	every := s.cfg.ReadBack / 2 // a replica that just misses a round is still in time
 	if every <= 0 || s.cfg.ScrubPeriod > 0 && s.cfg.ScrubPeriod < every {
@@ -28,7 +28,7 @@ func (s *Server) scrub(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case r := <-s.store.ToCheck():
-			s.check(r, nil)
+			s.scrubReplica(r, nil)
 		case <-rounds:
 			s.scrubRound(ctx)
 		}
@@ -66,7 +66,7 @@ func (s *Server) scrubRound(ctx context.Context) {
 		for more := true; more; {
 			select {
 			case doubtful := <-s.store.ToCheck():
-				s.check(doubtful, nil)
+				s.scrubReplica(doubtful, nil)
 			default:
 				more = false
 			}
@@ -74,11 +74,11 @@ func (s *Server) scrubRound(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		s.check(r, pause)
+		s.scrubReplica(r, pause)
 	}
 }
 
-func (s *Server) check(r *store.Replica, pause func(n int)) {
+func (s *Server) scrubReplica(r *store.Replica, pause func(n int)) {
 	err := r.Check(func(n int) {
 		s.counts.checked.Add(int64(n))
 		if pause != nil {
@@ -95,9 +95,9 @@ const (
 	damageAgain = time.Minute // damage that remains is reported again after this time
 )
 
-// damages returns the damaged replicas that have not been reported to the leader recently. told
-// holds the time of each report.
-func (s *Server) damages(told map[*store.Replica]time.Time) (list []store.Damage) {
+// unreportedDamage returns the damaged replicas that have not been reported to the leader recently.
+// told holds the time of each report.
+func (s *Server) unreportedDamage(told map[*store.Replica]time.Time) (list []store.Damage) {
 	now := time.Now()
 	for r, at := range told {
 		if now.Sub(at) > damageAgain {

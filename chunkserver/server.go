@@ -42,7 +42,7 @@ type Server struct {
 	peers    *client.Data
 	prober   *reach.Prober
 	process  uint64             // random, never 0: tells this process from one that runs on a copy of the disks
-	told     *wire.KnownServers // the last list of peers; only control uses it
+	told     *wire.KnownServers // the last list of peers; only runControlLoop uses it
 	buffers  *buf.Pool
 	listener net.Listener
 	local    net.Listener // for mounts on this machine; if nil, they use listener
@@ -50,12 +50,12 @@ type Server struct {
 	clock    atomic.Int64 // master time minus local time, in nanoseconds
 	running  sync.WaitGroup
 	strange  *pki.Strangers
-	places   *places
+	slots    *connSlots
 	keyed    chan struct{} // closed when the leader has sent the first keys
 	keysOnce sync.Once
 	copying  sync.Map // chunks that are being copied
-	counts   counts
-	took     took
+	counts   dataCounters
+	latency  diskLatency
 
 	mu sync.Mutex
 	// conns maps each connection to its peer's ticket. Guarded by mu; nil when the server ends.
@@ -86,7 +86,7 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 			return err
 		}
 	}
-	s, err := start(c, identity)
+	s, err := startServer(c, identity)
 	if err != nil {
 		return err
 	}
@@ -112,11 +112,11 @@ func Run(ctx context.Context, c Config, ready func(*Server)) error {
 			}
 		})
 	}
-	return s.control(ctx)
+	return s.runControlLoop(ctx)
 }
 
-// start opens the store and the data port.
-func start(c Config, identity *pki.Identity) (*Server, error) {
+// startServer opens the store and the data port.
+func startServer(c Config, identity *pki.Identity) (*Server, error) {
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
 	}
@@ -140,15 +140,16 @@ func start(c Config, identity *pki.Identity) (*Server, error) {
 			DialFailed: prober.Doubt}),
 		prober: prober, process: rand.Uint64() | 1,
 		buffers: buf.New(c.MemoryLimit), strange: pki.NewStrangers(maxStrangers, wire.HelloTimeout),
-		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), took: newTook(), told: &wire.KnownServers{},
-		places: newPlaces(c.Connections), keyed: make(chan struct{}), conns: map[net.Conn]pki.Ticket{},
+		masters: client.NewMasters(c.Masters, c.Network.Master(identity)), latency: newDiskLatency(),
+		told: &wire.KnownServers{}, slots: newConnSlots(c.Connections), keyed: make(chan struct{}),
+		conns: map[net.Conn]pki.Ticket{},
 	}
 	if s.local, err = c.Network.ListenLocal(identity.CID, id, l.Addr().String()); err != nil {
 		c.Log.Warn("no socket for this machine: its mounts read as others do", "err", err)
 	}
 	for _, l := range []net.Listener{s.listener, s.local} {
 		if l != nil {
-			s.running.Go(func() { s.accept(l) })
+			s.running.Go(func() { s.acceptConnections(l) })
 		}
 	}
 	return s, nil
@@ -191,10 +192,10 @@ func (s *Server) Addr() string {
 	return net.JoinHostPort(s.cfg.Advertise, port)
 }
 
-// now returns master time.
-func (s *Server) now() time.Time { return time.Now().Add(time.Duration(s.clock.Load())) }
+// masterTime returns master time.
+func (s *Server) masterTime() time.Time { return time.Now().Add(time.Duration(s.clock.Load())) }
 
-func (s *Server) accept(l net.Listener) {
+func (s *Server) acceptConnections(l net.Listener) {
 	for {
 		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -214,7 +215,7 @@ func (s *Server) accept(l net.Listener) {
 		}
 		s.mu.Unlock()
 		s.running.Go(func() {
-			s.serve(conn, stranger)
+			s.serveConnection(conn, stranger)
 			stranger.Leave()
 			conn.Close()
 			s.mu.Lock()
@@ -224,13 +225,13 @@ func (s *Server) accept(l net.Listener) {
 	}
 }
 
-// serve serves one data connection until it ends.
-func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
+// serveConnection serves one data connection until it ends.
+func (s *Server) serveConnection(conn net.Conn, stranger *pki.Stranger) {
 	select {
 	case <-s.keyed:
 	case <-time.After(keysPatience): // the peer is then refused for lack of keys
 	}
-	c, err := wire.AcceptData(conn, s.identity.CID, s.keys, s.now())
+	c, err := wire.AcceptData(conn, s.identity.CID, s.keys, s.masterTime())
 	if lcfs.KindOf(err) == lcfs.Unavailable {
 		return // the peer only checked that this server is up
 	}
@@ -241,13 +242,13 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	c.Patience = writePatience
 	known := false
 	c.Known = func() error {
-		err := s.admit(conn, c.Ticket, stranger)
+		err := s.admitPeer(conn, c.Ticket, stranger)
 		known = err == nil
 		return err
 	}
 	defer func() {
 		if known {
-			s.places.free(c.Ticket)
+			s.slots.release(c.Ticket)
 		}
 	}()
 	for {
@@ -271,8 +272,8 @@ func (s *Server) serve(conn net.Conn, stranger *pki.Stranger) {
 	}
 }
 
-// admit takes a place for an authenticated peer.
-func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) error {
+// admitPeer takes a place for an authenticated peer.
+func (s *Server) admitPeer(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) error {
 	const op = "accept connection"
 	s.mu.Lock()
 	if s.conns != nil {
@@ -284,11 +285,11 @@ func (s *Server) admit(conn net.Conn, t pki.Ticket, stranger *pki.Stranger) erro
 		// connection.
 		return lcfs.Errorf(op, lcfs.Unauthenticated, "the session has ended")
 	}
-	if err := s.places.take(t); err != nil {
+	if err := s.slots.acquire(t); err != nil {
 		return err
 	}
 	if !stranger.Leave() {
-		s.places.free(t)
+		s.slots.release(t)
 		return lcfs.Errorf(op, lcfs.Unavailable, "the peer took too long to authenticate")
 	}
 	return nil
@@ -302,7 +303,7 @@ func (s *Server) endSessions(sessions [][]byte) {
 			ended = append(ended, lcfs.SessionID(sid))
 		}
 	}
-	s.keys.End(s.now(), ended...)
+	s.keys.End(s.masterTime(), ended...)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for conn, t := range s.conns {

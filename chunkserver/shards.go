@@ -13,7 +13,8 @@ import (
 
 const copyBytes = copyLeaves * lcfs.LeafSize
 
-// fetchCoded is fetch for a chunk that has a code. old is the earlier local replica, or nil.
+// fetchCoded is fetchMissingLeaves for a chunk that has a code. old is the earlier local replica,
+// or nil.
 func (s *Server) fetchCoded(ctx context.Context, c *store.Copy, o *wire.Copy, old *store.Replica) (
 	bad []client.Replica, err error) {
 	var local client.Local
@@ -25,7 +26,7 @@ func (s *Server) fetchCoded(ctx context.Context, c *store.Copy, o *wire.Copy, ol
 	reader := s.peers.NewLeafReader(row, c.Tree, c.Leaves, local)
 	if !c.Part.Code.IsParity(c.Part.Shard) {
 		off, size := c.Part.Code.Range(c.Length, c.Part.Shard)
-		err = s.fill(c, func(at uint32, b []byte) ([]byte, error) {
+		err = s.fillMissingLeaves(c, func(at uint32, b []byte) ([]byte, error) {
 			b = b[:min(uint32(len(b)), size-at)]
 			return b, reader.Read(ctx, int((off+at)/lcfs.LeafSize), b)
 		})
@@ -34,13 +35,13 @@ func (s *Server) fetchCoded(ctx context.Context, c *store.Copy, o *wire.Copy, ol
 	if old == nil || old.IsShard() {
 		bad = s.fetchParity(ctx, c, o)
 	}
-	err = s.encode(ctx, c, reader)
+	err = s.encodeParity(ctx, c, reader)
 	return append(bad, reader.Bad()...), err
 }
 
-// fill writes the missing leaves of a copy. get returns the bytes from an offset of the new file
-// on, in b; only the file's last leaf may be short.
-func (s *Server) fill(c *store.Copy, get func(at uint32, b []byte) ([]byte, error)) error {
+// fillMissingLeaves writes the missing leaves of a copy. get returns the bytes from an offset of
+// the new file on, in b; only the file's last leaf may be short.
+func (s *Server) fillMissingLeaves(c *store.Copy, get func(at uint32, b []byte) ([]byte, error)) error {
 	buffer := s.buffers.Get(copyBytes)
 	defer s.buffers.Put(buffer)
 	for i, n := c.Missing(0, copyLeaves); n > 0; i, n = c.Missing(i, copyLeaves) {
@@ -67,7 +68,8 @@ func (s *Server) fetchParity(ctx context.Context, c *store.Copy, o *wire.Copy) (
 			continue
 		}
 		from, answered := sourceOf(o, r), true
-		_ = s.fill(c, func(at uint32, b []byte) ([]byte, error) { // after an error, encode does the rest
+		// after an error, encodeParity does the rest
+		_ = s.fillMissingLeaves(c, func(at uint32, b []byte) ([]byte, error) {
 			err := s.peers.ReadParity(ctx, from, c.Part.Form, at, b)
 			answered = err == nil
 			return b, err
@@ -82,8 +84,8 @@ func (s *Server) fetchParity(ctx context.Context, c *store.Copy, o *wire.Copy) (
 	return bad
 }
 
-// encode computes the missing leaves of a parity shard from the chunk's verified leaves.
-func (s *Server) encode(ctx context.Context, c *store.Copy, reader *client.LeafReader) error {
+// encodeParity computes the missing leaves of a parity shard from the chunk's verified leaves.
+func (s *Server) encodeParity(ctx context.Context, c *store.Copy, reader *client.LeafReader) error {
 	code := c.Part.Code
 	span := code.Span(c.Length)
 	buffers, data := make([][]byte, code.Data), make([][]byte, code.Data)
@@ -91,7 +93,7 @@ func (s *Server) encode(ctx context.Context, c *store.Copy, reader *client.LeafR
 		buffers[i] = s.buffers.Get(copyBytes)
 		defer s.buffers.Put(buffers[i])
 	}
-	return s.fill(c, func(at uint32, b []byte) ([]byte, error) {
+	return s.fillMissingLeaves(c, func(at uint32, b []byte) ([]byte, error) {
 		for i := range data {
 			off := min(uint32(i)*span+at, c.Length)
 			if data[i] = buffers[i][:min(uint32(len(b)), c.Length-off)]; len(data[i]) == 0 {

@@ -196,7 +196,7 @@ func TestGrow(t *testing.T) {
 		first, grow := c.order(erasure.Shard(server), 0), c.order(erasure.Whole)
 		first.Epoch, grow.Epoch, grow.Grow = c.entries[server].Epoch, c.entries[server].Epoch, true
 		carryOut := func(o *wire.Copy) error {
-			r, err := c.servers[server].carryOut(t.Context(), &wire.Order{Body: &wire.Order_Copy{Copy: o}})
+			r, err := c.servers[server].executeOrder(t.Context(), &wire.Order{Body: &wire.Order_Copy{Copy: o}})
 			if f := r.GetFinalized(); f.Grown != o.Grow || f.Epoch != o.Epoch {
 				t.Errorf("the report is %v", f)
 			}
@@ -276,7 +276,7 @@ func TestReadShards(t *testing.T) {
 		if len(s.store.ToCheck()) > 0 || s.store.Usage().Damaged > 0 {
 			t.Errorf("shard %d doubts itself", server)
 		}
-		held := heldOf(s.store.All()[0])
+		held := describeReplica(s.store.All()[0])
 		if held.Shard != uint32(server) || !proto.Equal(held.Code, c.wireCode) || int(held.Length) != len(c.bytes) {
 			t.Errorf("the inventory has %v", held)
 		}

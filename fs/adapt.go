@@ -24,8 +24,8 @@ func (d dataPlane) Open(ctx context.Context, row *wire.ChunkRow) (chunkio.Chain,
 	return c, nil
 }
 
-// chunks opens and closes chunks at the masters.
-type chunks struct {
+// masterChunks opens and closes chunks at the masters.
+type masterChunks struct {
 	s     *session.Session
 	vid   lcfs.VolumeID
 	ring  *keys.Ring
@@ -35,7 +35,7 @@ type chunks struct {
 
 // Open opens a chunk for this session. The chunk's header names the key that seals its blocks, so
 // Open refuses any header other than the requested one.
-func (c chunks) Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error) {
+func (c masterChunks) Open(ctx context.Context, avoid []string, compact bool, replicas uint8) (*wire.ChunkRow, error) {
 	want := seal.Header{E: c.ring.Write(0), Suite: c.suite, Salt: lcfs.NewSalt(), VID: [16]byte(c.vid[:16])}
 	r, err := c.s.Do(ctx, &wire.Command{Body: &wire.Command_OpenChunk{OpenChunk: &wire.OpenChunk{
 		E: want.E, Suite: uint32(want.Suite), Salt: want.Salt[:], Vid: want.VID[:], Avoid: avoid, Compact: compact,
@@ -57,7 +57,7 @@ func (c chunks) Open(ctx context.Context, avoid []string, compact bool, replicas
 }
 
 // CloseChunk closes a chunk at its committed length.
-func (c chunks) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error {
+func (c masterChunks) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []string) error {
 	defer c.open.remove(id)
 	_, err := c.s.Do(ctx, &wire.Command{Body: &wire.Command_CloseChunk{CloseChunk: &wire.CloseChunk{
 		Chunk: uint64(id), Suspects: suspects}}})
@@ -68,6 +68,6 @@ func (c chunks) CloseChunk(ctx context.Context, id lcfs.ChunkID, suspects []stri
 }
 
 // ReadRedo reads committed bytes that no replica may have yet.
-func (c chunks) ReadRedo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
+func (c masterChunks) ReadRedo(ctx context.Context, id lcfs.ChunkID, off, n uint32) ([]byte, error) {
 	return c.s.ReadRedo(ctx, id, off, n)
 }

@@ -12,8 +12,8 @@ import (
 // snapshot and the present.
 type Difference = diff.Change
 
-// moment is the present volume or a snapshot of it.
-type moment interface {
+// volumeVersion is the present volume or a snapshot of it.
+type volumeVersion interface {
 	diff.Moment
 	finder
 }
@@ -26,8 +26,8 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	if err != nil {
 		return nil, err
 	}
-	var after moment = v.ops
-	bytes := [2]readable{{snapshotfs.MetadataOf(before), before}, {v.names, v.ops}}
+	var after volumeVersion = v.ops
+	bytes := [2]contentSource{{snapshotfs.MetadataOf(before), before}, {v.db, v.ops}}
 	first, last := before.Number, uint64(0)
 	if to == "" {
 		err = persistWhatFits(ctx, v.ops) // the list of changed inodes comes from the masters
@@ -35,16 +35,16 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 		err = e
 	} else {
 		after, first, last = s, min(first, s.Number), max(first, s.Number)
-		bytes[1] = readable{snapshotfs.MetadataOf(s), s}
+		bytes[1] = contentSource{snapshotfs.MetadataOf(s), s}
 	}
 	if err != nil || first == last {
 		return nil, err
 	}
-	dirs, err := standing(ctx, [2]moment{before, after}, path)
+	dirs, err := resolveDirAtMoments(ctx, [2]volumeVersion{before, after}, path)
 	if err != nil {
 		return nil, err
 	}
-	changed, err := v.changed(ctx, first, last)
+	changed, err := v.changedInodes(ctx, first, last)
 	if err != nil {
 		return nil, err
 	}
@@ -52,12 +52,12 @@ func (v *Volume) Diff(ctx context.Context, from, to, path string) ([]Difference,
 	return diff.Compare(ctx, before, after, same, changed, dirs)
 }
 
-// standing returns the directory that path names at each of two moments, or 0 where there is none.
-// If that directory exists at both moments, standing returns it for both, even if it has moved.
-// Kind NotFound: path leads nowhere at either moment.
-func standing(ctx context.Context, at [2]moment, path string) (dirs [2]lcfs.Ino, err error) {
+// resolveDirAtMoments returns the directory that path names at each of two moments, or 0 where
+// there is none. If that directory exists at both moments, the function returns it for both, even
+// if it has moved. Kind NotFound: path leads nowhere at either moment.
+func resolveDirAtMoments(ctx context.Context, at [2]volumeVersion, path string) (dirs [2]lcfs.Ino, err error) {
 	for i, m := range at {
-		dirs[i], err = walkTo(ctx, m, path)
+		dirs[i], err = lookUpPath(ctx, m, path)
 		if kind := lcfs.KindOf(err); err != nil && kind != lcfs.NotFound && kind != lcfs.NotDir {
 			return dirs, err
 		}
@@ -81,10 +81,10 @@ func standing(ctx context.Context, at [2]moment, path string) (dirs [2]lcfs.Ino,
 	return dirs, nil
 }
 
-// changed returns the inodes that changed between the snapshots numbered from and to (0 = the
+// changedInodes returns the inodes that changed between the snapshots numbered from and to (0 = the
 // present): files with a changed record or content, and directories with changed names. An inode
 // may be listed although a later change restored it.
-func (v *Volume) changed(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error) {
+func (v *Volume) changedInodes(ctx context.Context, from, to uint64) (map[lcfs.Ino]struct{}, error) {
 	changed := map[lcfs.Ino]struct{}{}
 	var after []byte
 	for {

@@ -68,7 +68,7 @@ func TestCompaction(t *testing.T) {
 
 func chunksOf(t *testing.T, v *Volume, files map[int]lcfs.Ino) map[lcfs.ChunkID]bool {
 	found := map[lcfs.ChunkID]bool{}
-	must(t, v.names.View(bg, func(tx *metadata.Tx) error {
+	must(t, v.db.View(bg, func(tx *metadata.Tx) error {
 		clear(found)
 		for _, ino := range files {
 			n, err := tx.Inode(ino)

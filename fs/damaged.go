@@ -13,25 +13,26 @@ import (
 func (in *inspector) Damaged(ctx context.Context, path string, chunks []lcfs.ChunkID) (files []string, err error) {
 	reader := chunkio.NewReader(chunkio.Config{Master: in.chunks, Servers: dataPlane{in.servers}, Keys: in.keys,
 		BlockSize: in.params.BlockSize})
-	return in.filesIn(ctx, path, chunks, func(fid lcfs.FID, e meta.Extent) bool {
-		err := in.readThrough(ctx, reader, fid, e)
+	return in.filesWithExtents(ctx, path, chunks, func(fid lcfs.FID, e meta.Extent) bool {
+		err := in.readExtentBlocks(ctx, reader, fid, e)
 		return err != nil && ctx.Err() == nil
 	})
 }
 
 // FilesIn lists the files at or below path that have bytes in one of the chunks.
 func (in *inspector) FilesIn(ctx context.Context, path string, chunks []lcfs.ChunkID) ([]string, error) {
-	return in.filesIn(ctx, path, chunks, func(lcfs.FID, meta.Extent) bool { return true })
+	return in.filesWithExtents(ctx, path, chunks, func(lcfs.FID, meta.Extent) bool { return true })
 }
 
-// filesIn is like FilesIn, but counts only the extents for which the function is returns true.
-func (in *inspector) filesIn(ctx context.Context, path string, chunks []lcfs.ChunkID,
+// filesWithExtents is like FilesIn, but counts only the extents for which the function is returns
+// true.
+func (in *inspector) filesWithExtents(ctx context.Context, path string, chunks []lcfs.ChunkID,
 	is func(lcfs.FID, meta.Extent) bool) (files []string, err error) {
 	wanted := map[lcfs.ChunkID]bool{}
 	for _, id := range chunks {
 		wanted[id] = true
 	}
-	err = in.walk(ctx, path, &Contents{}, func(file string, fid lcfs.FID, e meta.Extent) {
+	err = in.walkExtents(ctx, path, &Contents{}, func(file string, fid lcfs.FID, e meta.Extent) {
 		known := len(files) > 0 && files[len(files)-1] == file
 		if !known && wanted[e.Chunk] && is(fid, e) {
 			files = append(files, file)
@@ -40,10 +41,10 @@ func (in *inspector) filesIn(ctx context.Context, path string, chunks []lcfs.Chu
 	return files, err
 }
 
-// readThrough reads and opens the blocks of an extent.
-func (in *inspector) readThrough(ctx context.Context, reader *chunkio.Reader, fid lcfs.FID, e meta.Extent) error {
+// readExtentBlocks reads and opens the blocks of an extent.
+func (in *inspector) readExtentBlocks(ctx context.Context, reader *chunkio.Reader, fid lcfs.FID, e meta.Extent) error {
 	const atOnce = 64
-	row, err := in.names.Chunk(ctx, e.Chunk, true)
+	row, err := in.db.Chunk(ctx, e.Chunk, true)
 	if err != nil {
 		return err
 	}

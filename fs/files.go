@@ -36,7 +36,7 @@ type operations = ops.Volume
 
 // Files returns the volume's file operations as Go methods, for a program that uses or serves the
 // files without Mount.
-func (v *Volume) Files() *Files { return &Files{v.ops, v.names, &v.opened} }
+func (v *Volume) Files() *Files { return &Files{v.ops, v.db, &v.opened} }
 
 // noID is the number -1 of chown(2). The kernel refuses to remove a file with such an owner.
 const noID = math.MaxUint32
@@ -63,7 +63,7 @@ const permissions = 0o7777
 // Release. Kinds Exist, Quota.
 func (f Files) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mode uint32, who Caller,
 	appends bool) (Attr, File, error) {
-	return f.createOpen(mode, who, func(mode uint32) (Attr, File, error) {
+	return f.createAndOpen(mode, who, func(mode uint32) (Attr, File, error) {
 		return f.operations.CreateFile(ctx, parent, name, mode, who, appends)
 	})
 }
@@ -71,12 +71,13 @@ func (f Files) CreateFile(ctx context.Context, parent lcfs.Ino, name string, mod
 // Tmpfile is like CreateFile, for a file without a name. Link may give it a name later.
 func (f Files) Tmpfile(ctx context.Context, parent lcfs.Ino, mode uint32, who Caller, appends bool) (Attr, File,
 	error) {
-	return f.createOpen(mode, who, func(mode uint32) (Attr, File, error) {
+	return f.createAndOpen(mode, who, func(mode uint32) (Attr, File, error) {
 		return f.operations.Tmpfile(ctx, parent, mode, who, appends)
 	})
 }
 
-func (f Files) createOpen(mode uint32, who Caller, create func(mode uint32) (Attr, File, error)) (Attr, File, error) {
+func (f Files) createAndOpen(mode uint32, who Caller,
+	create func(mode uint32) (Attr, File, error)) (Attr, File, error) {
 	if mode&^(meta.TypeFile|permissions) != 0 {
 		return Attr{}, File{}, lcfs.Errorf("create", lcfs.Invalid, "the mode %#o is not that of a regular file", mode)
 	}

@@ -57,7 +57,7 @@ func (o *openInodes) fid(ino lcfs.Ino) lcfs.FID {
 func (f Files) Open(ctx context.Context, ino lcfs.Ino, appends bool) (File, error) {
 	file, err := f.operations.Open(ctx, ino, appends)
 	if err == nil {
-		fid, _ := f.regular(ctx, "open", ino) // a write asks again, and gets the error
+		fid, _ := f.regularFileFID(ctx, "open", ino) // a write asks again, and gets the error
 		f.open.add(openInode{ino: ino}, fid)
 	}
 	return file, err
@@ -84,8 +84,8 @@ func (f Files) CloseDir(ino lcfs.Ino) {
 	}
 }
 
-// regular returns the FID of a regular file. Kinds: IsDir, and Invalid for the other types.
-func (f Files) regular(ctx context.Context, op string, ino lcfs.Ino) (lcfs.FID, error) {
+// regularFileFID returns the FID of a regular file. Kinds: IsDir, and Invalid for the other types.
+func (f Files) regularFileFID(ctx context.Context, op string, ino lcfs.Ino) (lcfs.FID, error) {
 	if fid := f.open.fid(ino); fid != (lcfs.FID{}) {
 		return fid, nil
 	}
@@ -104,7 +104,7 @@ func (f Files) regular(ctx context.Context, op string, ino lcfs.Ino) (lcfs.FID, 
 // checkFile checks that fid belongs to the regular file ino. Bytes that are sealed or shared under
 // another FID could never be read.
 func (f Files) checkFile(ctx context.Context, op string, ino lcfs.Ino, fid lcfs.FID) error {
-	own, err := f.regular(ctx, op, ino)
+	own, err := f.regularFileFID(ctx, op, ino)
 	if err == nil && own != fid {
 		return lcfs.Errorf(op, lcfs.Invalid, "inode %d has another FID", ino).
 			WithRemedy("take it from Open or from the Attr")
@@ -151,7 +151,7 @@ func (f Files) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.R
 	if r.Off > lcfs.MaxFileSize || r.Len > lcfs.MaxFileSize { // the end could overflow
 		return &lcfs.Error{Op: "allocate", Kind: lcfs.TooLarge, Ino: ino}
 	}
-	if _, err := f.regular(ctx, "allocate", ino); err != nil {
+	if _, err := f.regularFileFID(ctx, "allocate", ino); err != nil {
 		return err
 	}
 	return f.operations.Allocate(ctx, ino, mode, r)
@@ -161,7 +161,7 @@ func (f Files) Allocate(ctx context.Context, ino lcfs.Ino, mode uint32, r lcfs.R
 // another, which then share these bytes. It returns the number of bytes copied, which may be less
 // than n. Kind Unsupported means that the caller should read and write the bytes instead.
 func (f Files) Copy(ctx context.Context, from Source, off int64, to File, at, n int64) (int64, error) {
-	_, err := f.regular(ctx, "copy", to.Ino)
+	_, err := f.regularFileFID(ctx, "copy", to.Ino)
 	switch {
 	case err != nil:
 	case off > lcfs.MaxFileSize: // no file has bytes there, and the end could overflow
@@ -180,21 +180,21 @@ func (f Files) Copy(ctx context.Context, from Source, off int64, to File, at, n 
 // FlushFile is for each close(2). It reports lost data, and makes the file's data visible to the
 // next open on any mount.
 func (f Files) FlushFile(ctx context.Context, file File) error {
-	return withHandle(ctx, file, f.operations.FlushFile)
+	return flushIfOpened(ctx, file, f.operations.FlushFile)
 }
 
 // FsyncFile makes a file's content, attributes and names durable, or reports their loss.
 func (f Files) FsyncFile(ctx context.Context, file File) error {
-	return withHandle(ctx, file, f.operations.FsyncFile)
+	return flushIfOpened(ctx, file, f.operations.FsyncFile)
 }
 
 // FsyncDir makes all changes of names and attributes durable, in all directories. It reports
 // earlier losses of file, and any loss that occurs while it waits.
 func (f Files) FsyncDir(ctx context.Context, file File) error {
-	return withHandle(ctx, file, f.operations.FsyncDir)
+	return flushIfOpened(ctx, file, f.operations.FsyncDir)
 }
 
-func withHandle(ctx context.Context, file File, flush func(context.Context, File) error) error {
+func flushIfOpened(ctx context.Context, file File, flush func(context.Context, File) error) error {
 	if file.Heard == nil {
 		return lcfs.Errorf("flush", lcfs.Invalid, "inode %d was not opened in this volume", file.Ino)
 	}

@@ -30,14 +30,14 @@ func Format(ctx context.Context, cfg Config, save func(*keys.Identity) error) er
 	if cfg.Keys.Volume != (lcfs.VolumeID{}) {
 		return ErrMade
 	}
-	v, err := connect(ctx, cfg)
+	v, err := connectVolume(ctx, cfg)
 	if errors.Is(err, ErrNoSlot) {
 		return errHasVolume
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(v.format(ctx, save), v.end(ctx))
+	return errors.Join(v.format(ctx, save), v.shutDown(ctx))
 }
 
 func (v *Volume) format(ctx context.Context, save func(*keys.Identity) error) (err error) {
@@ -66,7 +66,7 @@ func (v *Volume) format(ctx context.Context, save func(*keys.Identity) error) (e
 		}
 	}
 	v.Rekeyed(ring)
-	if err := v.unlock(v.join); err != nil {
+	if err := v.unlock(v.createParts); err != nil {
 		return err
 	}
 	if err = v.start(ctx); lcfs.KindOf(err) == lcfs.NotFound {
@@ -79,8 +79,8 @@ func (v *Volume) format(ctx context.Context, save func(*keys.Identity) error) (e
 }
 
 func (v *Volume) makeRoot(ctx context.Context) error {
-	return v.names.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
-		now, who := v.names.Now(), v.cfg.mounter()
+	return v.db.ChangeAndWait(ctx, func(tx *metadata.Tx) error {
+		now, who := v.db.Now(), v.cfg.mountingUser()
 		tx.NewRoot(meta.Inode{Mode: meta.TypeDir | 0o755, UID: who.UID, GID: who.GID,
 			Atime: now, Mtime: now, Ctime: now, Btime: now})
 		return nil

@@ -84,13 +84,13 @@ var types = map[uint32]string{meta.TypeFIFO: "pipe", meta.TypeChar: "character d
 // An inspector locates the bytes of a volume's files and verifies their replicas. Its fields are
 // set once, before Open returns the Volume.
 type inspector struct {
-	ops     *ops.Volume
-	names   *metadata.DB
-	past    *snapshotfs.Snapshots
-	chunks  chunks
-	servers *client.Data
-	keys    func(domain, epoch uint32) (*seal.Keys, error) // returns the keys that seal a chunk
-	params  keys.Params
+	ops       *ops.Volume
+	db        *metadata.DB
+	snapshots *snapshotfs.Snapshots
+	chunks    masterChunks
+	servers   *client.Data
+	keys      func(domain, epoch uint32) (*seal.Keys, error) // returns the keys that seal a chunk
+	params    keys.Params
 }
 
 // tree is the present volume or a snapshot of it.
@@ -105,21 +105,21 @@ type lister interface {
 	List(context.Context, lcfs.Ino) ([]metadata.Entry, lcfs.Ino, error)
 }
 
-// find resolves path from the root directory, also into the snapshots of a directory. It does not
-// follow symbolic links.
-func (in *inspector) find(ctx context.Context, path string) (at tree, ino lcfs.Ino, err error) {
+// resolvePath resolves path from the root directory, also into the snapshots of a directory. It
+// does not follow symbolic links.
+func (in *inspector) resolvePath(ctx context.Context, path string) (at tree, ino lcfs.Ino, err error) {
 	const op = "find file"
-	at, ino = tree{in.ops, in.names}, lcfs.RootIno
+	at, ino = tree{in.ops, in.db}, lcfs.RootIno
 	parts := slices.DeleteFunc(strings.Split(path, "/"), func(s string) bool { return s == "" || s == "." })
 	for ; len(parts) > 0 && err == nil; parts = parts[1:] {
 		var a ops.Attr
 		a, err = at.Lookup(ctx, ino, parts[0])
-		if lcfs.KindOf(err) == lcfs.NotFound && at.rows == in.names && in.past.Hidden(ctx, parts[0]) {
+		if lcfs.KindOf(err) == lcfs.NotFound && at.rows == in.db && in.snapshots.Hidden(ctx, parts[0]) {
 			open := in.Snapshot
 			if len(parts) > 2 && parts[1] == snapshotfs.Backup && parts[2] == snapshotfs.Latest {
 				parts = parts[1:]
 			} else if len(parts) > 2 && parts[1] == snapshotfs.UTC && strings.HasPrefix(parts[2], "@GMT-") {
-				open, parts = in.past.FindUTC, parts[1:]
+				open, parts = in.snapshots.FindUTC, parts[1:]
 			}
 			if parts = parts[1:]; len(parts) == 0 {
 				return at, 0, lcfs.Errorf(op, lcfs.Invalid, "this directory holds all snapshots").
@@ -144,7 +144,7 @@ type finder interface {
 	Lookup(ctx context.Context, dir lcfs.Ino, name string) (ops.Attr, error)
 }
 
-func walkTo(ctx context.Context, in finder, path string) (lcfs.Ino, error) {
+func lookUpPath(ctx context.Context, in finder, path string) (lcfs.Ino, error) {
 	ino := lcfs.RootIno
 	for part := range strings.SplitSeq(path, "/") {
 		if part == "" || part == "." {
@@ -162,7 +162,7 @@ func walkTo(ctx context.Context, in finder, path string) (lcfs.Ino, error) {
 // Info flushes the file at path and returns where its bytes are. path is relative to the mount
 // point.
 func (in *inspector) Info(ctx context.Context, path string) (*Info, error) {
-	info, rows, err := in.layout(ctx, path)
+	info, rows, err := in.fileLayout(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -172,9 +172,9 @@ func (in *inspector) Info(ctx context.Context, path string) (*Info, error) {
 	return info, nil
 }
 
-func (in *inspector) layout(ctx context.Context, path string) (*Info, []*wire.ChunkRow, error) {
-	at, ino, err := in.find(ctx, path)
-	if err == nil && at.rows == in.names {
+func (in *inspector) fileLayout(ctx context.Context, path string) (*Info, []*wire.ChunkRow, error) {
+	at, ino, err := in.resolvePath(ctx, path)
+	if err == nil && at.rows == in.db {
 		err = persistWhatFits(ctx, in.ops, ino)
 	}
 	if err != nil {
@@ -204,7 +204,7 @@ func (in *inspector) layout(ctx context.Context, path string) (*Info, []*wire.Ch
 			continue
 		}
 		seen[e.Chunk] = true
-		row, err := in.names.Chunk(ctx, e.Chunk, true)
+		row, err := in.db.Chunk(ctx, e.Chunk, true)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -227,7 +227,7 @@ type Contents struct {
 func (in *inspector) Contents(ctx context.Context, path string) (*Contents, error) {
 	c := &Contents{AtOnce: verifyPerServer * max(in.servers.Count(), 1)}
 	seen := map[lcfs.ChunkID]bool{}
-	return c, in.walk(ctx, path, c, func(_ string, _ lcfs.FID, e meta.Extent) {
+	return c, in.walkExtents(ctx, path, c, func(_ string, _ lcfs.FID, e meta.Extent) {
 		if !seen[e.Chunk] {
 			seen[e.Chunk] = true
 			c.Chunks = append(c.Chunks, e.Chunk)
@@ -244,14 +244,14 @@ func persistWhatFits(ctx context.Context, v *ops.Volume, inos ...lcfs.Ino) error
 	return nil
 }
 
-// walk calls do for the extents of each file at or below path, file by file. It counts the files
-// and records the faults in c.
-func (in *inspector) walk(ctx context.Context, path string, c *Contents,
+// walkExtents calls do for the extents of each file at or below path, file by file. It counts the
+// files and records the faults in c.
+func (in *inspector) walkExtents(ctx context.Context, path string, c *Contents,
 	do func(file string, fid lcfs.FID, e meta.Extent)) error {
 	if err := persistWhatFits(ctx, in.ops); err != nil {
 		return err
 	}
-	at, ino, err := in.find(ctx, path)
+	at, ino, err := in.resolvePath(ctx, path)
 	if err != nil {
 		return err
 	}

@@ -51,9 +51,9 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 	if c.Keyring() == nil {
 		return // unlock reads c.shown later
 	}
-	k, err := c.choose(b)
+	k, err := c.chooseKeyring(b)
 	if err == nil {
-		err = c.take(k)
+		err = c.installKeyring(k)
 	}
 	if err != nil {
 		// Logging is enough: a removed member also gets an error from the masters, and hostile
@@ -62,21 +62,21 @@ func (c *currentKeyring) Rekeyed(b []byte) {
 	}
 }
 
-// takeOwn takes a keyring that the masters have accepted from this mount, unless a later one has
-// arrived meanwhile. Masters of the first release do not announce keyrings.
-func (c *currentKeyring) takeOwn(k *keys.Keyring) error {
+// installOwnKeyring takes a keyring that the masters have accepted from this mount, unless a later
+// one has arrived meanwhile. Masters of the first release do not announce keyrings.
+func (c *currentKeyring) installOwnKeyring(k *keys.Keyring) error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
 	if c.seen.Admits(k) != nil || bytes.Equal(k.Bytes(), c.Keyring().Bytes()) {
 		return nil
 	}
-	return c.take(k)
+	return c.installKeyring(k)
 }
 
-// take replaces the current keyring. renewing is held.
-func (c *currentKeyring) take(k *keys.Keyring) error {
+// installKeyring replaces the current keyring. renewing is held.
+func (c *currentKeyring) installKeyring(k *keys.Keyring) error {
 	// in the background: the disk may be slow, and the session waits for Rekeyed
-	c.keeping.Go(func() { c.keep(k) })
+	c.keeping.Go(func() { c.saveLastSeen(k) })
 	ring, err := k.Unlock(c.id)
 	if err != nil {
 		return err
@@ -100,10 +100,10 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// choose verifies the masters' keyring, and returns the keyring to trust. If the masters' keyring
-// is too old, that is the one which this mount will offer them, or the error has ErrOldKeyring.
-// renewing is held.
-func (c *currentKeyring) choose(b []byte) (*keys.Keyring, error) {
+// chooseKeyring verifies the masters' keyring, and returns the keyring to trust. If the masters'
+// keyring is too old, that is the one which this mount will offer them, or the error has
+// ErrOldKeyring. renewing is held.
+func (c *currentKeyring) chooseKeyring(b []byte) (*keys.Keyring, error) {
 	k, err := keys.ParseKeyring(b)
 	if err == nil {
 		err = k.Verify(c.id.Volume, 0, 0)
@@ -134,12 +134,12 @@ func (c *currentKeyring) choose(b []byte) (*keys.Keyring, error) {
 func (c *currentKeyring) unlock(join func(*keys.Keyring, *keys.Ring) (newKey func())) error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
-	k, ring, err := c.open(c.shown)
+	k, ring, err := c.verifyAndUnlock(c.shown)
 	if err != nil {
 		return err
 	}
 	c.record = c.memory.Put(handover.Keyring, k.Bytes())
-	c.use(k, ring, join)
+	c.activateKeys(k, ring, join)
 	return nil
 }
 
@@ -157,29 +157,30 @@ func (c *currentKeyring) inheritKeyring(join func(*keys.Keyring, *keys.Ring) (ne
 	}
 	ring, err := k.Unlock(c.id)
 	if err == nil {
-		c.readSeen() // for its generation
-		c.use(k, ring, join)
+		c.loadLastSeen() // for its generation
+		c.activateKeys(k, ring, join)
 	}
 	return err
 }
 
-func (c *currentKeyring) use(k *keys.Keyring, ring *keys.Ring, join func(*keys.Keyring, *keys.Ring) (newKey func())) {
+func (c *currentKeyring) activateKeys(k *keys.Keyring, ring *keys.Ring,
+	join func(*keys.Keyring, *keys.Ring) (newKey func())) {
 	c.ring, c.seen = ring, c.seen.With(k)
 	c.keyring.Store(k)
 	c.newKey = join(k, ring)
 }
 
-// open checks a keyring and unlocks it.
-func (c *currentKeyring) open(b []byte) (*keys.Keyring, *keys.Ring, error) {
+// verifyAndUnlock checks a keyring and unlocks it.
+func (c *currentKeyring) verifyAndUnlock(b []byte) (*keys.Keyring, *keys.Ring, error) {
 	if len(b) == 0 {
 		return nil, nil, lcfs.Errorf("open volume", lcfs.NotFound, "the cluster has no volume yet")
 	}
-	c.readSeen()
-	k, err := c.choose(b)
+	c.loadLastSeen()
+	k, err := c.chooseKeyring(b)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.keep(k)
+	c.saveLastSeen(k)
 	ring, err := k.Unlock(c.id)
 	if lcfs.KindOf(err) == lcfs.Unauthenticated {
 		err = errors.Join(ErrNoSlot, err)
@@ -187,8 +188,8 @@ func (c *currentKeyring) open(b []byte) (*keys.Keyring, *keys.Ring, error) {
 	return k, ring, err
 }
 
-// why returns the reason why the masters refuse this machine, if the keyring reveals one.
-func (c *currentKeyring) why() error {
+// refusalReason returns the reason why the masters refuse this machine, if the keyring reveals one.
+func (c *currentKeyring) refusalReason() error {
 	c.renewing.Lock()
 	defer c.renewing.Unlock()
 	if len(c.shown) == 0 {
@@ -198,15 +199,15 @@ func (c *currentKeyring) why() error {
 		// the cluster has a volume, but this machine was never given its id
 		return ErrNoSlot
 	}
-	_, _, err := c.open(c.shown)
+	_, _, err := c.verifyAndUnlock(c.shown)
 	if err == nil && c.old.Load() != nil { // the masters have forgotten this member
 		return ErrOldKeyring
 	}
 	return err
 }
 
-// readSeen loads what earlier mounts of this machine have seen.
-func (c *currentKeyring) readSeen() {
+// loadLastSeen loads what earlier mounts of this machine have seen.
+func (c *currentKeyring) loadLastSeen() {
 	if c.lastSeen == "" {
 		return
 	}
@@ -217,8 +218,8 @@ func (c *currentKeyring) readSeen() {
 	}
 }
 
-// keep stores k as the last keyring of this machine.
-func (c *currentKeyring) keep(k *keys.Keyring) {
+// saveLastSeen stores k as the last keyring of this machine.
+func (c *currentKeyring) saveLastSeen(k *keys.Keyring) {
 	if path := c.lastSeen; path != "" {
 		if err := k.Keep(path); err != nil {
 			c.log.Warn("the last keyring is not kept", "file", path, "err", err)

@@ -22,7 +22,7 @@ func TestLackingByNumber(t *testing.T) {
 	snapshot(t, v, "s")
 	s, err := v.Snapshot(bg, "s")
 	must(t, err)
-	session, top, ino := v.names.Session(), uint64(dir.Ino), uint64(file.Ino)
+	session, top, ino := v.db.Session(), uint64(dir.Ino), uint64(file.Ino)
 	for _, g := range []*wire.Get{
 		{Inodes: []uint64{top, ino}}, {Xattrs: []uint64{ino}}, {List: &wire.List{Ino: top}},
 		{Names: []*wire.Name{{Parent: top, Name: []byte("x")}}},
@@ -33,7 +33,7 @@ func TestLackingByNumber(t *testing.T) {
 			t.Errorf("%v gives %v, %v", g, rows, err)
 		}
 	}
-	if a, err := s.Lookup(bg, lcfs.RootIno, "p"); err != nil || a.Ino != dir.Ino || v.names.Session() != session {
+	if a, err := s.Lookup(bg, lcfs.RootIno, "p"); err != nil || a.Ino != dir.Ino || v.db.Session() != session {
 		t.Errorf("the top directory is %d, %v, or the session has ended", a.Ino, err)
 	}
 }

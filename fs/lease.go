@@ -21,7 +21,7 @@ func (v sessionEvents) Granted(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
-		v.names.Grant(dirs, write)
+		v.db.Grant(dirs, write)
 	} else {
 		v.alone = slices.Contains(dirs, lcfs.WholeVolume)
 	}
@@ -42,25 +42,25 @@ func (v sessionEvents) Recalled(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino
 		done(dirs, nil)
 		return nil
 	}
-	r := v.names.Recall(dirs, done)
+	r := v.db.Recall(dirs, done)
 	if len(r.Read)+len(r.Write) == 0 {
 		return nil
 	}
 	return func() {
 		time.Sleep(r.Kernel)
-		v.names.Return(r, r.Read, done)
+		v.db.Return(r, r.Read, done)
 		if len(r.Write) == 0 {
 			return
 		}
 		ctx := context.Background() // the master ends the session if this takes too long
-		if err := v.names.Flush(ctx); err != nil {
+		if err := v.db.Flush(ctx); err != nil {
 			v.cfg.Log.Error("changes are not flushed while another mount waits", "err", err)
 		}
 		v.ops.Appended()
-		if err := v.data.WriteOutIf(ctx, func(ino lcfs.Ino) bool { return v.names.Within(ino, r.Write) }); err != nil {
+		if err := v.data.WriteOutIf(ctx, func(ino lcfs.Ino) bool { return v.db.Within(ino, r.Write) }); err != nil {
 			v.cfg.Log.Error("data is not flushed while another mount waits", "err", err)
 		}
-		v.names.Return(r, r.Write, done)
+		v.db.Return(r, r.Write, done)
 	}
 }
 
@@ -70,7 +70,7 @@ func (v *Volume) Slept() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.joined {
-		v.names.EndReadLeases()
+		v.db.EndReadLeases()
 	}
 }
 
@@ -87,7 +87,7 @@ func (v *Volume) Holdings(tell func(session.Holdings)) {
 		tell(h)
 		return
 	}
-	v.names.Holdings(func(open, read, write, returning []lcfs.Ino) {
+	v.db.Holdings(func(open, read, write, returning []lcfs.Ino) {
 		tell(session.Holdings{Open: open, Read: read, Write: write, Returning: returning})
 	})
 }
@@ -105,5 +105,5 @@ func (v *Volume) Ended(err error, renew func()) {
 	v.data.LoseDirty(err)
 	v.ops.LoseLocks()
 	v.rooms.Reset()
-	v.names.Reset(err, renew)
+	v.db.Reset(err, renew)
 }

@@ -88,7 +88,7 @@ func (m *Metrics) collectTakeover(why *handover.Reason, ch chan<- prometheus.Met
 	ch <- prometheus.MustNewConstMetric(m.crashed, prometheus.GaugeValue, crashed)
 }
 
-func (m *Metrics) mounted(v *Volume) {
+func (m *Metrics) noteMounted(v *Volume) {
 	if m != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -99,7 +99,7 @@ func (m *Metrics) mounted(v *Volume) {
 	}
 }
 
-func (m *Metrics) ended(v *Volume) {
+func (m *Metrics) noteEnded(v *Volume) {
 	if m == nil {
 		return
 	}

@@ -34,12 +34,12 @@ func (v *Volume) Mount(dir string, others, debug bool) (*Mount, error) {
 
 // MountWith mounts the volume at dir, which must be an empty or ordinary directory.
 func (v *Volume) MountWith(dir string, o MountOptions) (*Mount, error) {
-	srv, err := fusefs.Mount(v.ops, snapshotfs.NewTree(v.past, v.ops, v.shared), dir, v.kernelConfig(o))
+	srv, err := fusefs.Mount(v.ops, snapshotfs.NewTree(v.snapshots, v.ops, v.shared), dir, v.kernelConfig(o))
 	if err != nil {
 		return nil, err
 	}
 	v.kernel.Store(srv)
-	v.cfg.Metrics.mounted(v)
+	v.cfg.Metrics.noteMounted(v)
 	return &Mount{srv}, nil
 }
 
@@ -50,7 +50,7 @@ func (v *Volume) kernelConfig(o MountOptions) fusefs.Config {
 	}
 	return fusefs.Config{Source: cmp.Or(o.Source, "lcfs#"+v.ID().String()[:12]), AllowOther: o.Others, Options: options,
 		Debug: o.Debug, Tally: &v.tally, CutOff: func() bool { return v.session.Trust() < -cutOffAfter },
-		MemoryLimit: v.cfg.MemoryLimit / 4, Owners: v.cfg.owners(),
+		MemoryLimit: v.cfg.MemoryLimit / 4, Owners: v.cfg.ownerMap(),
 		WaitsForServers: func() bool { return v.session.Trust() <= 0 || v.data.IsBusy() },
 		Log:             v.cfg.Log, Holder: v.cfg.Holder, Shared: v.shared, Fault: v.cfg.Fault}
 }

@@ -45,11 +45,12 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 	if err := cmp.Or(CheckProjectName(parent, name), checkCaller(who)); err != nil {
 		return 0, err
 	}
-	if v.past.Hidden(ctx, name) {
+	if v.snapshots.Hidden(ctx, name) {
 		return 0, lcfs.Errorf(op, lcfs.Exist, "this name shows the snapshots").WithRemedy("choose another name")
 	}
-	session := v.names.Session()
-	r, err := v.manage(ctx, &wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}})
+	session := v.db.Session()
+	r, err := v.sendProjectCommand(ctx,
+		&wire.Command{Body: &wire.Command_CreateProject{CreateProject: &wire.CreateProject{}}})
 	if err != nil {
 		return 0, err
 	}
@@ -61,7 +62,7 @@ func (v *Volume) CreateProject(ctx context.Context, parent lcfs.Ino, name string
 		err = v.SetProject(ctx, id, c)
 	}
 	if err == nil {
-		err = ops.CreateTop(ctx, v.ops, parent, name, mode, v.cfg.owners().StoredCaller(who), id, session)
+		err = ops.CreateTop(ctx, v.ops, parent, name, mode, v.cfg.ownerMap().StoredCaller(who), id, session)
 	}
 	if err != nil {
 		// if this fails too, the number ends with the session
@@ -104,14 +105,14 @@ func (v *Volume) SetProject(ctx context.Context, id lcfs.ProjectID, c ProjectCha
 	if c.Label != nil && !utf8.ValidString(*c.Label) { // the message could not be sent
 		return lcfs.Errorf("change project", lcfs.Invalid, "the label is not UTF-8")
 	}
-	_, err := v.manage(ctx, &wire.Command{Body: &wire.Command_SetProject{SetProject: set}})
+	_, err := v.sendProjectCommand(ctx, &wire.Command{Body: &wire.Command_SetProject{SetProject: set}})
 	return err
 }
 
 // DeleteProject removes the rules and the border of a project. Its files stay, and follow the rules
 // of the project around it. Kind NotFound: there is no such project.
 func (v *Volume) DeleteProject(ctx context.Context, id lcfs.ProjectID) error {
-	_, err := v.manage(ctx,
+	_, err := v.sendProjectCommand(ctx,
 		&wire.Command{Body: &wire.Command_DeleteProject{DeleteProject: &wire.DeleteProject{Project: uint64(id)}}})
 	return err
 }
@@ -124,8 +125,8 @@ func (v *Volume) Projects(ctx context.Context) ([]Project, error) {
 	return all, explainOldMaster(err)
 }
 
-// manage sends a command about a project.
-func (v *Volume) manage(ctx context.Context, cmd *wire.Command) (*wire.Result, error) {
+// sendProjectCommand sends a command about a project.
+func (v *Volume) sendProjectCommand(ctx context.Context, cmd *wire.Command) (*wire.Result, error) {
 	if v.cfg.ReadOnly {
 		return nil, lcfs.Errorf("change projects", lcfs.NotPermitted, "this mount is read-only").
 			WithRemedy("use a mount that may write")
@@ -154,7 +155,7 @@ func (v *Volume) DirPaths(ctx context.Context, dirs []lcfs.Ino) (map[lcfs.Ino]st
 	f := pathFinder{in: v.ops, names: map[lcfs.Ino]map[lcfs.Ino]string{}}
 	paths := map[lcfs.Ino]string{}
 	for _, dir := range dirs {
-		p, err := f.find(ctx, dir)
+		p, err := f.dirPath(ctx, dir)
 		if kind := lcfs.KindOf(err); err == nil {
 			paths[dir] = p
 		} else if kind != lcfs.Stale && kind != lcfs.NotDir && kind != lcfs.Corrupt {
@@ -170,8 +171,8 @@ type pathFinder struct {
 	names map[lcfs.Ino]map[lcfs.Ino]string // for each parent: the names of its subdirectories
 }
 
-// find returns the path of a directory. Kind Stale: the directory has no name.
-func (f *pathFinder) find(ctx context.Context, dir lcfs.Ino) (below string, err error) {
+// dirPath returns the path of a directory. Kind Stale: the directory has no name.
+func (f *pathFinder) dirPath(ctx context.Context, dir lcfs.Ino) (below string, err error) {
 	for seen := map[lcfs.Ino]bool{}; dir != lcfs.RootIno; {
 		a, err := f.in.GetAttr(ctx, dir)
 		if err != nil {
@@ -186,7 +187,7 @@ func (f *pathFinder) find(ctx context.Context, dir lcfs.Ino) (below string, err 
 			if err != nil {
 				return "", err
 			}
-			f.names[a.Parent] = subdirs(list)
+			f.names[a.Parent] = subdirNames(list)
 		}
 		name := f.names[a.Parent][dir]
 		if name == "" {
@@ -197,7 +198,7 @@ func (f *pathFinder) find(ctx context.Context, dir lcfs.Ino) (below string, err 
 	return below, nil
 }
 
-func subdirs(list []metadata.Entry) map[lcfs.Ino]string {
+func subdirNames(list []metadata.Entry) map[lcfs.Ino]string {
 	names := map[lcfs.Ino]string{}
 	for _, e := range list {
 		if e.Type == meta.TypeDir>>12 {

@@ -20,20 +20,20 @@ const (
 	turnEvery = time.Minute
 )
 
-// renewOn reseals, after each change of the volume's key, all data that can be resealed in place.
-// Only a mount with the root key does this, because only that key can retire the old key at the
-// end.
-func (v *Volume) renewOn(ctx context.Context) {
+// runKeyRenewals reseals, after each change of the volume's key, all data that can be resealed in
+// place. Only a mount with the root key does this, because only that key can retire the old key at
+// the end.
+func (v *Volume) runKeyRenewals(ctx context.Context) {
 	if !v.cfg.Keys.HasRoot() || v.cfg.ReadOnly {
 		return
 	}
 	ctx = metadata.ForUpkeep(ctx)
-	w := keyrenewal.New(keyrenewal.Config{Older: v.session.InodesBeforeEpoch, Renew: v.names.ResealInode,
-		Small: v.names.RenewSmall, Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
+	w := keyrenewal.New(keyrenewal.Config{Older: v.session.InodesBeforeEpoch, Renew: v.db.ResealInode,
+		Small: v.db.RenewSmall, Epoch: func() uint32 { return v.ring.Write(0) }, Log: v.cfg.Log})
 	for {
 		// masters with an old keyring may lack the key with which the rows would be sealed
 		if write, oldest := v.Keyring().Epochs(); write != oldest && v.old.Load() == nil {
-			if err := v.renew(ctx, w); err != nil && ctx.Err() == nil {
+			if err := v.renewKeyOnce(ctx, w); err != nil && ctx.Err() == nil {
 				v.cfg.Log.Warn("names and attributes are still sealed with an old key of the volume", "err", err)
 			}
 		}
@@ -46,9 +46,9 @@ func (v *Volume) renewOn(ctx context.Context) {
 	}
 }
 
-// renew runs one renewal and retires the old keys, unless another mount of this machine is doing
-// so.
-func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
+// renewKeyOnce runs one renewal and retires the old keys, unless another mount of this machine is
+// doing so.
+func (v *Volume) renewKeyOnce(ctx context.Context, w *keyrenewal.Worker) error {
 	if v.cfg.LastKeyring != "" {
 		f, err := os.OpenFile(v.cfg.LastKeyring+".renewal", os.O_CREATE|os.O_RDWR, 0o600)
 		if err != nil {
@@ -64,7 +64,7 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 		return err
 	}
 	epoch := v.ring.Write(0)
-	if err := v.caughtUp(ctx); err != nil {
+	if err := v.awaitMountsOnNewKey(ctx); err != nil {
 		return err
 	}
 	if err := w.Run(ctx); err != nil {
@@ -79,7 +79,7 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 	for _, s := range taken.GetSnapshots() { // older masters do not name the newest
 		next = max(next, s.Number+1)
 	}
-	err = v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	err = v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.RetireEpochsBefore(v.cfg.Keys, epoch, next)
 	})
 	if _, oldest := v.Keyring().Epochs(); oldest >= epoch { // another mount may have been faster
@@ -88,9 +88,9 @@ func (v *Volume) renew(ctx context.Context, w *keyrenewal.Worker) error {
 	return err
 }
 
-// caughtUp waits until no mount can still send data sealed with an old key. A sleeping mount can
-// make the wait long.
-func (v *Volume) caughtUp(ctx context.Context) error {
+// awaitMountsOnNewKey waits until no mount can still send data sealed with an old key. A sleeping
+// mount can make the wait long.
+func (v *Volume) awaitMountsOnNewKey(ctx context.Context) error {
 	for {
 		r, err := v.session.Members(ctx)
 		if err == nil && r.Behind == 0 {

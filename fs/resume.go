@@ -53,7 +53,7 @@ func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
 		return nil, nil, lcfs.E("take over", lcfs.IO, err)
 	}
 	v := newVolume(cfg, shared)
-	srv, err := v.inherit(fd, why)
+	srv, err := v.inheritParts(fd, why)
 	if err != nil {
 		unix.Close(fd)
 		v.prober.Close()
@@ -62,34 +62,34 @@ func Resume(cfg Config, why handover.Reason) (*Volume, *Mount, error) {
 		return nil, nil, lcfs.E("take over", lcfs.IO, err)
 	}
 	v.cfg.Log.Info("this process has taken the mount over", "mount", cfg.Name, "why", why.Text)
-	v.run()
+	v.startGoroutines()
 	v.kernel.Store(srv)
 	v.session.Start()
 	srv.Resume(why.Fault)
-	cfg.Metrics.mounted(v)
+	cfg.Metrics.noteMounted(v)
 	return v, &Mount{srv}, nil
 }
 
-// inherit creates the parts of a volume from the records of the previous process. It sends nothing:
-// the session's hello must claim all leases, locks and open files of that process.
-func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err error) {
+// inheritParts creates the parts of a volume from the records of the previous process. It sends
+// nothing: the session's hello must claim all leases, locks and open files of that process.
+func (v *Volume) inheritParts(kernel int, why handover.Reason) (_ *fusefs.Server, err error) {
 	cfg := v.sessionConfig()
 	cfg.Takeover = why
 	if v.session, err = session.Inherit(cfg); err != nil {
 		return nil, err
 	}
-	if err := v.inheritKeyring(v.join); err != nil {
+	if err := v.inheritKeyring(v.createParts); err != nil {
 		return nil, fmt.Errorf("open the keyring: %w", err)
 	}
 	if err := v.data.Inherit(); err != nil {
 		return nil, err
 	}
 	v.rooms.Inherit()
-	promises, err := v.names.Inherit(v.session.Resend)
+	promises, err := v.db.Inherit(v.session.Resend)
 	if err != nil {
 		return nil, err
 	}
-	tree := snapshotfs.NewTree(v.past, v.ops, v.shared)
+	tree := snapshotfs.NewTree(v.snapshots, v.ops, v.shared)
 	srv, err := fusefs.Inherit(v.ops, tree, kernel, v.kernelConfig(MountOptions{}))
 	if err == nil {
 		ops.InheritOpens(v.ops)
@@ -98,8 +98,9 @@ func (v *Volume) inherit(kernel int, why handover.Reason) (_ *fusefs.Server, err
 	return srv, err
 }
 
-// share creates the memory for the next process, or returns nil if there will be none.
-func share(cfg Config) (*handover.Memory, error) {
+// createHandoverMemory creates the memory for the next process, or returns nil if there will be
+// none.
+func createHandoverMemory(cfg Config) (*handover.Memory, error) {
 	if cfg.Holder == nil {
 		return nil, nil
 	}
@@ -117,8 +118,8 @@ func share(cfg Config) (*handover.Memory, error) {
 	return shared, nil
 }
 
-// unshare tells the holder that no process needs to take over any more.
-func (v *Volume) unshare() {
+// endHandover tells the holder that no process needs to take over any more.
+func (v *Volume) endHandover() {
 	if v.shared != nil {
 		v.cfg.Holder.Drop(handover.Kernel)
 		v.cfg.Holder.Drop(handover.Shared)
@@ -139,8 +140,8 @@ func (v *Volume) Resumable() error {
 // losses for the next Sync to report, and leaves dirty mappings with the kernel.
 func (v *Volume) Persist(ctx context.Context) error { return v.ops.Persist(ctx) }
 
-// watchShared logs an error if the next process could not take over.
-func (v *Volume) watchShared(ctx context.Context) {
+// watchHandoverMemory logs an error if the next process could not take over.
+func (v *Volume) watchHandoverMemory(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	for v.shared.Whole() {
@@ -178,7 +179,7 @@ func (o *openChunks) remove(id lcfs.ChunkID) {
 
 // closeInherited closes the chunks of the previous process. These commands follow the inherited
 // commits, which may lengthen the chunks.
-func (c chunks) closeInherited(ctx context.Context) {
+func (c masterChunks) closeInherited(ctx context.Context) {
 	for _, r := range c.open.shared.Inherited(handover.OpenChunk) {
 		id := lcfs.ChunkID(r.Word(0))
 		c.open.add(id, r)

@@ -194,7 +194,7 @@ func inheritBusy(t *testing.T, id *keys.Identity, image []byte) {
 	v := newVolume(cfg, inherit())
 	defer v.servers.Close()
 	defer v.prober.Close()
-	_, err := v.inherit(-1, handover.Reason{}) // without a kernel, no request is open
+	_, err := v.inheritParts(-1, handover.Reason{}) // without a kernel, no request is open
 	must(t, err)
 	v.joined = true
 	held := v.Locks()

@@ -56,7 +56,7 @@ func load(v *Volume, name string) (string, error) {
 
 func epochOf(t *testing.T, v *Volume, ino lcfs.Ino) (e uint32) {
 	t.Helper()
-	must(t, v.names.View(bg, func(tx *metadata.Tx) error {
+	must(t, v.db.View(bg, func(tx *metadata.Tx) error {
 		n, err := tx.Inode(ino)
 		if err == nil {
 			e = n.Rec.E
@@ -69,7 +69,7 @@ func epochOf(t *testing.T, v *Volume, ino lcfs.Ino) (e uint32) {
 // sealedUnder returns the epoch with whose key the content of a file is sealed.
 func sealedUnder(t *testing.T, v *Volume, path string) uint32 {
 	t.Helper()
-	_, rows, err := v.layout(bg, path)
+	_, rows, err := v.fileLayout(bg, path)
 	must(t, err)
 	if len(rows) != 1 {
 		t.Fatalf("%s is in %d chunks", path, len(rows))

@@ -10,8 +10,8 @@ import (
 	"lcfs/pkg/seal"
 )
 
-// readable has the bytes of the present volume, or of a snapshot.
-type readable struct {
+// contentSource has the bytes of the present volume, or of a snapshot.
+type contentSource struct {
 	rows  *metadata.DB
 	files interface {
 		Read(ctx context.Context, f ops.File, off int64, dst []byte) (int, error)
@@ -22,7 +22,7 @@ type readable struct {
 // sameBytes reports whether a file has the same bytes at two moments, at which it has one size. It
 // reads them only if the extents differ: compaction and new keys change extents, but no bytes. A
 // file that is damaged or gone counts as different.
-func sameBytes(ctx context.Context, at [2]readable, a ops.Attr) (equal bool, err error) {
+func sameBytes(ctx context.Context, at [2]contentSource, a ops.Attr) (equal bool, err error) {
 	var digests [2]seal.Digest
 	var files [2]filecmp.File
 	for i := 0; i < len(at) && err == nil; i++ {
@@ -40,7 +40,7 @@ func sameBytes(ctx context.Context, at [2]readable, a ops.Attr) (equal bool, err
 
 // readableFile implements filecmp.File.
 type readableFile struct {
-	in   readable
+	in   contentSource
 	file ops.File
 }
 

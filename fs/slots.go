@@ -40,11 +40,11 @@ type Place struct {
 
 // Slots lists the slots of the current keyring, each with its mounts.
 func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
-	k, err := v.newest(ctx)
+	k, err := v.fetchCurrentKeyring(ctx)
 	if err != nil {
 		return nil, err
 	}
-	places, err := v.places(ctx)
+	places, err := v.listMemberMounts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func (v *Volume) Slots(ctx context.Context) ([]Slot, error) {
 // Nameless lists the mounts that name no member. They run the first release, and they end when the
 // volume's key changes.
 func (v *Volume) Nameless(ctx context.Context) (list []Place, err error) {
-	places, err := v.places(ctx)
+	places, err := v.listMemberMounts(ctx)
 	for _, p := range places {
 		if len(p.Member) == 0 {
 			list = append(list, placeOf(p))
@@ -87,8 +87,8 @@ func (v *Volume) Nameless(ctx context.Context) (list []Place, err error) {
 	return list, err
 }
 
-// places returns the members' mounts, or none if the leader runs the first release.
-func (v *Volume) places(ctx context.Context) ([]*wire.Place, error) {
+// listMemberMounts returns the members' mounts, or none if the leader runs the first release.
+func (v *Volume) listMemberMounts(ctx context.Context) ([]*wire.Place, error) {
 	if !v.session.Welcome().Members {
 		return nil, nil
 	}
@@ -103,14 +103,14 @@ func placeOf(p *wire.Place) Place {
 // AddSlot lets the holder of recipient ("age1…") open the volume. Config.Keys must hold the
 // volume's root key. The error kinds are those of keys.Keyring.AddSlot.
 func (v *Volume) AddSlot(ctx context.Context, label, recipient, member string) error {
-	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AddSlot(v.cfg.Keys, label, recipient, member)
 	})
 }
 
 // AddReader is like AddSlot, but the new member may only read.
 func (v *Volume) AddReader(ctx context.Context, label, recipient, member string) error {
-	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.AddSlotWith(v.cfg.Keys, keys.RightRead, label, recipient, member)
 	})
 }
@@ -118,7 +118,7 @@ func (v *Volume) AddReader(ctx context.Context, label, recipient, member string)
 // SetManager gives a member the right to manage projects, or takes it away. It adds a new member as
 // AddSlot does. The error kinds are those of keys.Keyring.SetManager.
 func (v *Volume) SetManager(ctx context.Context, manages bool, label, recipient, member string) error {
-	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.SetManager(v.cfg.Keys, manages, label, recipient, member)
 	})
 }
@@ -126,7 +126,7 @@ func (v *Volume) SetManager(ctx context.Context, manages bool, label, recipient,
 // SetOwnManager is like SetManager, but the member may change and delete only the projects that it
 // has created.
 func (v *Volume) SetOwnManager(ctx context.Context, label, recipient, member string) error {
-	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		return k.SetProjectRight(v.cfg.Keys, keys.RightOwnProjects, label, recipient, member)
 	})
 }
@@ -143,7 +143,7 @@ func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 	if !v.session.Welcome().Members {
 		return lcfs.Errorf("change the key", lcfs.Unsupported, "the master that leads is of an older release")
 	}
-	return v.change(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
+	return v.changeKeyring(ctx, func(k *keys.Keyring) (*keys.Keyring, error) {
 		var ids []uint64
 		for _, s := range k.Slots() {
 			if slices.Contains(gone, s.Recipient) {
@@ -160,15 +160,15 @@ func (v *Volume) Rotate(ctx context.Context, gone ...string) error {
 
 var errReadOnlyKeyring = lcfs.Errorf("change the keyring", lcfs.NotPermitted, "this mount is read-only")
 
-// change replaces the keyring with the result of next. Kind Conflict: the masters have another
-// keyring, which this mount does not accept.
-func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Keyring, error)) error {
+// changeKeyring replaces the keyring with the result of next. Kind Conflict: the masters have
+// another keyring, which this mount does not accept.
+func (v *Volume) changeKeyring(ctx context.Context, next func(*keys.Keyring) (*keys.Keyring, error)) error {
 	if v.cfg.ReadOnly {
 		return errReadOnlyKeyring
 	}
 	var refused error
 	for tried := uint64(0); ; {
-		k, err := v.newest(ctx)
+		k, err := v.fetchCurrentKeyring(ctx)
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Key
 			err = v.putKeyring(ctx, k.Bytes())
 		}
 		if err == nil {
-			return v.takeOwn(k)
+			return v.installOwnKeyring(k)
 		}
 		if refused = err; lcfs.KindOf(err) != lcfs.Conflict { // Conflict: another mount was faster
 			return err
@@ -188,15 +188,15 @@ func (v *Volume) change(ctx context.Context, next func(*keys.Keyring) (*keys.Key
 	}
 }
 
-// newest returns the masters' current keyring. Masters of the first release send it only to new
-// sessions, so for them newest opens one.
-func (v *Volume) newest(ctx context.Context) (*keys.Keyring, error) {
+// fetchCurrentKeyring returns the masters' current keyring. Masters of the first release send it
+// only to new sessions, so for them fetchCurrentKeyring opens one.
+func (v *Volume) fetchCurrentKeyring(ctx context.Context) (*keys.Keyring, error) {
 	if v.session.Welcome().Members {
 		return v.Keyring(), nil
 	}
 	cfg := v.cfg
 	cfg.Name = "keyring"
-	other, err := connect(ctx, cfg)
+	other, err := connectVolume(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -204,5 +204,5 @@ func (v *Volume) newest(ctx context.Context) (*keys.Keyring, error) {
 	if err == nil {
 		err = k.Verify(v.ID(), v.Keyring().Generation(), v.Keyring().Serial())
 	}
-	return k, errors.Join(err, other.end(ctx))
+	return k, errors.Join(err, other.shutDown(ctx))
 }

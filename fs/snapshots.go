@@ -27,16 +27,18 @@ const SnapshotTimes = snapshotfs.Times
 var ErrNoSnapshots = snapshotfs.ErrOff
 
 // ShowsSnapshots reports whether the volume was opened without Config.NoSnapshots.
-func (in *inspector) ShowsSnapshots() bool { return !in.past.Off() }
+func (in *inspector) ShowsSnapshots() bool { return !in.snapshots.Off() }
 
 // Snapshots lists the snapshots, oldest first.
-func (in *inspector) Snapshots(ctx context.Context) ([]SnapshotInfo, error) { return in.past.All(ctx) }
+func (in *inspector) Snapshots(ctx context.Context) ([]SnapshotInfo, error) {
+	return in.snapshots.All(ctx)
+}
 
 // Snapshot returns the snapshot with this name; "latest" means the newest. Kind NotFound: there is
 // no such snapshot.
 func (in *inspector) Snapshot(ctx context.Context, name string) (*Snapshot, error) {
 	if name == snapshotfs.Latest {
-		all, err := in.past.All(ctx)
+		all, err := in.snapshots.All(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -44,7 +46,7 @@ func (in *inspector) Snapshot(ctx context.Context, name string) (*Snapshot, erro
 			name = all[len(all)-1].Name
 		}
 	}
-	return in.past.Find(ctx, name)
+	return in.snapshots.Find(ctx, name)
 }
 
 const maxTag = 128 // bytes in the tag of a temporary snapshot
@@ -76,18 +78,18 @@ func (v *Volume) TakeTemporarySnapshot(ctx context.Context, tag string) (string,
 	} else if err != nil {
 		return "", err
 	}
-	dir, err := v.past.Dir(ctx) // the cached list has the new snapshot from now on
+	dir, err := v.snapshots.Dir(ctx) // the cached list has the new snapshot from now on
 	if err != nil {
 		return "", err
 	}
 	// The path must not lead to files of the present, or to another snapshot.
-	if !strings.HasPrefix(name, "-") || strings.Contains(name, "/") || !isName(dir) {
+	if !strings.HasPrefix(name, "-") || strings.Contains(name, "/") || !isValidName(dir) {
 		return "", lcfs.Errorf(op, lcfs.Corrupt, "the masters answer with the name %q in %q", name, dir)
 	}
 	return dir + "/" + name, nil
 }
 
-func isName(s string) bool { return s != "" && s != "." && s != ".." && !strings.Contains(s, "/") }
+func isValidName(s string) bool { return s != "" && s != "." && s != ".." && !strings.Contains(s, "/") }
 
 // DropTemporarySnapshot drops the snapshot with this tag. Success means that the snapshot has
 // existed until now. Kind NotFound: it may have gone while it was read.
@@ -108,12 +110,12 @@ func checkTag(op, tag string) error {
 // allFiles finds the extents of files, both in the present volume and in snapshots.
 type allFiles struct {
 	ops.ExtentStore
-	past *snapshotfs.Snapshots
+	snapshots *snapshotfs.Snapshots
 }
 
 func (a allFiles) Extents(ctx context.Context, ino lcfs.Ino, r lcfs.Range) ([]meta.Extent, int64, error) {
 	if snapshotfs.IsNode(ino) {
-		return a.past.Extents(ctx, ino, r)
+		return a.snapshots.Extents(ctx, ino, r)
 	}
 	return a.ExtentStore.Extents(ctx, ino, r)
 }

@@ -24,7 +24,7 @@ func TestTemporaryMounted(t *testing.T) {
 	snapshot(t, v, "then")
 	run("writing without a sync", `ls .snapshots >/dev/null; echo moment >d/f`)
 	path, name := temporary(t, v, "a tag")
-	if _, err := v.past.Find(bg, name); err != nil || strings.Contains(name, "tag") {
+	if _, err := v.snapshots.Find(bg, name); err != nil || strings.Contains(name, "tag") {
 		t.Errorf("%q: %v", name, err)
 	}
 	run("looking", `echo later >d/f; p=`+path+`

@@ -69,7 +69,7 @@ func (in *inspector) Verify(ctx context.Context, chunks []lcfs.ChunkID) (*Verifi
 func (in *inspector) verifyChunk(ctx context.Context, id lcfs.ChunkID) (found Verification, err error) {
 	var before *wire.ChunkRow
 	for range verifyRounds {
-		row, err := in.checkedRow(ctx, id)
+		row, err := in.fetchRowToVerify(ctx, id)
 		if err != nil {
 			return Verification{}, err
 		}
@@ -88,11 +88,11 @@ func sameReplica(a, b *wire.Replica) bool {
 	return a.Server == b.Server && a.Epoch == b.Epoch && a.State == b.State && a.Shard == b.Shard
 }
 
-// checkedRow returns the present row of a chunk that files use, closed if possible.
-func (in *inspector) checkedRow(ctx context.Context, id lcfs.ChunkID) (*wire.ChunkRow, error) {
-	row, err := in.names.Chunk(ctx, id, true)
+// fetchRowToVerify returns the present row of a chunk that files use, closed if possible.
+func (in *inspector) fetchRowToVerify(ctx context.Context, id lcfs.ChunkID) (*wire.ChunkRow, error) {
+	row, err := in.db.Chunk(ctx, id, true)
 	if err == nil {
-		row, err = in.closed(ctx, row)
+		row, err = in.closeOwnChunk(ctx, row)
 	}
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (in *inspector) checkedRow(ctx context.Context, id lcfs.ChunkID) (*wire.Chu
 	if row.State == uint32(meta.ChunkDoomed) {
 		return nil, &lcfs.Error{Op: "verify", Kind: lcfs.NotFound, Chunk: id}
 	}
-	return row, in.checkRow(row)
+	return row, in.authenticateChunkRow(row)
 }
 
 // addChunk adds the findings for one chunk to r. errs has the result for each of its replicas.
@@ -162,8 +162,9 @@ func (r *Verification) addChunk(row *wire.ChunkRow, errs []error) {
 	}
 }
 
-// checkRow checks that a holder of the volume's key committed the chunk's length and root.
-func (in *inspector) checkRow(row *wire.ChunkRow) error {
+// authenticateChunkRow checks that a holder of the volume's key committed the chunk's length and
+// root.
+func (in *inspector) authenticateChunkRow(row *wire.ChunkRow) error {
 	h, err := seal.ParseHeader(row.Header)
 	if err != nil {
 		return err
@@ -179,9 +180,9 @@ func (in *inspector) checkRow(row *wire.ChunkRow) error {
 	return k.VerifyCommit(row.Header, int64(row.Length), root, mac)
 }
 
-// closed closes a chunk that this mount still writes to, and waits until its replicas on serving
-// chunkservers have the same length. A chunk of another mount stays open.
-func (in *inspector) closed(ctx context.Context, row *wire.ChunkRow) (*wire.ChunkRow, error) {
+// closeOwnChunk closes a chunk that this mount still writes to, and waits until its replicas on
+// serving chunkservers have the same length. A chunk of another mount stays open.
+func (in *inspector) closeOwnChunk(ctx context.Context, row *wire.ChunkRow) (*wire.ChunkRow, error) {
 	const patience = 20 * time.Second
 	id := lcfs.ChunkID(row.Id)
 	if row.State == uint32(meta.ChunkOpen) {
@@ -203,7 +204,7 @@ func (in *inspector) closed(ctx context.Context, row *wire.ChunkRow) (*wire.Chun
 			return nil, lcfs.E("verify", lcfs.Interrupted, ctx.Err())
 		}
 		var err error
-		if row, err = in.names.Chunk(ctx, id, true); err != nil {
+		if row, err = in.db.Chunk(ctx, id, true); err != nil {
 			return nil, err
 		}
 	}

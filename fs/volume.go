@@ -77,11 +77,11 @@ type (
 	IDPair = ops.IDPair
 )
 
-func (c *Config) owners() ops.Owners { return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups} }
+func (c *Config) ownerMap() ops.Owners { return ops.Owners{Users: c.MapUsers, Groups: c.MapGroups} }
 
-// mounter returns the stored ids of the user who runs this process.
-func (c *Config) mounter() Caller {
-	return c.owners().StoredCaller(Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
+// mountingUser returns the stored ids of the user who runs this process.
+func (c *Config) mountingUser() Caller {
+	return c.ownerMap().StoredCaller(Caller{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())})
 }
 
 // check refuses a Config that lacks credentials, or has a wrong map.
@@ -99,23 +99,23 @@ func (c *Config) check() error {
 type Volume struct {
 	currentKeyring
 	inspector
-	cfg     Config
-	shared  *handover.Memory // nil without Config.Holder
-	session *session.Session
-	servers *client.Data
-	prober  *reach.Prober
-	chunks  chunks
-	names   *metadata.DB
-	data    *filedata.Data
-	rooms   *quota.Rooms
-	ops     *ops.Volume
-	opened  openInodes // through Files
-	keeper  *salvage.Salvager
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	kernel  atomic.Pointer[fusefs.Server] // nil: not mounted
-	tally   tally.Counter                 // counts the operations of programs
-	left    atomic.Int64                  // KiB that the servers did not have at the last CutOff
+	cfg      Config
+	shared   *handover.Memory // nil without Config.Holder
+	session  *session.Session
+	servers  *client.Data
+	prober   *reach.Prober
+	chunks   masterChunks
+	db       *metadata.DB
+	data     *filedata.Data
+	rooms    *quota.Rooms
+	ops      *ops.Volume
+	opened   openInodes // through Files
+	salvager *salvage.Salvager
+	stop     context.CancelFunc
+	running  sync.WaitGroup
+	kernel   atomic.Pointer[fusefs.Server] // nil: not mounted
+	tally    tally.Counter                 // counts the operations of programs
+	left     atomic.Int64                  // KiB that the servers did not have at the last CutOff
 
 	mu     sync.Mutex
 	joined bool // start has run: all parts exist
@@ -147,7 +147,7 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if cfg.Keys.HasRoot() && cfg.Keys.Volume == (lcfs.VolumeID{}) {
 		return nil, lcfs.Errorf("open volume", lcfs.NotFound, "the creation of the volume has not finished")
 	}
-	shared, err := share(cfg)
+	shared, err := createHandoverMemory(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -155,20 +155,20 @@ func Open(ctx context.Context, cfg Config) (*Volume, error) {
 	if err := v.connect(ctx); err != nil {
 		return nil, err
 	}
-	if err = v.unlock(v.join); err == nil {
+	if err = v.unlock(v.createParts); err == nil {
 		err = v.offerKeyring(ctx)
 	}
 	if err == nil {
 		err = v.start(ctx)
 	}
 	if err != nil {
-		return nil, errors.Join(err, v.end(ctx))
+		return nil, errors.Join(err, v.shutDown(ctx))
 	}
 	return v, nil
 }
 
-// connect starts a session that ends with this process, and nothing else.
-func connect(ctx context.Context, cfg Config) (*Volume, error) {
+// connectVolume starts a session that ends with this process, and nothing else.
+func connectVolume(ctx context.Context, cfg Config) (*Volume, error) {
 	cfg.Holder = nil
 	v := newVolume(cfg, nil)
 	return v, v.connect(ctx)
@@ -183,7 +183,7 @@ func newVolume(cfg Config, shared *handover.Memory) *Volume {
 		rekeyed: make(chan struct{}, 1), wentBack: make(chan struct{}, 1)}}
 	v.prober = reach.New("", cfg.Network.Dial)
 	v.servers = client.NewData(client.Config{CID: cfg.Identity.CID, Zone: cfg.Zone, Log: cfg.Log, Network: cfg.Network,
-		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.names.DoubtChunk(id) }})
+		DialFailed: v.prober.Doubt, Refused: func(id lcfs.ChunkID) { v.db.DoubtChunk(id) }})
 	return v
 }
 
@@ -197,8 +197,8 @@ func (v *Volume) connect(ctx context.Context) (err error) {
 	if v.session, err = session.Open(ctx, v.sessionConfig()); err != nil {
 		v.prober.Close()
 		v.servers.Close()
-		v.unshare()
-		return errors.Join(v.why(), err)
+		v.endHandover()
+		return errors.Join(v.refusalReason(), err)
 	}
 	return nil
 }
@@ -229,73 +229,73 @@ func (v *Volume) sessionConfig() session.Config {
 		Dial: cfg.Network.Master(cfg.Identity), DialLane: cfg.Network.Lane(cfg.Identity)}
 }
 
-// join creates the parts of an unlocked volume; start runs them. It returns the function to call
-// when the key for writing changes.
-func (v *Volume) join(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
+// createParts creates the parts of an unlocked volume; start runs them. It returns the function to
+// call when the key for writing changes.
+func (v *Volume) createParts(k *keys.Keyring, ring *keys.Ring) (newKey func()) {
 	for _, s := range k.Slots() { // the masters would refuse the changes of a read-only member
 		v.cfg.ReadOnly = v.cfg.ReadOnly || s.OnlyReads() && s.Recipient == v.cfg.Keys.Recipient()
 	}
-	lost, who := losses.NewShared(v.shared), v.cfg.mounter()
-	v.keeper = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
+	lost, who := losses.NewShared(v.shared), v.cfg.mountingUser()
+	v.salvager = salvage.New(salvage.Config{Host: v.cfg.Host, Losses: lost, UID: who.UID, GID: who.GID,
 		Told: v.session.ReportUndone, Log: v.cfg.Log})
 	v.rooms = quota.New(v.session)
-	v.names = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
-		Keep: v.keeper, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
+	v.db = metadata.New(metadata.Config{Ring: ring, Root: k.RootFID(), ReadOnly: v.cfg.ReadOnly, Losses: lost,
+		Keep: v.salvager, Rooms: v.rooms, MemoryLimit: v.cfg.MemoryLimit / 2,
 		Shared: v.shared, Log: v.cfg.Log, Fault: v.cfg.Fault}, v.session)
 	p := k.Params()
 	written, fragmented := &ops.WriteTimes{}, ops.NewFragmented()
-	v.chunks = chunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
+	v.chunks = masterChunks{s: v.session, vid: k.VID(), ring: ring, suite: p.Suite,
 		open: &openChunks{shared: v.shared, records: map[lcfs.ChunkID]handover.Record{}}}
-	v.past = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(), Gaps: v.cfg.TarRuns,
-		Off: v.cfg.NoSnapshots, MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
+	v.snapshots = snapshotfs.New(snapshotfs.Config{Master: v.session, Ring: ring, Root: k.RootFID(),
+		Gaps: v.cfg.TarRuns, Off: v.cfg.NoSnapshots, MemoryLimit: v.cfg.MemoryLimit / 2, Log: v.cfg.Log})
 	v.data = filedata.New(filedata.Config{
-		Meta: allFiles{ops.ExtentStore{Names: v.names, BlockSize: p.BlockSize, Written: written,
+		Meta: allFiles{ops.ExtentStore{Names: v.db, BlockSize: p.BlockSize, Written: written,
 			Fragmented: fragmented, SessionID: v.session.ID},
-			v.past},
+			v.snapshots},
 		Chunks: chunkio.Config{
 			Master:  v.chunks,
 			Servers: dataPlane{v.servers}, Keys: ring.Keys, BlockSize: p.BlockSize, Tree: p.Tree, Log: v.cfg.Log,
 			Fault: v.cfg.Fault,
 		},
-		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.keeper.AddLostBytes, Log: v.cfg.Log, Now: v.session.Now,
+		MemoryLimit: v.cfg.MemoryLimit, Losses: lost, Keep: v.salvager.AddLostBytes, Log: v.cfg.Log, Now: v.session.Now,
 		LostPages: v.session.ReportLostPages, Shared: v.shared, Fault: v.cfg.Fault,
 	})
-	v.past.Join(v.data)
-	v.rooms.Connect(v.data, v.names.SendJournal)
-	v.keeper.Connect(v.names, v.data)
-	v.ops = ops.New(v.names, v.data, v.session, written, fragmented, lost, v.cfg.Log)
+	v.snapshots.Join(v.data)
+	v.rooms.Connect(v.data, v.db.SendJournal)
+	v.salvager.Connect(v.db, v.data)
+	v.ops = ops.New(v.db, v.data, v.session, written, fragmented, lost, v.cfg.Log)
 	ops.ShareLocks(v.ops, v.shared)
-	v.inspector = inspector{ops: v.ops, names: v.names, past: v.past, chunks: v.chunks, servers: v.servers,
+	v.inspector = inspector{ops: v.ops, db: v.db, snapshots: v.snapshots, chunks: v.chunks, servers: v.servers,
 		keys: ring.Keys, params: p}
 	return v.data.UseNewKey
 }
 
-// run starts the goroutines of the parts.
-func (v *Volume) run() {
+// startGoroutines starts the goroutines of the parts.
+func (v *Volume) startGoroutines() {
 	run, cancel := context.WithCancel(context.Background())
 	v.stop = cancel
-	v.running.Go(func() { _ = v.names.Run(run) })
+	v.running.Go(func() { _ = v.db.Run(run) })
 	v.running.Go(func() { _ = v.data.Run(run) })
 	v.running.Go(func() { _ = v.ops.Run(run) })
 	v.running.Go(func() { _ = v.rooms.Run(run) })
-	v.running.Go(func() { _ = v.keeper.Run(run) })
+	v.running.Go(func() { _ = v.salvager.Run(run) })
 	v.mu.Lock()
 	v.joined = true
 	if v.alone {
-		v.names.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
+		v.db.Grant([]lcfs.Ino{lcfs.WholeVolume}, true)
 	}
 	v.mu.Unlock()
-	v.running.Go(func() { v.renewOn(run) })
+	v.running.Go(func() { v.runKeyRenewals(run) })
 	v.running.Go(func() { v.offerKeyrings(run) })
 	if v.shared != nil {
 		v.running.Go(func() { v.chunks.closeInherited(run) })
-		v.running.Go(func() { v.watchShared(run) })
+		v.running.Go(func() { v.watchHandoverMemory(run) })
 	}
 }
 
 // start runs the parts and checks that there is a root directory.
 func (v *Volume) start(ctx context.Context) error {
-	v.run()
+	v.startGoroutines()
 	_, err := v.ops.GetAttr(ctx, lcfs.RootIno)
 	if lcfs.KindOf(err) == lcfs.Stale {
 		return lcfs.Errorf("open volume", lcfs.NotFound, "the volume has no root directory")
@@ -309,28 +309,29 @@ func (v *Volume) Close(ctx context.Context) error {
 	err := v.ops.Leave(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = lcfs.Errorf("flush", lcfs.Unavailable,
-			"the servers have not taken the last changes in time%s", amongThem(v.unsent()))
+			"the servers have not taken the last changes in time%s", describeUnsentData(v.unsentKiB()))
 	}
-	if err = errors.Join(err, v.salvage(ctx)); err != nil {
-		return errors.Join(err, v.end(ctx))
+	if err = errors.Join(err, v.runSalvager(ctx)); err != nil {
+		return errors.Join(err, v.shutDown(ctx))
 	}
 	// all changes are durable, so do not wait long for masters that may be gone
 	brief, cancel := context.WithTimeout(ctx, farewell)
 	defer cancel()
-	if err := v.end(brief); err != nil {
+	if err := v.shutDown(brief); err != nil {
 		v.cfg.Log.Warn("the masters have not heard that the session is over; they find out", "err", err)
 	}
 	return nil
 }
 
-// unsent returns how many KiB of data the servers do not have yet, at most.
-func (v *Volume) unsent() int64 {
+// unsentKiB returns how many KiB of data the servers do not have yet, at most.
+func (v *Volume) unsentKiB() int64 {
 	left, _, _ := v.data.Memory()
 	return (left + 1023) >> 10
 }
 
-// amongThem names the unsent data among some changes. Changes of names and attributes have none.
-func amongThem(kib int64) string {
+// describeUnsentData names the unsent data among some changes. Changes of names and attributes have
+// none.
+func describeUnsentData(kib int64) string {
 	if kib == 0 {
 		return ""
 	}
@@ -340,12 +341,12 @@ func amongThem(kib int64) string {
 // CutOff returns an error of Kind Unavailable if no master answers, or if the chunkservers have
 // taken none of the unwritten data since the last call. The error says how much data is unwritten.
 func (v *Volume) CutOff() error {
-	left := v.unsent()
+	left := v.unsentKiB()
 	before := v.left.Swap(left)
 	switch {
 	case v.session.Trust() <= 0:
 		return lcfs.Errorf("reach the masters", lcfs.Unavailable, "no master answers, and none has the last changes%s",
-			amongThem(left)).WithRemedy("start the masters")
+			describeUnsentData(left)).WithRemedy("start the masters")
 	case left > 0 && left == before:
 		return lcfs.Errorf("reach the chunkservers", lcfs.Unavailable,
 			"too few chunkservers take the last changes, up to %d KiB of data", left).
@@ -354,14 +355,14 @@ func (v *Volume) CutOff() error {
 	return nil
 }
 
-// salvage saves undone changes in lost+found until ctx ends. Volume.end stops any work that
-// remains.
-func (v *Volume) salvage(ctx context.Context) error {
+// runSalvager saves undone changes in lost+found until ctx ends. Volume.shutDown stops any work
+// that remains.
+func (v *Volume) runSalvager(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return nil // Close already reports a loss
 	}
 	done := make(chan error, 1)
-	v.running.Go(func() { done <- v.keeper.Finish(ctx) })
+	v.running.Go(func() { done <- v.salvager.Finish(ctx) })
 	select {
 	case err := <-done:
 		return err
@@ -370,8 +371,8 @@ func (v *Volume) salvage(ctx context.Context) error {
 	}
 }
 
-func (v *Volume) end(ctx context.Context) error {
-	v.cfg.Metrics.ended(v)
+func (v *Volume) shutDown(ctx context.Context) error {
+	v.cfg.Metrics.noteEnded(v)
 	v.stop()
 	ended := make(chan struct{})
 	go func() {
@@ -397,7 +398,7 @@ func (v *Volume) end(ctx context.Context) error {
 	}
 	v.prober.Close()
 	v.servers.Close()
-	v.unshare()
+	v.endHandover()
 	return err
 }
 
@@ -407,7 +408,7 @@ func (v *Volume) Sync(ctx context.Context) (err error) {
 	if kernel := v.kernel.Load(); kernel != nil {
 		err = kernel.WriteBack(ctx)
 	}
-	return errors.Join(err, v.ops.SyncAll(ctx), v.keeper.Save(ctx))
+	return errors.Join(err, v.ops.SyncAll(ctx), v.salvager.Save(ctx))
 }
 
 // flush does the work of Sync before a snapshot. It leaves losses unreported, so that the next Sync

@@ -96,7 +96,7 @@ func open(t testing.TB, cfg Config) *Volume {
 // waitFor returns when the volume works alone, or with others.
 func waitFor(t testing.TB, v *Volume, alone bool) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); v.names.Alone() != alone; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); v.db.Alone() != alone; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("works alone: %v, want %v", !alone, alone)
 		}
@@ -191,7 +191,7 @@ func TestOpenRemoved(t *testing.T) {
 
 func TestAmongThem(t *testing.T) {
 	for kib, want := range map[int64]string{0: "", 3: ", up to 3 KiB of data among them"} {
-		if got := amongThem(kib); got != want {
+		if got := describeUnsentData(kib); got != want {
 			t.Errorf("%d KiB are %q, want %q", kib, got, want)
 		}
 	}

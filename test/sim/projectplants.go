@@ -38,7 +38,7 @@ var projectPlants = []plant{
 	{"quota: spare room outlasts a lower quota", mountStreams + "room.go",
 		"if len(excess) == 0 {", "if len(excess) == 0 || PLANTED {"},
 	{"quota: a request forgets the dirty data", quota + "request.go",
-		"pending.Bytes += rs.uncommitted(r)", "if n := rs.uncommitted(r); !PLANTED { pending.Bytes += n }"},
+		"pending.Bytes += rs.uncommittedBytes(r)", "if n := rs.uncommittedBytes(r); !PLANTED { pending.Bytes += n }"},
 	{"quota: a request overtakes the journal", quota + "request.go",
 		"rs.sendJournal()", "if !PLANTED { rs.sendJournal() }"},
 	{"quota: a busy project counts as full", quota + "request.go",

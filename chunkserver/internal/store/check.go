@@ -113,7 +113,7 @@ func (r *Replica) Check(pause func(n int)) error {
 	}
 	leaves, err := r.chunkLeaves(length, pause)
 	if err == nil && merkle.RootOf(r.tree, leaves) != root {
-		err = r.err("check", lcfs.Corrupt, errRoot)
+		err = r.wrapError("check", lcfs.Corrupt, errRoot)
 	}
 	if !r.inUse() {
 		return nil
@@ -124,7 +124,7 @@ func (r *Replica) Check(pause func(n int)) error {
 	}
 	if err != nil {
 		r.store.noteReadError(r.disk, err)
-		r.store.damage(r, err.Error())
+		r.store.markDamaged(r, err.Error())
 		return err
 	}
 	r.disk.reading.reset()
@@ -143,7 +143,7 @@ func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 		}
 		r.store.cfg.Log.Warn("noted leaves are written anew", "chunk", r.ID, "err", err)
 		if err := r.writeLeaves(length, root, leaves); err != nil {
-			return r.failedWrite("check", err)
+			return r.noteWriteError("check", err)
 		}
 	}
 	now := time.Now()
@@ -153,7 +153,7 @@ func (r *Replica) noteChecked(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 	return nil
 }
 
-func (s *Store) damage(r *Replica, why string) {
+func (s *Store) markDamaged(r *Replica, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.replicas[r.ID] == r && s.damaged[r] == "" {
@@ -168,9 +168,9 @@ func Reading(r *Replica) (done func()) {
 	return func() { r.disk.readers.Add(-1) }
 }
 
-// giveWay waits until no program reads from the disk, but at most longestWay, because a caller may
-// be waiting for the whole chunk to be read back.
-func (d *disk) giveWay() {
+// yieldToReaders waits until no program reads from the disk, but at most longestWay, because a
+// caller may be waiting for the whole chunk to be read back.
+func (d *disk) yieldToReaders() {
 	for end := time.Now().Add(longestWay); d.readers.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
@@ -180,16 +180,16 @@ func (d *disk) giveWay() {
 // If the leaves of a finalized replica do not match its root, ReadBack queues a check. Kinds
 // Corrupt, IO; NotFound also if the replica was erased or replaced meanwhile.
 func (r *Replica) ReadBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
-	tree, length, leaves, err := r.readBack()
+	tree, length, leaves, err := r.readBackLeaves()
 	r.mu.Lock() // an erasure or a replacement changes the files first
 	defer r.mu.Unlock()
 	if !r.inUse() {
-		return 0, 0, nil, r.err("read back", lcfs.NotFound, errErased)
+		return 0, 0, nil, r.wrapError("read back", lcfs.NotFound, errErased)
 	}
 	return tree, length, leaves, err
 }
 
-func (r *Replica) readBack() (merkle.Algo, uint32, []lcfs.Hash, error) {
+func (r *Replica) readBackLeaves() (merkle.Algo, uint32, []lcfs.Hash, error) {
 	state, length, root := r.Status()
 	if state != Good && !r.IsShard() {
 		return r.Leaves()
@@ -224,7 +224,7 @@ func (r *Replica) chunkLeaves(length uint32, pause func(int)) ([]lcfs.Hash, erro
 	case !h.Part.isParity():
 		copy(leaves[off/lcfs.LeafSize:], own)
 	case merkle.RootOf(r.tree, own) != h.Part.parityRoot():
-		return nil, r.err("check", lcfs.Corrupt, errRoot)
+		return nil, r.wrapError("check", lcfs.Corrupt, errRoot)
 	}
 	return leaves[:merkle.LeafCount(int64(h.Length))], nil
 }
@@ -268,7 +268,7 @@ func (r *Replica) openDirect() (*os.File, error) {
 		}
 	}
 	if err != nil {
-		return nil, r.err("check", lcfs.KindOf(err), err)
+		return nil, r.wrapError("check", lcfs.KindOf(err), err)
 	}
 	return f, nil
 }
@@ -279,13 +279,13 @@ func (r *Replica) readDirect(f *os.File, buf []byte, off, end int) ([]byte, erro
 	if off >= end {
 		return nil, nil
 	}
-	r.disk.giveWay()
+	r.disk.yieldToReaders()
 	want := min(len(buf), end-off)
 	if n, err := f.ReadAt(buf, int64(off)); n < want {
 		if err = errors.Join(errShort, err); isTransient(err) {
-			return nil, r.err("check", lcfs.Unavailable, err)
+			return nil, r.wrapError("check", lcfs.Unavailable, err)
 		}
-		return nil, r.err("check", lcfs.Corrupt, err)
+		return nil, r.wrapError("check", lcfs.Corrupt, err)
 	}
 	return buf[:want], nil
 }

@@ -107,7 +107,7 @@ func TestFailedDisk(t *testing.T) {
 		if restart {
 			h.restart()
 		} else {
-			h.fail(r.disk, os.ErrInvalid)
+			h.failDisk(r.disk, os.ErrInvalid)
 		}
 		for end := time.Now().Add(time.Minute); len(h.Damaged()) != 1; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {

@@ -63,16 +63,16 @@ func (s *Store) BeginCopy(t Target) (*Copy, error) {
 	if err := s.Admits(h.Chunk, &t); err != nil {
 		return nil, err
 	}
-	d, err := s.emptiest()
+	d, err := s.chooseEmptiestDisk()
 	if err != nil {
 		return nil, err
 	}
 	r := &Replica{ID: h.Chunk, Header: t.Header, Epoch: t.Epoch, store: s, disk: d, tree: t.Tree, state: Good,
-		root: t.Root, part: t.Part.stored()}
+		root: t.Root, part: t.Part.nilIfWhole()}
 	r.length.Store(t.Length)
-	f, err := os.OpenFile(r.temporary(), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(r.tempPath(), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, r.failedWrite(op, err)
+		return nil, r.noteWriteError(op, err)
 	}
 	off, size := t.Part.Code.Range(t.Length, t.Part.Shard)
 	n := merkle.LeafCount(int64(size))
@@ -80,9 +80,9 @@ func (s *Store) BeginCopy(t Target) (*Copy, error) {
 	if t.Part.isParity() {
 		c.leaves, c.unverified = make([]lcfs.Hash, n), true
 	}
-	if err := r.reserve(f, int64(size)); err != nil {
+	if err := r.reserveSpace(f, int64(size)); err != nil {
 		c.Abort()
-		return nil, r.failedWrite(op, err)
+		return nil, r.noteWriteError(op, err)
 	}
 	return c, nil
 }
@@ -107,7 +107,7 @@ func (s *Store) Admits(id lcfs.ChunkID, t *Target) error {
 	return nil
 }
 
-func (r *Replica) temporary() string { return r.disk.path("tmp", r.ID.String()+r.ext().data) }
+func (r *Replica) tempPath() string { return r.disk.path("tmp", r.ID.String()+r.fileExtensions().data) }
 
 // Write writes leaf i. Kind Corrupt means that the bytes are wrong: try another source. After IO or
 // NoSpace, give up. Wrong parity may show only in Verify.
@@ -115,14 +115,14 @@ func (c *Copy) Write(i int, p []byte) error {
 	const op = "copy"
 	switch {
 	case i < 0 || i >= len(c.leaves):
-		return c.replica.err(op, lcfs.Corrupt, errOther)
+		return c.replica.wrapError(op, lcfs.Corrupt, errOther)
 	case c.unverified:
 		c.leaves[i] = merkle.LeafHash(c.replica.tree, p)
 	case merkle.LeafHash(c.replica.tree, p) != c.leaves[i]:
-		return c.replica.err(op, lcfs.Corrupt, errOther)
+		return c.replica.wrapError(op, lcfs.Corrupt, errOther)
 	}
 	if _, err := c.file.WriteAt(p, int64(i)*lcfs.LeafSize); err != nil {
-		return c.replica.failedWrite(op, err)
+		return c.replica.noteWriteError(op, err)
 	}
 	c.written[i] = true
 	return nil
@@ -194,14 +194,14 @@ func (c *Copy) Finish() (err error) {
 		}
 	}()
 	if slices.Contains(c.written, false) {
-		return r.err(op, lcfs.RangeInvalid, errGap)
+		return r.wrapError(op, lcfs.RangeInvalid, errGap)
 	}
 	if !c.Verify() {
-		return r.err(op, lcfs.Corrupt, errRoot)
+		return r.wrapError(op, lcfs.Corrupt, errRoot)
 	}
 	if err := c.file.Sync(); err != nil {
-		r.store.fail(r.disk, err)
-		return r.err(op, lcfs.IO, err)
+		r.store.failDisk(r.disk, err)
+		return r.wrapError(op, lcfs.IO, err)
 	}
 	r.store.Position.noteCopy(r)
 	old, _ := r.store.Get(r.ID)
@@ -215,11 +215,11 @@ func (c *Copy) Finish() (err error) {
 	if err := r.store.Admits(r.ID, &c.Target); err != nil {
 		return err
 	}
-	if err := r.keepTail(old, c.Length); err != nil {
-		return r.failedWrite(op, err)
+	if err := r.quarantineIfLonger(old, c.Length); err != nil {
+		return r.noteWriteError(op, err)
 	}
-	if err := c.place(old); err != nil {
-		return r.failedWrite(op, err)
+	if err := c.installFiles(old); err != nil {
+		return r.noteWriteError(op, err)
 	}
 	r.file.Store(c.file)
 	r.mu.Lock() // an erasure waits until the earlier replica is gone, too
@@ -227,37 +227,37 @@ func (c *Copy) Finish() (err error) {
 	r.store.mu.Lock()
 	r.store.replicas[r.ID] = r // in one step: no inventory may miss a shard that grows
 	r.store.mu.Unlock()
-	r.store.keepOpen(r)
+	r.store.trackOpenFile(r)
 	r.disk.writing.reset()
 	if old != nil {
-		r.retire(old)
+		r.retireReplaced(old)
 	}
 	return nil
 }
 
-// place moves the copy's files to their final names, durably.
-func (c *Copy) place(old *Replica) error {
+// installFiles moves the copy's files to their final names, durably.
+func (c *Copy) installFiles(old *Replica) error {
 	r := c.replica
 	if err := errors.Join(r.store.cfg.Fault.At("store.copy"), r.disk.makeChunkDir(r.ID)); err != nil {
 		return err
 	}
 	if r.IsShard() {
-		if err := r.store.allowShards(r.disk); err != nil {
+		if err := r.store.raiseVersionForShards(r.disk); err != nil {
 			return err
 		}
 	}
 	if r.IsShard() || old != nil && old.IsShard() {
-		return c.placeCoded(old)
+		return c.installCodedFiles(old)
 	}
-	if err := os.Rename(r.temporary(), r.dataFile()); err != nil {
+	if err := os.Rename(r.tempPath(), r.dataFile()); err != nil {
 		return err
 	}
 	return r.writeLeaves(c.Length, c.Root, c.leaves) // syncs the directory
 }
 
-// placeCoded is place for a replica that is a shard or replaces one. Both files are complete before
-// either is moved, because the old file may have other bytes than the new one.
-func (c *Copy) placeCoded(old *Replica) (err error) {
+// installCodedFiles is installFiles for a replica that is a shard or replaces one. Both files are
+// complete before either is moved, because the old file may have other bytes than the new one.
+func (c *Copy) installCodedFiles(old *Replica) (err error) {
 	r, leaves := c.replica, c.Leaves
 	if c.Part.isParity() {
 		leaves = slices.Concat(leaves, c.leaves)
@@ -269,7 +269,7 @@ func (c *Copy) placeCoded(old *Replica) (err error) {
 	}
 	// Over an earlier file the leaves come last, or a crash would leave the new epoch on old bytes.
 	// Otherwise they come first: a start cannot tell whether bytes without leaves are garbage.
-	moves := [][2]string{{r.temporary(), r.dataFile()}, {staged, r.leavesFile()}}
+	moves := [][2]string{{r.tempPath(), r.dataFile()}, {staged, r.leavesFile()}}
 	_, err = os.Lstat(r.dataFile())
 	free := errors.Is(err, os.ErrNotExist)
 	if free {
@@ -280,7 +280,7 @@ func (c *Copy) placeCoded(old *Replica) (err error) {
 		old.resetChecked() // between the moves, its leaves do not match the file
 	}
 	for _, move := range moves {
-		if err = r.move(move[0], move[1]); err != nil {
+		if err = r.moveFileDurably(move[0], move[1]); err != nil {
 			break
 		}
 	}
@@ -293,8 +293,8 @@ func (c *Copy) placeCoded(old *Replica) (err error) {
 	return err
 }
 
-// move renames a file into the replica's folder, durably.
-func (r *Replica) move(from, to string) error {
+// moveFileDurably renames a file into the replica's folder, durably.
+func (r *Replica) moveFileDurably(from, to string) error {
 	if err := r.store.cfg.Fault.At("store.place"); err != nil {
 		return err
 	}
@@ -304,19 +304,20 @@ func (r *Replica) move(from, to string) error {
 	return osdisk.SyncDir(r.disk.chunkDir(r.ID))
 }
 
-// retire takes the replica that r has replaced out of use, and frees its space. old.mu is held.
-func (r *Replica) retire(old *Replica) {
+// retireReplaced takes the replica that r has replaced out of use, and frees its space. old.mu is
+// held.
+func (r *Replica) retireReplaced(old *Replica) {
 	s := r.store
 	if old.dataFile() != r.dataFile() {
 		err := s.cfg.Fault.At("store.replace")
 		if err == nil {
-			err = s.trash(old)
+			err = s.moveToTrash(old)
 		}
 		if err != nil { // after a restart, the newer replica wins
 			s.cfg.Log.Warn("earlier replica left on its disk", "chunk", r.ID, "disk", old.disk.dir, "err", err)
 		}
 	}
-	s.drop(old)
+	s.unregisterReplica(old)
 }
 
 // PrefixLeaves computes the leaves over the first length bytes of the replica on the disk. The
@@ -324,15 +325,15 @@ func (r *Replica) retire(old *Replica) {
 // which the chunk was shorter. Kind RangeInvalid if the replica is shorter, or a shard.
 func (r *Replica) PrefixLeaves(length uint32) (merkle.Algo, uint32, []lcfs.Hash, error) {
 	if r.Length() < length || r.IsShard() {
-		return 0, 0, nil, r.err("read leaves", lcfs.RangeInvalid, errGap)
+		return 0, 0, nil, r.wrapError("read leaves", lcfs.RangeInvalid, errGap)
 	}
 	leaves, err := r.leavesOnDisk(length, nil)
 	return r.tree, length, leaves, err
 }
 
-// keepTail links an earlier replica into quarantine if that replica is longer than length and was
-// written before the masters were restored.
-func (r *Replica) keepTail(old *Replica, length uint32) error {
+// quarantineIfLonger links an earlier replica into quarantine if that replica is longer than length
+// and was written before the masters were restored.
+func (r *Replica) quarantineIfLonger(old *Replica, length uint32) error {
 	if old == nil || old.Length() <= length || old.Epoch>>48 >= r.Epoch>>48 {
 		return nil
 	}
@@ -355,5 +356,5 @@ func (r *Replica) keepTail(old *Replica, length uint32) error {
 // Abort ends the copy and removes its file.
 func (c *Copy) Abort() {
 	c.file.Close()
-	os.Remove(c.replica.temporary())
+	os.Remove(c.replica.tempPath())
 }

@@ -127,17 +127,17 @@ type disk struct {
 	failed atomic.Bool
 	why    atomic.Pointer[string] // the cause of the failure; set before failed
 	room   osdisk.Room
-	trash  atomic.Int64 // bytes in the trash, which count as free: see Replica.reserve
-	// the number of operations that have waited too long and still wait: see Store.begin
-	late atomic.Int32
-	look chan struct{} // makes watch check the disk now
+	trash  atomic.Int64 // bytes in the trash, which count as free: see Replica.reserveSpace
+	// the number of operations that have waited too long and still wait: see beginDiskWait
+	late     atomic.Int32
+	checkNow chan struct{} // makes watchDisk check the disk now
 
 	writing, reading failureStreak
 
 	folders [256]folder  // by the last byte of their chunks' ids
 	read    atomic.Int64 // .leaves files that loading had to read because the index lacked them
 
-	readers     atomic.Int32 // programs that wait for bytes: see giveWay
+	readers     atomic.Int32 // programs that wait for bytes: see yieldToReaders
 	readingBack sync.Mutex   // held while a replica is read back on request
 
 	emptying        sync.Mutex  // held while the trash is emptied
@@ -169,7 +169,7 @@ func openDisk(dir string, o Owner) (*disk, error) {
 		lock.Close()
 		return nil, lcfs.Errorf(op, lcfs.Busy, "another process uses %s", dir)
 	}
-	d := &disk{dir: dir, lock: lock, look: make(chan struct{}, 1)}
+	d := &disk{dir: dir, lock: lock, checkNow: make(chan struct{}, 1)}
 	for _, name := range folders { // fsck may have removed some
 		if err := os.Mkdir(d.path(name), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 			_ = osdisk.Unlock(lock)
@@ -199,7 +199,7 @@ func isMounted(dir string) bool {
 	return unix.Stat(dir, &here) == nil && unix.Stat(filepath.Join(dir, ".."), &above) == nil && here.Dev != above.Dev
 }
 
-func (d *disk) hangs() bool { return d.late.Load() > 0 }
+func (d *disk) isHanging() bool { return d.late.Load() > 0 }
 
 func (d *disk) path(parts ...string) string {
 	return filepath.Join(append([]string{d.dir}, parts...)...)
@@ -207,9 +207,9 @@ func (d *disk) path(parts ...string) string {
 
 // chunkDir returns the directory of a chunk's files. Chunks are spread by the last byte of their
 // ids, because the first bytes stay the same for years.
-func (d *disk) chunkDir(id lcfs.ChunkID) string { return d.folder(uint8(id)) }
+func (d *disk) chunkDir(id lcfs.ChunkID) string { return d.folderPath(uint8(id)) }
 
-func (d *disk) folder(n uint8) string { return d.path("chunks", fmt.Sprintf("%02x", n)) }
+func (d *disk) folderPath(n uint8) string { return d.path("chunks", fmt.Sprintf("%02x", n)) }
 
 // makeChunkDir makes the directory for the files of a chunk, durably.
 func (d *disk) makeChunkDir(id lcfs.ChunkID) error {
@@ -237,16 +237,16 @@ func extensionsOf(shard bool) extensions {
 	return extensions{chunkExt, leavesExt}
 }
 
-func (d *disk) file(id lcfs.ChunkID, ext string) string {
+func (d *disk) filePath(id lcfs.ChunkID, ext string) string {
 	return filepath.Join(d.chunkDir(id), id.String()+ext)
 }
 
-func (d *disk) chunkFile(id lcfs.ChunkID) string  { return d.file(id, chunkExt) }
-func (d *disk) leavesFile(id lcfs.ChunkID) string { return d.file(id, leavesExt) }
+func (d *disk) chunkFile(id lcfs.ChunkID) string  { return d.filePath(id, chunkExt) }
+func (d *disk) leavesFile(id lcfs.ChunkID) string { return d.filePath(id, leavesExt) }
 
-// allowShards raises a disk's version, durably. A release without shards then refuses the disk,
-// instead of reporting its shards as lost.
-func (s *Store) allowShards(d *disk) error {
+// raiseVersionForShards raises a disk's version, durably. A release without shards then refuses the
+// disk, instead of reporting its shards as lost.
+func (s *Store) raiseVersionForShards(d *disk) error {
 	if d.hasShardVersion.Load() {
 		return nil
 	}
@@ -307,9 +307,9 @@ func (d *disk) checkIdentity() error {
 	return nil
 }
 
-// space returns the disk's capacity, without the blocks reserved for root, and its free bytes. free
-// is 0 if the disk is out of inodes or has failed.
-func (d *disk) space() (capacity, free int64) {
+// capacityAndFree returns the disk's capacity, without the blocks reserved for root, and its free
+// bytes. free is 0 if the disk is out of inodes or has failed.
+func (d *disk) capacityAndFree() (capacity, free int64) {
 	st := d.room.Of(d.dir)
 	capacity, free = int64(st.Blocks-st.Bfree+st.Bavail)*st.Bsize, int64(st.Bavail)*st.Bsize
 	if st.Files > 0 && st.Ffree < spareFiles {
@@ -320,13 +320,14 @@ func (d *disk) space() (capacity, free int64) {
 
 // isFull reports whether the disk has no room for another chunk.
 func (d *disk) isFull() bool {
-	_, free := d.space()
+	_, free := d.capacityAndFree()
 	return free < lcfs.MaxChunkSize+lcfs.DiskSpare
 }
 
-// nearlyFull reports whether there is so little room that erased chunks have to be deleted at once.
-func (d *disk) nearlyFull() bool {
-	capacity, free := d.space()
+// isNearlyFull reports whether there is so little room that erased chunks have to be deleted at
+// once.
+func (d *disk) isNearlyFull() bool {
+	capacity, free := d.capacityAndFree()
 	return free < capacity/20
 }
 
@@ -348,12 +349,12 @@ func fdatasync(f *os.File) error {
 	return serr
 }
 
-// fetch starts reading a whole range into the page cache. The kernel's own read-ahead is too small
-// when several parts of a file are read at the same time.
-func fetch(f *os.File, off, n int64) { advise(f, off, n, unix.FADV_WILLNEED) }
+// prefetchRange starts reading a whole range into the page cache. The kernel's own read-ahead is
+// too small when several parts of a file are read at the same time.
+func prefetchRange(f *os.File, off, n int64) { fadviseRange(f, off, n, unix.FADV_WILLNEED) }
 
-// reserve allocates space for writes up to end, without changing the file's size.
-func reserve(f *os.File, from, end int64) error {
+// preallocate allocates space for writes up to end, without changing the file's size.
+func preallocate(f *os.File, from, end int64) error {
 	c, err := f.SyscallConn()
 	if err != nil {
 		return err

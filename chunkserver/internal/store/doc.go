@@ -23,7 +23,7 @@
 // A store has one replica of a chunk: whole, or a shard (shard.go). Only a Copy makes a shard, or
 // changes the form. Length, root and leaves of a shard are those of its chunk; Size is that of its
 // file. The earlier replica stays in use until the new one is durable. If a start finds both, the
-// newer epoch wins, and of one epoch the complete whole replica: see endReplacement.
+// newer epoch wins, and of one epoch the complete whole replica: see finishInterruptedReplacement.
 //
 // Open returns before the disks are loaded. They load in parallel, folder by folder. A call that
 // needs a replica waits only for that replica's folder, and All waits for all folders: a replica
@@ -39,7 +39,7 @@
 // erased or repaired. A replica on a failed disk counts as damaged, too. ToCheck delivers the
 // replicas on which a read has failed.
 //
-// Synced bytes are evicted from the page cache after further writes: see recent.
+// Synced bytes are evicted from the page cache after further writes: see pageCacheWindow.
 //
 // sick.go classifies the errors of a disk. A disk hangs while a writer has waited for it longer
 // than Config.Patience. A disk rests for a while after several failures in a row. A hanging disk

@@ -23,9 +23,9 @@ const (
 	lateness  = time.Hour       // how late a request to open a chain can arrive: the life of its capability
 )
 
-// erased records up to which epoch a chunk's replicas are erased. It is recorded even if there was
-// no replica, because a delayed request to create one may still arrive.
-type erased struct {
+// eraseRecord records up to which epoch a chunk's replicas are erased. It is recorded even if there
+// was no replica, because a delayed request to create one may still arrive.
+type eraseRecord struct {
 	epoch lcfs.Epoch
 	at    time.Time
 }
@@ -37,7 +37,7 @@ var errErased = errors.New("the replica has been erased")
 // those of the operating system.
 func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 	s.mu.Lock()
-	s.erased[id] = erased{max(epoch, s.erased[id].epoch), time.Now()}
+	s.erased[id] = eraseRecord{max(epoch, s.erased[id].epoch), time.Now()}
 	s.mu.Unlock()
 	r, err := s.Get(id)
 	if err != nil || r.Epoch > epoch || r.Salt() != salt && !r.isBareShard() {
@@ -51,8 +51,8 @@ func (s *Store) Erase(id lcfs.ChunkID, salt lcfs.Salt, epoch lcfs.Epoch) error {
 		s.Quarantine(id, r.Epoch)
 		return nil
 	}
-	if err := s.discard(r); err != nil {
-		return r.err("erase", lcfs.KindOf(err), err)
+	if err := s.discardReplica(r); err != nil {
+		return r.wrapError("erase", lcfs.KindOf(err), err)
 	}
 	if now, err := s.Get(id); err == nil && now != r { // the shard may have grown meanwhile
 		return s.Erase(id, salt, epoch)
@@ -70,37 +70,37 @@ func (s *Store) Quarantine(id lcfs.ChunkID, epoch lcfs.Epoch) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.inUse() {
-		s.drop(r)
-		s.quarantine(r.disk, id, r.ext(), errUnknown)
+		s.unregisterReplica(r)
+		s.quarantine(r.disk, id, r.fileExtensions(), errUnknown)
 	}
 }
 
 var errUnknown = errors.New("the masters do not know this replica")
 
-// discard moves the files of r into the trash, and takes r out of use.
-func (s *Store) discard(r *Replica) error {
+// discardReplica moves the files of r into the trash, and takes r out of use.
+func (s *Store) discardReplica(r *Replica) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.inUse() { // a copy has replaced the replica, and now owns the file names
 		return nil
 	}
 	r.freeze()
-	if err := s.trash(r); err != nil && !r.disk.failed.Load() {
+	if err := s.moveToTrash(r); err != nil && !r.disk.failed.Load() {
 		return err // on a failed disk the files may stay: they do not count
 	}
-	s.drop(r)
+	s.unregisterReplica(r)
 	return nil
 }
 
-// trash moves the files of r into the trash, or deletes them if space is scarce. The leaves go
-// last, so that a crash leaves no bytes without their epoch.
-func (s *Store) trash(r *Replica) (err error) {
-	now := r.disk.nearlyFull()
+// moveToTrash moves the files of r into the trash, or deletes them if space is scarce. The leaves
+// go last, so that a crash leaves no bytes without their epoch.
+func (s *Store) moveToTrash(r *Replica) (err error) {
+	now := r.disk.isNearlyFull()
 	stamp := fmt.Sprintf("%s-%d", r.ID, time.Now().Unix())
 	for _, from := range []string{r.dataFile(), r.leavesFile()} {
 		var e error
 		if now {
-			e = remove(from)
+			e = deleteAndTruncate(from)
 		} else {
 			e = os.Rename(from, r.disk.path("trash", stamp+filepath.Ext(from)))
 		}
@@ -108,17 +108,17 @@ func (s *Store) trash(r *Replica) (err error) {
 			err = errors.Join(err, e)
 		}
 	}
-	err = s.noteWrite(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
+	err = s.noteWriteResult(r.disk, errors.Join(err, s.cfg.Fault.At("store.erase"), osdisk.SyncDir(r.disk.chunkDir(r.ID))))
 	if err == nil && !now {
 		r.disk.trash.Add(int64(r.Size()))
 	}
 	return err
 }
 
-// remove deletes a file and truncates it, which frees the space even if a mount on this machine has
-// the file open. If the truncation fails, the space is freed when the mount closes the file. A file
-// that has another name keeps its bytes: see keepTail.
-func remove(path string) error {
+// deleteAndTruncate deletes a file and truncates it, which frees the space even if a mount on this
+// machine has the file open. If the truncation fails, the space is freed when the mount closes the
+// file. A file that has another name keeps its bytes: see quarantineIfLonger.
+func deleteAndTruncate(path string) error {
 	f, failed := os.OpenFile(path, os.O_WRONLY, 0)
 	if failed != nil {
 		return os.Remove(path)
@@ -133,8 +133,8 @@ func remove(path string) error {
 	return err
 }
 
-// drop takes a replica out of use whose files are gone or do not count. r.mu is held.
-func (s *Store) drop(r *Replica) {
+// unregisterReplica takes a replica out of use whose files are gone or do not count. r.mu is held.
+func (s *Store) unregisterReplica(r *Replica) {
 	r.setState(Frozen, lcfs.Hash{})
 	r.hashed, r.writer = nil, nil
 	s.mu.Lock()
@@ -160,13 +160,13 @@ func (s *Store) emptyTrash() {
 				continue
 			}
 			life := s.cfg.TrashLife
-			if d.nearlyFull() {
+			if d.isNearlyFull() {
 				life = 0
 			}
 			s.emptyTrashOf(d, life)
 		}
 		s.mu.Lock()
-		maps.DeleteFunc(s.erased, func(_ lcfs.ChunkID, e erased) bool { return time.Since(e.at) > lateness })
+		maps.DeleteFunc(s.erased, func(_ lcfs.ChunkID, e eraseRecord) bool { return time.Since(e.at) > lateness })
 		s.mu.Unlock()
 		select {
 		case <-tick.C:
@@ -197,7 +197,7 @@ func (s *Store) emptyTrashOf(d *disk, life time.Duration) {
 			}
 			continue
 		}
-		if err := remove(d.path("trash", f.Name())); err != nil {
+		if err := deleteAndTruncate(d.path("trash", f.Name())); err != nil {
 			s.cfg.Log.Warn("cannot empty trash", "disk", d.dir, "err", err)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 func TestRemoveUnopened(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "loop")
 	check(t, os.Symlink(path, path))
-	check(t, remove(path))
+	check(t, deleteAndTruncate(path))
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("it is still there: %v", err)
 	}

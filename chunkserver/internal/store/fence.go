@@ -77,7 +77,7 @@ func (f *fence) accept(l Leader) error {
 		return nil
 	}
 	err := f.save(l)
-	if err != nil && f.disk.sickness() != "" {
+	if err != nil && f.disk.describeProblem() != "" {
 		// The replicas must stay readable, so keep the fence in memory until the next start.
 		f.newest, err = l, nil
 	}
@@ -94,7 +94,7 @@ func (s *Store) AcceptLeader(l Leader) error {
 	if errors.Is(err, lcfs.Fenced) {
 		return err
 	}
-	return s.noteWrite(s.fence.disk, err)
+	return s.noteWriteResult(s.fence.disk, err)
 }
 
 // NewestLeader returns the newest leader that AcceptLeader has accepted.

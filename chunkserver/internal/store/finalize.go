@@ -42,22 +42,22 @@ func (s *Store) Finalize(f Final) error {
 		return &lcfs.Error{Op: op, Kind: lcfs.NotFound, Chunk: f.Chunk}
 	}
 	if f.Length > lcfs.MaxChunkSize || uint64(f.RedoOff)+uint64(len(f.Redo)) > lcfs.MaxChunkSize {
-		return r.err(op, lcfs.Invalid, nil)
+		return r.wrapError(op, lcfs.Invalid, nil)
 	}
 	if err := s.Hangs(f.Chunk); err != nil { // orders for other disks wait behind this one
 		return err
 	}
 	if err := s.cfg.Fault.At("store.finalize"); err != nil {
-		return r.err(op, lcfs.IO, err)
+		return r.wrapError(op, lcfs.IO, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.inUse() { // erased or replaced meanwhile
-		return r.err(op, lcfs.NotFound, nil)
+		return r.wrapError(op, lcfs.NotFound, nil)
 	}
 	if r.state == Good {
 		if r.length.Load() != f.Length || r.root != f.Root {
-			return r.err(op, lcfs.Corrupt, errRoot)
+			return r.wrapError(op, lcfs.Corrupt, errRoot)
 		}
 		return nil
 	}
@@ -67,7 +67,7 @@ func (s *Store) Finalize(f Final) error {
 	if file == nil { // frozen by a restart
 		var err error
 		if file, err = os.OpenFile(r.disk.chunkFile(r.ID), os.O_RDWR, 0); err != nil {
-			return r.failedWrite(op, err)
+			return r.noteWriteError(op, err)
 		}
 		defer file.Close()
 		if err := r.syncFile(op, file); err != nil {
@@ -77,21 +77,21 @@ func (s *Store) Finalize(f Final) error {
 		// them, so that the root is computed from the disk.
 		_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
 	}
-	if err := r.complete(file, &f, leaves); err != nil {
+	if err := r.finalizeFile(file, &f, leaves); err != nil {
 		return err
 	}
 	r.disk.writing.reset()
 	r.setState(Good, f.Root)
 	if r.writer != nil {
 		r.writer = nil
-		s.keepOpen(r)
+		s.trackOpenFile(r)
 	}
 	return nil
 }
 
-// complete writes the redo, truncates the file, checks its root and syncs it. If leaves is not nil,
-// it holds the committed leaves, and the redo is already in the file. mu is held.
-func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
+// finalizeFile writes the redo, truncates the file, checks its root and syncs it. If leaves is not
+// nil, it holds the committed leaves, and the redo is already in the file. mu is held.
+func (r *Replica) finalizeFile(file *os.File, f *Final, leaves []lcfs.Hash) error {
 	const op = "finalize"
 	if leaves == nil {
 		if err := r.writeRedo(file, f); err != nil {
@@ -100,7 +100,7 @@ func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
 	}
 	r.length.Store(f.Length)
 	if err := file.Truncate(int64(f.Length)); err != nil { // also frees the reserved space
-		return r.failedWrite(op, err)
+		return r.noteWriteError(op, err)
 	}
 	if leaves == nil {
 		var err error
@@ -109,14 +109,14 @@ func (r *Replica) complete(file *os.File, f *Final, leaves []lcfs.Hash) error {
 			return err
 		}
 		if merkle.RootOf(r.tree, leaves) != f.Root {
-			return r.err(op, lcfs.Corrupt, errRoot)
+			return r.wrapError(op, lcfs.Corrupt, errRoot)
 		}
 	}
 	if err := r.syncFile(op, file); err != nil {
 		return err
 	}
 	if err := r.writeLeaves(f.Length, f.Root, leaves); err != nil {
-		return r.failedWrite(op, err)
+		return r.noteWriteError(op, err)
 	}
 	return nil
 }
@@ -153,19 +153,19 @@ func (r *Replica) writeRedo(file *os.File, f *Final) error {
 	end := f.RedoOff + uint32(len(f.Redo))
 	if len(f.Redo) > 0 && f.RedoOff <= length {
 		if _, err := file.WriteAt(f.Redo, int64(f.RedoOff)); err != nil {
-			return r.failedWrite("finalize", err)
+			return r.noteWriteError("finalize", err)
 		}
 		length = max(length, end)
 		r.length.Store(length)
 	}
 	if length < f.Length {
-		return r.err("finalize", lcfs.Corrupt, errGap)
+		return r.wrapError("finalize", lcfs.Corrupt, errGap)
 	}
 	return nil
 }
 
-// head returns the head that the replica's leaves have once it is finalized.
-func (r *Replica) head(length uint32, root lcfs.Hash) leavesHead {
+// finalLeavesHead returns the head that the replica's leaves have once it is finalized.
+func (r *Replica) finalLeavesHead(length uint32, root lcfs.Hash) leavesHead {
 	return leavesHead{Tree: r.tree, State: Good, Length: length, Epoch: r.Epoch, Root: root, Header: r.Header,
 		Part: r.Part()}
 }
@@ -175,12 +175,12 @@ func (r *Replica) writeLeaves(length uint32, root lcfs.Hash, leaves []lcfs.Hash)
 }
 
 func (r *Replica) writeLeavesIn(dir string, length uint32, root lcfs.Hash, leaves []lcfs.Hash) error {
-	head := r.head(length, root)
-	content := appendLeaves(head.append(nil), leaves)
+	head := r.finalLeavesHead(length, root)
+	content := appendLeaves(head.appendTo(nil), leaves)
 	if err := r.store.cfg.Fault.At("store.leaves"); err != nil {
 		return err
 	}
-	if err := replaceFile(r.disk.path("tmp"), dir, r.ID.String()+r.ext().leaves, content, never); err != nil {
+	if err := replaceFile(r.disk.path("tmp"), dir, r.ID.String()+r.fileExtensions().leaves, content, never); err != nil {
 		return err
 	}
 	r.checked.Store(0)
@@ -205,17 +205,17 @@ func (r *Replica) readLeaves() (h leavesHead, leaves []lcfs.Hash, err error) {
 	const op = "read leaves"
 	state, length, root := r.Status()
 	if state != Good {
-		return h, nil, r.err(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
+		return h, nil, r.wrapError(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
 	}
 	b, err := os.ReadFile(r.leavesFile())
 	if err == nil {
 		h, leaves, err = parseLeaves(b)
 	}
 	if err != nil {
-		return h, nil, r.err(op, lcfs.KindOf(err), err)
+		return h, nil, r.wrapError(op, lcfs.KindOf(err), err)
 	}
-	if h != r.head(length, root) {
-		return h, nil, r.err(op, lcfs.Corrupt, errors.New("the leaves are of another replica"))
+	if h != r.finalLeavesHead(length, root) {
+		return h, nil, r.wrapError(op, lcfs.Corrupt, errors.New("the leaves are of another replica"))
 	}
 	return h, leaves, nil
 }

@@ -45,7 +45,7 @@ func (d *disk) indexFile(n uint8) string { return d.path("index", fmt.Sprintf("%
 
 // openIndex opens a folder and its index. An unreadable index counts as empty.
 func (d *disk) openIndex(n uint8, before time.Time) (*index, error) {
-	dir, err := os.Open(d.folder(n))
+	dir, err := os.Open(d.folderPath(n))
 	if err != nil {
 		return nil, err
 	}
@@ -55,14 +55,14 @@ func (d *disk) openIndex(n uint8, before time.Time) (*index, error) {
 		f.Close()
 	}
 	x.at = make(map[lcfs.ChunkID]int, len(x.old)/indexEntry)
-	for i := 0; i+indexEntry <= len(x.old); i += len(x.entry(i)) {
+	for i := 0; i+indexEntry <= len(x.old); i += len(x.entryAt(i)) {
 		x.at[lcfs.ChunkID(binary.BigEndian.Uint64(x.old[i+indexID:]))] = i
 	}
 	return x, nil
 }
 
-// entry returns the entry of the index file at an offset. The file may end within it.
-func (x *index) entry(i int) []byte { return x.old[i:min(i+16+headSize(x.old[i+16:]), len(x.old))] }
+// entryAt returns the entry of the index file at an offset. The file may end within it.
+func (x *index) entryAt(i int) []byte { return x.old[i:min(i+16+headSize(x.old[i+16:]), len(x.old))] }
 
 // stat returns the attributes of a file in the folder, without resolving the folder's path again.
 func (x *index) stat(id lcfs.ChunkID, ext string) (st unix.Stat_t, err error) {
@@ -72,29 +72,29 @@ func (x *index) stat(id lcfs.ChunkID, ext string) (st unix.Stat_t, err error) {
 	return st, err
 }
 
-// stamp returns a file's inode number and ctime, which no program can give to another file.
-func stamp(st *unix.Stat_t) (s [16]byte) {
+// inodeAndCtime returns a file's inode number and ctime, which no program can give to another file.
+func inodeAndCtime(st *unix.Stat_t) (s [16]byte) {
 	binary.BigEndian.PutUint64(s[:], st.Ino)
 	binary.BigEndian.PutUint64(s[8:], uint64(st.Ctim.Nano()))
 	return s
 }
 
-// head returns the fixed part of a .leaves or .shardleaves file and its modification time. Kinds
-// Corrupt, VersionMismatch and those of the operating system.
-func (x *index) head(id lcfs.ChunkID, ext string) (h leavesHead, checked time.Time, err error) {
+// readLeavesHead returns the fixed part of a .leaves or .shardleaves file and its modification
+// time. Kinds Corrupt, VersionMismatch and those of the operating system.
+func (x *index) readLeavesHead(id lcfs.ChunkID, ext string) (h leavesHead, checked time.Time, err error) {
 	st, err := x.stat(id, ext)
 	if err != nil {
 		return h, checked, err
 	}
 	checked = time.Unix(st.Mtim.Unix())
-	if i, ok := x.at[id]; ok && [16]byte(x.old[i:]) == stamp(&st) {
-		if h, err = parseLeavesHead(x.entry(i)[16:]); err == nil {
-			x.entries = append(x.entries, x.entry(i)...)
+	if i, ok := x.at[id]; ok && [16]byte(x.old[i:]) == inodeAndCtime(&st) {
+		if h, err = parseLeavesHead(x.entryAt(i)[16:]); err == nil {
+			x.entries = append(x.entries, x.entryAt(i)...)
 			return h, checked, nil
 		}
 	}
 	x.read++
-	f, err := os.Open(x.d.file(id, ext))
+	f, err := os.Open(x.d.filePath(id, ext))
 	if err != nil {
 		return h, checked, err
 	}
@@ -113,15 +113,15 @@ func (x *index) head(id lcfs.ChunkID, ext string) (h leavesHead, checked time.Ti
 	}
 	changed := time.Unix(st.Ctim.Unix())
 	if h.State == Good && changed.Before(x.before) && changed.Nanosecond() != 0 {
-		s := stamp(&st)
+		s := inodeAndCtime(&st)
 		copy(b, s[:])
 		x.entries, x.changed = append(x.entries, b...), true
 	}
 	return h, time.Unix(st.Mtim.Unix()), nil
 }
 
-// save writes the index if it has changed, unless the disk is full or has failed.
-func (x *index) save(log *slog.Logger) {
+// saveIfChanged writes the index if it has changed, unless the disk is full or has failed.
+func (x *index) saveIfChanged(log *slog.Logger) {
 	if !x.changed && len(x.entries) == len(x.old) || x.d.failed.Load() || x.d.isFull() {
 		return
 	}
@@ -146,8 +146,8 @@ func (x *index) write() error {
 	return err
 }
 
-// keepIndex brings the index of a disk up to date, one folder after another, until Close.
-func keepIndex(s *Store, d *disk) {
+// updateDiskIndex brings the index of a disk up to date, one folder after another, until Close.
+func updateDiskIndex(s *Store, d *disk) {
 	tick := time.NewTicker(indexPace)
 	defer tick.Stop()
 	for n := uint8(0); ; n++ {
@@ -161,19 +161,19 @@ func keepIndex(s *Store, d *disk) {
 		}
 		// Ignore errors: a missing folder needs no index, and other checks find an unreadable one.
 		if x, err := d.openIndex(n, time.Now().Add(-quiet)); err == nil {
-			_ = x.all()
-			x.save(s.cfg.Log)
+			_ = x.indexAllFiles()
+			x.saveIfChanged(s.cfg.Log)
 			x.dir.Close()
 		}
 	}
 }
 
-// all indexes all .leaves and .shardleaves files in the folder.
-func (x *index) all() error {
+// indexAllFiles indexes all .leaves and .shardleaves files in the folder.
+func (x *index) indexAllFiles() error {
 	files, err := x.dir.ReadDir(-1)
 	for _, f := range files {
 		if id, ext := parseName(f.Name()); (ext == leavesExt || ext == shardLeavesExt) && uint8(id) == x.n {
-			_, _, _ = x.head(id, ext) // an unreadable file stays out of the index
+			_, _, _ = x.readLeavesHead(id, ext) // an unreadable file stays out of the index
 		}
 	}
 	return err

@@ -42,7 +42,7 @@ type leavesHead struct {
 	Part   Part
 }
 
-func (h *leavesHead) append(b []byte) []byte {
+func (h *leavesHead) appendTo(b []byte) []byte {
 	start, magic := len(b), leavesMagic
 	if h.Part.isShard() {
 		magic = shardMagic

@@ -36,8 +36,8 @@ type folder struct {
 	mu    sync.Mutex // held while the folder is loaded
 }
 
-// prepare removes the temporary files that the last process left on a disk.
-func (s *Store) prepare(d *disk) error {
+// removeTempFiles removes the temporary files that the last process left on a disk.
+func (s *Store) removeTempFiles(d *disk) error {
 	files, err := os.ReadDir(d.path("tmp"))
 	if err != nil && !s.noteScanError(d, err) {
 		return err
@@ -52,7 +52,7 @@ func (s *Store) prepare(d *disk) error {
 	}
 	for _, e := range dirs {
 		n, err := strconv.ParseUint(e.Name(), 16, 8)
-		if path := d.path("chunks", e.Name()); err != nil || path != d.folder(uint8(n)) || !e.IsDir() {
+		if path := d.path("chunks", e.Name()); err != nil || path != d.folderPath(uint8(n)) || !e.IsDir() {
 			s.cfg.Log.Warn("file that does not belong here", "path", path)
 		}
 	}
@@ -62,17 +62,17 @@ func (s *Store) prepare(d *disk) error {
 // noteScanError fails the disk if an error during loading shows it to be bad, and reports whether
 // it did.
 func (s *Store) noteScanError(d *disk, err error) (bad bool) {
-	if classify(err) < spot {
+	if classifyDiskError(err) < spot {
 		return false
 	}
-	if d.setFailed(cause(err)) {
-		s.noteFailed(d, err)
+	if d.setFailed(describeCause(err)) {
+		s.writeFailedMarker(d, err)
 	}
 	return true
 }
 
-// load finds the replicas of a disk, and then maintains the disk's index until Close.
-func (s *Store) load(d *disk) {
+// loadDisk finds the replicas of a disk, and then maintains the disk's index until Close.
+func (s *Store) loadDisk(d *disk) {
 	began := time.Now()
 	var loaders sync.WaitGroup
 	for from := range loadAtOnce {
@@ -90,7 +90,7 @@ func (s *Store) load(d *disk) {
 	if s.loading.Add(-1) == 0 {
 		close(s.loaded)
 	}
-	keepIndex(s, d)
+	updateDiskIndex(s, d)
 }
 
 func isClosed(c <-chan struct{}) bool {
@@ -102,8 +102,8 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// loadFor waits until the chunk's folder is loaded on all disks, or the store stops.
-func (s *Store) loadFor(id lcfs.ChunkID) {
+// awaitFolderOf waits until the chunk's folder is loaded on all disks, or the store stops.
+func (s *Store) awaitFolderOf(id lcfs.ChunkID) {
 	if isClosed(s.loaded) {
 		return
 	}
@@ -123,12 +123,12 @@ func (s *Store) All() []*Replica {
 	case <-s.loaded:
 	case <-s.stop:
 	}
-	return s.present()
+	return s.loadedReplicas()
 }
 
-// present returns the replicas that are loaded so far. It may miss replicas that are added or
-// removed meanwhile.
-func (s *Store) present() []*Replica {
+// loadedReplicas returns the replicas that are loaded so far. It may miss replicas that are added
+// or removed meanwhile.
+func (s *Store) loadedReplicas() []*Replica {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	out := make([]*Replica, 0, len(s.replicas))
@@ -153,7 +153,7 @@ func (s *Store) loadFolder(d *disk, n uint8) {
 			f.known.Store(true)
 			return
 		}
-		s.cfg.Log.Error("replicas cannot be read: they are tried again", "path", d.folder(n), "err", err)
+		s.cfg.Log.Error("replicas cannot be read: they are tried again", "path", d.folderPath(n), "err", err)
 		if errors.Is(err, fs.ErrPermission) { // makes --hand-to check every file
 			_ = os.WriteFile(d.path(foreignFile), nil, 0o600)
 		}
@@ -167,8 +167,8 @@ func (s *Store) loadFolder(d *disk, n uint8) {
 	}
 }
 
-// loading is a folder whose replicas are being loaded.
-type loading struct {
+// folderLoader is a folder whose replicas are being loaded.
+type folderLoader struct {
 	*index
 	s *Store
 }
@@ -185,15 +185,15 @@ func scanFolder(s *Store, d *disk, n uint8) error {
 		return err
 	}
 	defer x.dir.Close()
-	if err := (loading{x, s}).scan(); err != nil {
+	if err := (folderLoader{x, s}).scan(); err != nil {
 		return err
 	}
 	d.read.Add(int64(x.read))
-	x.save(s.cfg.Log)
+	x.saveIfChanged(s.cfg.Log)
 	return nil
 }
 
-func (l loading) scan() error {
+func (l folderLoader) scan() error {
 	s, d := l.s, l.d
 	files, err := l.dir.ReadDir(-1)
 	if err != nil && !s.noteScanError(d, err) {
@@ -206,10 +206,10 @@ func (l loading) scan() error {
 		id, ext := parseName(f.Name())
 		switch {
 		case ext == "" || uint8(id) != l.n:
-			s.cfg.Log.Warn("file that does not belong here", "path", filepath.Join(d.folder(l.n), f.Name()))
+			s.cfg.Log.Warn("file that does not belong here", "path", filepath.Join(d.folderPath(l.n), f.Name()))
 		case ext == chunkExt || ext == shardExt:
 			last = id.String() + extensionsOf(ext == shardExt).leaves
-			if err := l.chunk(id, ext == shardExt); err != nil {
+			if err := l.loadOrQuarantine(id, ext == shardExt); err != nil {
 				return err
 			}
 		case f.Name() != last:
@@ -217,23 +217,23 @@ func (l loading) scan() error {
 		}
 	}
 	for _, name := range lone {
-		l.loneLeaves(parseName(name))
+		l.clearOrphanedLeaves(parseName(name))
 	}
 	return nil
 }
 
-// loneLeaves clears away leaves whose data file is missing: a creation, a replacement or an erasure
-// was interrupted.
-func (l loading) loneLeaves(id lcfs.ChunkID, name string) {
+// clearOrphanedLeaves clears away leaves whose data file is missing: a creation, a replacement or
+// an erasure was interrupted.
+func (l folderLoader) clearOrphanedLeaves(id lcfs.ChunkID, name string) {
 	ext := extensionsOf(name == shardLeavesExt)
-	if _, err := os.Stat(l.d.file(id, ext.data)); err == nil {
+	if _, err := os.Stat(l.d.filePath(id, ext.data)); err == nil {
 		return
 	}
 	l.s.mu.RLock()
 	r := l.s.replicas[id]
 	l.s.mu.RUnlock()
 	if r != nil {
-		if _, _, err := r.readLeaves(); err == nil && os.Remove(l.d.file(id, ext.leaves)) == nil {
+		if _, _, err := r.readLeaves(); err == nil && os.Remove(l.d.filePath(id, ext.leaves)) == nil {
 			return
 		}
 	}
@@ -250,20 +250,20 @@ func parseName(name string) (id lcfs.ChunkID, ext string) {
 	return id, ext
 }
 
-// chunk loads a replica, or quarantines its files if they are invalid. It fails if it cannot tell
-// now.
-func (l loading) chunk(id lcfs.ChunkID, shard bool) error {
+// loadOrQuarantine loads a replica, or quarantines its files if they are invalid. It fails if it
+// cannot tell now.
+func (l folderLoader) loadOrQuarantine(id lcfs.ChunkID, shard bool) error {
 	s, d := l.s, l.d
-	r, damage, err := l.replica(id, shard)
-	if classify(err) == sick {
+	r, damage, err := l.readReplica(id, shard)
+	if classifyDiskError(err) == sick {
 		s.noteScanError(d, err)
 	}
-	if err != nil && !undecided(err) && shard {
-		r, err = l.bareShard(id, err)
-	} else if err != nil && !undecided(err) {
-		r, err = l.bare(id, err)
+	if err != nil && !isInconclusive(err) && shard {
+		r, err = l.loadShardWithoutLeaves(id, err)
+	} else if err != nil && !isInconclusive(err) {
+		r, err = l.loadWithoutLeaves(id, err)
 	}
-	if undecided(err) {
+	if isInconclusive(err) {
 		return err
 	}
 	if err != nil {
@@ -279,7 +279,8 @@ func (l loading) chunk(id lcfs.ChunkID, shard bool) error {
 	if d.failed.Load() && r.state == Good {
 		damage = errDiskFailed.Error()
 	}
-	if old != nil && (old.Epoch > r.Epoch || old.Epoch == r.Epoch && old.rank(s.damaged[old]) > r.rank(damage)) {
+	if old != nil && (old.Epoch > r.Epoch ||
+		old.Epoch == r.Epoch && old.loadPriority(s.damaged[old]) > r.loadPriority(damage)) {
 		old, r, damage = r, old, s.damaged[old]
 	}
 	s.replicas[id] = r
@@ -289,15 +290,15 @@ func (l loading) chunk(id lcfs.ChunkID, shard bool) error {
 	}
 	s.mu.Unlock()
 	// a crash has interrupted a replacement, or a failed disk could not erase the older replica
-	if old != nil && (damage != "" || !s.endReplacement(old, r)) {
-		s.quarantine(old.disk, id, old.ext(), fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
+	if old != nil && (damage != "" || !s.finishInterruptedReplacement(old, r)) {
+		s.quarantine(old.disk, id, old.fileExtensions(), fmt.Errorf("there is a newer replica on disk %s", r.disk.dir))
 	}
 	return nil
 }
 
-// rank orders replicas of one epoch while they are loaded: a complete replica is better than an
-// incomplete one, and after that a whole replica is better than a shard.
-func (r *Replica) rank(damage string) (n int) {
+// loadPriority orders replicas of one epoch while they are loaded: a complete replica is better
+// than an incomplete one, and after that a whole replica is better than a shard.
+func (r *Replica) loadPriority(damage string) (n int) {
 	if r.state == Good && damage == "" {
 		n += 2
 	}
@@ -307,9 +308,10 @@ func (r *Replica) rank(damage string) (n int) {
 	return n
 }
 
-// endReplacement moves old into the trash if a crash has interrupted its replacement by r, and if r
-// is intact on its disk. One of the two must be a shard. It reports whether old is gone.
-func (s *Store) endReplacement(old, r *Replica) bool {
+// finishInterruptedReplacement moves old into the trash if a crash has interrupted its replacement
+// by r, and if r is intact on its disk. One of the two must be a shard. It reports whether old is
+// gone.
+func (s *Store) finishInterruptedReplacement(old, r *Replica) bool {
 	state, length, root := r.Status()
 	grown := old.Epoch == r.Epoch && !r.IsShard()
 	later := old.Epoch < r.Epoch && old.Epoch != 0 && old.Epoch>>48 == r.Epoch>>48
@@ -322,17 +324,17 @@ func (s *Store) endReplacement(old, r *Replica) bool {
 		return false
 	}
 	// the last process may have died before this sync
-	return osdisk.SyncDir(r.disk.chunkDir(r.ID)) == nil && s.trash(old) == nil
+	return osdisk.SyncDir(r.disk.chunkDir(r.ID)) == nil && s.moveToTrash(old) == nil
 }
 
-// undecided reports whether an error concerns this machine's resources or the file's owner, and
-// says nothing of the file's content.
-func undecided(err error) bool { return isTransient(err) || errors.Is(err, fs.ErrPermission) }
+// isInconclusive reports whether an error concerns this machine's resources or the file's owner,
+// and says nothing of the file's content.
+func isInconclusive(err error) bool { return isTransient(err) || errors.Is(err, fs.ErrPermission) }
 
-// replica builds a Replica from the head of its leaves. damage is not "" if the data file has the
-// wrong size.
-func (l loading) replica(id lcfs.ChunkID, shard bool) (r *Replica, damage string, err error) {
-	head, checked, err := l.head(id, extensionsOf(shard).leaves)
+// readReplica builds a Replica from the head of its leaves. damage is not "" if the data file has
+// the wrong size.
+func (l folderLoader) readReplica(id lcfs.ChunkID, shard bool) (r *Replica, damage string, err error) {
+	head, checked, err := l.readLeavesHead(id, extensionsOf(shard).leaves)
 	if err != nil {
 		return nil, "", err
 	}
@@ -344,7 +346,7 @@ func (l loading) replica(id lcfs.ChunkID, shard bool) (r *Replica, damage string
 		return nil, "", err
 	}
 	r = &Replica{store: l.s, disk: l.d, ID: id, Header: head.Header, Epoch: head.Epoch, tree: head.Tree,
-		state: head.State, root: head.Root, part: head.Part.stored()}
+		state: head.State, root: head.Root, part: head.Part.nilIfWhole()}
 	_, size := head.Part.Code.Range(head.Length, head.Part.Shard)
 	if head.State == Writing {
 		if st.Size < lcfs.ChunkHeaderSize || st.Size > lcfs.MaxChunkSize {
@@ -359,10 +361,10 @@ func (l loading) replica(id lcfs.ChunkID, shard bool) (r *Replica, damage string
 	return r, damage, nil
 }
 
-// bare loads a replica whose .leaves file cannot be read; why is the error. A repair may still need
-// its bytes. Its epoch is unknown, so the leader does not count the replica, and has it repaired or
-// quarantined.
-func (l loading) bare(id lcfs.ChunkID, why error) (*Replica, error) {
+// loadWithoutLeaves loads a replica whose .leaves file cannot be read; why is the error. A repair
+// may still need its bytes. Its epoch is unknown, so the leader does not count the replica, and has
+// it repaired or quarantined.
+func (l folderLoader) loadWithoutLeaves(id lcfs.ChunkID, why error) (*Replica, error) {
 	r := &Replica{store: l.s, disk: l.d, ID: id, tree: merkle.BLAKE3, state: Frozen}
 	f, err := os.Open(l.d.chunkFile(id))
 	if err != nil {
@@ -384,9 +386,10 @@ func (l loading) bare(id lcfs.ChunkID, why error) (*Replica, error) {
 	return r, nil
 }
 
-// bareShard is bare for a shard. Its file tells neither the chunk's header nor the shard's number,
-// so it serves no reads; a copy to this server reuses the bytes that it can verify.
-func (l loading) bareShard(id lcfs.ChunkID, why error) (*Replica, error) {
+// loadShardWithoutLeaves is loadWithoutLeaves for a shard. Its file tells neither the chunk's
+// header nor the shard's number, so it serves no reads; a copy to this server reuses the bytes that
+// it can verify.
+func (l folderLoader) loadShardWithoutLeaves(id lcfs.ChunkID, why error) (*Replica, error) {
 	st, err := l.stat(id, shardExt)
 	if err != nil || st.Size > lcfs.MaxChunkSize {
 		return nil, errors.Join(why, err)
@@ -402,7 +405,7 @@ func (s *Store) quarantine(d *disk, id lcfs.ChunkID, files extensions, why error
 	s.cfg.Log.Error("chunk put into quarantine", "chunk", id, "disk", d.dir, "err", why)
 	stamp := fmt.Sprintf("%s-%d", id, time.Now().Unix())
 	for _, ext := range []string{files.data, files.leaves} {
-		from := d.file(id, ext)
+		from := d.filePath(id, ext)
 		if err := os.Rename(from, d.path("quarantine", stamp+ext)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			s.cfg.Log.Error("quarantine", "path", from, "err", err)
 		}

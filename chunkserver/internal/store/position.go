@@ -50,8 +50,8 @@ func (p *Position) Set(b []byte) {
 	p.newest = b
 }
 
-// saveOn writes the newest position every few seconds, until the store is closed.
-func (p *Position) saveOn(s *Store, d *disk) {
+// savePeriodically writes the newest position every few seconds, until the store is closed.
+func (p *Position) savePeriodically(s *Store, d *disk) {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
 	for {
@@ -69,7 +69,7 @@ func (p *Position) saveOn(s *Store, d *disk) {
 // noteCopy comes before a copy takes its place. For a shard, the position is written at once: the
 // whole replicas go next, and masters that forget this must hear of it, or they adopt no shards.
 func (p *Position) noteCopy(r *Replica) {
-	if d := r.store.disks[0]; r.IsShard() && !d.failed.Load() && !d.hangs() {
+	if d := r.store.disks[0]; r.IsShard() && !d.failed.Load() && !d.isHanging() {
 		p.save(r.store, d)
 	}
 	p.active.Store(true)
@@ -84,7 +84,7 @@ func (p *Position) save(s *Store, d *disk) {
 	if bytes.Equal(b, old) {
 		return
 	}
-	if err := s.noteWrite(d, replaceFile(d.path("tmp"), d.dir, positionFile, b, time.Time{})); err != nil {
+	if err := s.noteWriteResult(d, replaceFile(d.path("tmp"), d.dir, positionFile, b, time.Time{})); err != nil {
 		s.cfg.Log.Warn("cannot note how far the masters have come", "disk", d.dir, "err", err)
 		return
 	}

@@ -91,5 +91,5 @@ func (c *coded) survives(h *harness, old erasure.Shard, made Target, finished bo
 		func(name string) bool { return !strings.HasSuffix(name, "leaves") }) {
 		h.t.Errorf("garbage in quarantine: %q", kept)
 	}
-	h.has("chunks/01", r.ext().data, r.ext().leaves)
+	h.has("chunks/01", r.fileExtensions().data, r.fileExtensions().leaves)
 }

@@ -65,9 +65,9 @@ func (r *Replica) setState(s State, root lcfs.Hash) {
 	r.state, r.root = s, root
 }
 
-// err wraps why. A system error without a Kind becomes Unavailable if it is transient, and
+// wrapError wraps why. A system error without a Kind becomes Unavailable if it is transient, and
 // otherwise IO.
-func (r *Replica) err(op string, k lcfs.Kind, why error) error {
+func (r *Replica) wrapError(op string, k lcfs.Kind, why error) error {
 	if k == lcfs.Other && isTransient(why) {
 		k = lcfs.Unavailable
 	} else if k == lcfs.Other {
@@ -76,9 +76,9 @@ func (r *Replica) err(op string, k lcfs.Kind, why error) error {
 	return &lcfs.Error{Op: op, Kind: k, Chunk: r.ID, Err: why}
 }
 
-// failedWrite is like err, and also counts the failed write against the replica's disk.
-func (r *Replica) failedWrite(op string, why error) error {
-	return r.err(op, lcfs.KindOf(why), r.store.noteWrite(r.disk, why))
+// noteWriteError is like wrapError, and also counts the failed write against the replica's disk.
+func (r *Replica) noteWriteError(op string, why error) error {
+	return r.wrapError(op, lcfs.KindOf(why), r.store.noteWriteResult(r.disk, why))
 }
 
 // Create creates an empty, writable replica: it syncs header, file and directory, and reserves
@@ -90,8 +90,8 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 	if err != nil {
 		return nil, err
 	}
-	s.loadFor(h.Chunk)
-	d, err := s.emptiest()
+	s.awaitFolderOf(h.Chunk)
+	d, err := s.chooseEmptiestDisk()
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 	}
 	s.mu.Unlock()
 	if late {
-		return nil, r.err(op, lcfs.NotFound, errErased)
+		return nil, r.wrapError(op, lcfs.NotFound, errErased)
 	}
 	if old != nil {
 		old.mu.Lock()
@@ -116,20 +116,20 @@ func (s *Store) Create(header [lcfs.ChunkHeaderSize]byte, epoch lcfs.Epoch, tree
 			old.hashed.Len() == lcfs.ChunkHeaderSize {
 			return old, nil
 		}
-		return nil, r.err(op, lcfs.Exist, nil)
+		return nil, r.wrapError(op, lcfs.Exist, nil)
 	}
 	if err := r.create(); err != nil {
 		r.setState(Frozen, lcfs.Hash{})
 		s.mu.Lock()
 		delete(s.replicas, r.ID)
 		s.mu.Unlock()
-		return nil, r.failedWrite(op, err)
+		return nil, r.noteWriteError(op, err)
 	}
 	return r, nil
 }
 
 func (r *Replica) create() (err error) {
-	defer r.store.begin(r.disk)()
+	defer r.store.beginDiskWait(r.disk)()
 	leaves, chunk := r.disk.leavesFile(r.ID), r.disk.chunkFile(r.ID)
 	defer func() {
 		if err != nil {
@@ -155,10 +155,10 @@ func (r *Replica) create() (err error) {
 			f.Close()
 		}
 	}()
-	if err := r.reserve(f, firstReserve); err != nil {
+	if err := r.reserveSpace(f, firstReserve); err != nil {
 		return err
 	}
-	if _, err := l.Write(head.append(nil)); err != nil {
+	if _, err := l.Write(head.appendTo(nil)); err != nil {
 		return err
 	}
 	if _, err := f.Write(r.Header[:]); err != nil {
@@ -181,37 +181,37 @@ func (r *Replica) create() (err error) {
 // appends, Conflict if it does not end at off, NoSpace, IO.
 func (r *Replica) Reserve(off uint32, p []byte) (root lcfs.Hash, err error) {
 	const op = "append"
-	defer r.store.begin(r.disk)()
+	defer r.store.beginDiskWait(r.disk)()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	end := int64(off) + int64(len(p))
 	switch {
 	case r.state != Writing:
-		return root, r.err(op, lcfs.ChunkClosed, nil)
+		return root, r.wrapError(op, lcfs.ChunkClosed, nil)
 	case r.disk.failed.Load():
-		return root, r.err(op, lcfs.IO, errDiskFailed)
+		return root, r.wrapError(op, lcfs.IO, errDiskFailed)
 	case end > lcfs.MaxChunkSize:
-		return root, r.err(op, lcfs.Limit, nil)
+		return root, r.wrapError(op, lcfs.Limit, nil)
 	case off != r.length.Load() || int64(off) != r.hashed.Len():
 		r.freeze()
-		return root, r.err(op, lcfs.Conflict, errEnd)
+		return root, r.wrapError(op, lcfs.Conflict, errEnd)
 	case end > r.reserved:
-		if err := r.reserveMore(end); err != nil {
-			return root, r.failedWrite(op, err)
+		if err := r.reserveAhead(end); err != nil {
+			return root, r.noteWriteError(op, err)
 		}
 	}
 	r.hashed.Write(p)
 	return r.hashed.Root(), nil
 }
 
-// reserveMore reserves space up to end and, if the disk has room, for some further appends. mu is
+// reserveAhead reserves space up to end and, if the disk has room, for some further appends. mu is
 // held.
-func (r *Replica) reserveMore(end int64) error {
+func (r *Replica) reserveAhead(end int64) error {
 	to := min(max(end, r.reserved+min(r.reserved, maxReserve)), lcfs.MaxChunkSize)
-	err := r.reserve(r.writer, to)
+	err := r.reserveSpace(r.writer, to)
 	if err != nil && to > end {
 		to = end
-		err = r.reserve(r.writer, to)
+		err = r.reserveSpace(r.writer, to)
 	}
 	if err == nil {
 		r.reserved = to
@@ -219,13 +219,13 @@ func (r *Replica) reserveMore(end int64) error {
 	return err
 }
 
-// reserve reserves space up to an offset, and empties the trash if necessary. mu is held.
-func (r *Replica) reserve(f *os.File, to int64) error {
+// reserveSpace reserves space up to an offset, and empties the trash if necessary. mu is held.
+func (r *Replica) reserveSpace(f *os.File, to int64) error {
 	try := func() error {
-		if _, free := r.disk.space(); free < to-r.reserved+lcfs.DiskSpare {
+		if _, free := r.disk.capacityAndFree(); free < to-r.reserved+lcfs.DiskSpare {
 			return unix.ENOSPC
 		}
-		return reserve(f, r.reserved, to)
+		return preallocate(f, r.reserved, to)
 	}
 	err := try()
 	if errors.Is(err, unix.ENOSPC) && r.disk.trash.Load() > 0 {
@@ -246,15 +246,15 @@ var (
 // Append writes the bytes of the preceding Reserve. Kinds: ChunkClosed, IO.
 func (r *Replica) Append(off uint32, p []byte) error {
 	const op = "append"
-	defer r.store.begin(r.disk)()
+	defer r.store.beginDiskWait(r.disk)()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != Writing {
-		return r.err(op, lcfs.ChunkClosed, nil)
+		return r.wrapError(op, lcfs.ChunkClosed, nil)
 	}
 	if _, err := r.writer.WriteAt(p, int64(off)); err != nil {
 		r.freeze()
-		return r.failedWrite(op, err)
+		return r.noteWriteError(op, err)
 	}
 	r.length.Store(off + uint32(len(p)))
 	return nil
@@ -273,31 +273,31 @@ func (r *Replica) freeze() {
 // replica is shorter, IO.
 func (r *Replica) Verify(upTo uint32, root lcfs.Hash) error {
 	const op = "sync"
-	defer r.store.begin(r.disk)()
+	defer r.store.beginDiskWait(r.disk)()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.state != Writing {
-		return r.err(op, lcfs.ChunkClosed, nil)
+		return r.wrapError(op, lcfs.ChunkClosed, nil)
 	}
 	got, err := r.rootAt(upTo)
 	if err == nil && got != root {
 		r.freeze()
-		err = r.err(op, lcfs.Corrupt, errRoot)
+		err = r.wrapError(op, lcfs.Corrupt, errRoot)
 	}
 	return err
 }
 
 // Flush syncs all earlier appends to the disk. Kinds: ChunkClosed; IO if the disk has failed.
 func (r *Replica) Flush() error {
-	defer r.store.begin(r.disk)()
+	defer r.store.beginDiskWait(r.disk)()
 	r.mu.Lock()
-	p := piece{r.writer, r.recent, int64(r.length.Load()) - r.recent}
+	p := fileRange{r.writer, r.recent, int64(r.length.Load()) - r.recent}
 	if p.n >= dropAtOnce {
 		r.recent += p.n
 	}
 	r.mu.Unlock()
 	if p.file == nil {
-		return r.err("sync", lcfs.ChunkClosed, nil)
+		return r.wrapError("sync", lcfs.ChunkClosed, nil)
 	}
 	err := r.syncFile("sync", p.file)
 	if err == nil && p.n >= dropAtOnce {
@@ -310,7 +310,7 @@ func (r *Replica) syncFile(op string, file *os.File) error {
 	r.syncing.Lock()
 	defer r.syncing.Unlock()
 	if r.disk.failed.Load() {
-		return r.err(op, lcfs.IO, errDiskFailed)
+		return r.wrapError(op, lcfs.IO, errDiskFailed)
 	}
 	err := r.store.cfg.Fault.At("store.sync")
 	if err == nil {
@@ -318,11 +318,11 @@ func (r *Replica) syncFile(op string, file *os.File) error {
 	}
 	if errors.Is(err, os.ErrClosed) {
 		// finalized or erased meanwhile, which is no fault of the disk
-		return r.err(op, lcfs.ChunkClosed, nil)
+		return r.wrapError(op, lcfs.ChunkClosed, nil)
 	}
 	if err != nil {
-		r.store.fail(r.disk, err)
-		return r.err(op, lcfs.IO, err)
+		r.store.failDisk(r.disk, err)
+		return r.wrapError(op, lcfs.IO, err)
 	}
 	r.store.Position.active.Store(true)
 	return nil
@@ -343,13 +343,13 @@ func (r *Replica) rootAt(n uint32) (lcfs.Hash, error) {
 // leavesAt returns the leaves over the first n bytes of a replica that is Writing. mu is held.
 func (r *Replica) leavesAt(n uint32) ([]lcfs.Hash, error) {
 	if n > r.length.Load() {
-		return nil, r.err("hash", lcfs.RangeInvalid, errGap)
+		return nil, r.wrapError("hash", lcfs.RangeInvalid, errGap)
 	}
 	leaves := r.hashed.Leaves()[:merkle.LeafCount(int64(n))]
 	if part := n % lcfs.LeafSize; part != 0 && int64(n) != r.hashed.Len() {
 		b := make([]byte, part)
 		if _, err := r.writer.ReadAt(b, int64(n-part)); err != nil {
-			return nil, r.err("hash", lcfs.IO, err)
+			return nil, r.wrapError("hash", lcfs.IO, err)
 		}
 		leaves[len(leaves)-1] = merkle.LeafHash(r.tree, b)
 	}
@@ -381,44 +381,44 @@ func (r *Replica) ReadAt(p []byte, off uint32) error {
 func (r *Replica) ReadFile(p []byte, off uint32) error {
 	const op = "read"
 	if uint64(off)+uint64(len(p)) > uint64(r.Size()) {
-		return r.err(op, lcfs.RangeInvalid, nil)
+		return r.wrapError(op, lcfs.RangeInvalid, nil)
 	}
 	for range 3 {
-		f, err := r.opened()
+		f, err := r.openFile()
 		if err != nil {
-			return r.err(op, lcfs.KindOf(err), err)
+			return r.wrapError(op, lcfs.KindOf(err), err)
 		}
 		_, err = f.ReadAt(p, int64(off))
 		switch {
 		case err == nil:
 			return nil
-		case errors.Is(err, os.ErrClosed): // keepOpen closed the file: open it again
+		case errors.Is(err, os.ErrClosed): // trackOpenFile closed the file: open it again
 		case err == io.EOF: // truncated meanwhile, by Finalize or by another process
 			r.CheckSoon()
-			return r.err(op, lcfs.RangeInvalid, nil)
+			return r.wrapError(op, lcfs.RangeInvalid, nil)
 		default:
 			r.CheckSoon()
-			return r.err(op, lcfs.KindOf(err), err)
+			return r.wrapError(op, lcfs.KindOf(err), err)
 		}
 	}
-	return r.err(op, lcfs.Unavailable, os.ErrClosed)
+	return r.wrapError(op, lcfs.Unavailable, os.ErrClosed)
 }
 
 // File checks that the replica's file has n bytes from off, starts prefetching them, and returns
 // the file. The store may close it at any time, to limit its open files. Kinds as for ReadFile.
 func (r *Replica) File(off, n uint32) (*os.File, error) {
 	if uint64(off)+uint64(n) > uint64(r.Size()) {
-		return nil, r.err("read", lcfs.RangeInvalid, nil)
+		return nil, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
-	f, err := r.opened()
+	f, err := r.openFile()
 	if err != nil {
-		return nil, r.err("read", lcfs.KindOf(err), err)
+		return nil, r.wrapError("read", lcfs.KindOf(err), err)
 	}
 	if st, err := f.Stat(); err == nil && st.Size() < int64(off)+int64(n) {
 		r.CheckSoon()
-		return nil, r.err("read", lcfs.RangeInvalid, nil)
+		return nil, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
-	fetch(f, int64(off), int64(n))
+	prefetchRange(f, int64(off), int64(n))
 	return f, nil
 }
 
@@ -427,18 +427,18 @@ func (r *Replica) File(off, n uint32) (*os.File, error) {
 // those of the operating system.
 func (r *Replica) Share() (*os.File, error) {
 	if r.IsShard() {
-		return nil, r.err("open", lcfs.Invalid, errShard)
+		return nil, r.wrapError("open", lcfs.Invalid, errShard)
 	}
 	f, err := os.Open(r.dataFile())
 	if err != nil {
 		r.CheckSoon()
-		return nil, r.err("open", lcfs.KindOf(err), err)
+		return nil, r.wrapError("open", lcfs.KindOf(err), err)
 	}
 	return f, nil
 }
 
-// opened returns the replica's file, and closes another replica's file if too many are open.
-func (r *Replica) opened() (*os.File, error) {
+// openFile returns the replica's file, and closes another replica's file if too many are open.
+func (r *Replica) openFile() (*os.File, error) {
 	if f := r.file.Load(); f != nil {
 		return f, nil
 	}
@@ -454,13 +454,13 @@ func (r *Replica) opened() (*os.File, error) {
 		}
 		return f, nil
 	}
-	r.store.keepOpen(r)
+	r.store.trackOpenFile(r)
 	return f, nil
 }
 
-// keepOpen records that a replica that is no longer written has an open file, and closes other such
-// files above the limit.
-func (s *Store) keepOpen(r *Replica) {
+// trackOpenFile records that a replica that is no longer written has an open file, and closes other
+// such files above the limit.
+func (s *Store) trackOpenFile(r *Replica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open[r] = struct{}{}

@@ -26,8 +26,8 @@ func (p Part) isShardOf(length uint32) bool {
 // parityRoot returns the root of a parity shard.
 func (p Part) parityRoot() lcfs.Hash { return p.Roots[uint8(p.Shard)-p.Code.Data-1] }
 
-// stored returns the value for Replica.part.
-func (p Part) stored() *Part {
+// nilIfWhole returns the value for Replica.part.
+func (p Part) nilIfWhole() *Part {
 	if !p.isShard() {
 		return nil
 	}
@@ -52,10 +52,10 @@ func (r *Replica) Part() Part {
 // IsShard reports whether the replica is a shard.
 func (r *Replica) IsShard() bool { return r.part != nil }
 
-func (r *Replica) isBareShard() bool  { return r.part != nil && !r.part.isShard() }
-func (r *Replica) ext() extensions    { return extensionsOf(r.IsShard()) }
-func (r *Replica) dataFile() string   { return r.disk.file(r.ID, r.ext().data) }
-func (r *Replica) leavesFile() string { return r.disk.file(r.ID, r.ext().leaves) }
+func (r *Replica) isBareShard() bool          { return r.part != nil && !r.part.isShard() }
+func (r *Replica) fileExtensions() extensions { return extensionsOf(r.IsShard()) }
+func (r *Replica) dataFile() string           { return r.disk.filePath(r.ID, r.fileExtensions().data) }
+func (r *Replica) leavesFile() string         { return r.disk.filePath(r.ID, r.fileExtensions().leaves) }
 
 // Size returns the length of the replica's file.
 func (r *Replica) Size() uint32 {
@@ -72,14 +72,14 @@ func (r *Replica) Size() uint32 {
 func (r *Replica) Locate(off, n uint32) (uint32, error) {
 	length := r.length.Load()
 	if uint64(off)+uint64(n) > uint64(length) {
-		return 0, r.err("read", lcfs.RangeInvalid, nil)
+		return 0, r.wrapError("read", lcfs.RangeInvalid, nil)
 	}
 	if !r.IsShard() {
 		return off, nil
 	}
 	from, size := r.part.Code.Range(length, r.part.Shard)
 	if r.isBareShard() || r.part.isParity() || off < from || off+n > from+size {
-		return 0, r.err("read", lcfs.Corrupt, errNotHere)
+		return 0, r.wrapError("read", lcfs.Corrupt, errNotHere)
 	}
 	return off - from, nil
 }
@@ -87,7 +87,7 @@ func (r *Replica) Locate(off, n uint32) (uint32, error) {
 // CheckParity returns an error of Kind Corrupt unless the replica is this parity shard.
 func (r *Replica) CheckParity(form erasure.Form) error {
 	if r.part == nil || r.part.Form != form || !r.part.isParity() {
-		return r.err("read", lcfs.Corrupt, errNoParity)
+		return r.wrapError("read", lcfs.Corrupt, errNoParity)
 	}
 	return nil
 }
@@ -108,18 +108,18 @@ func (r *Replica) ParityRoots(code erasure.Code) ([]lcfs.Hash, error) {
 	state, length, root := r.Status()
 	switch {
 	case r.IsShard():
-		return nil, r.err(op, lcfs.Invalid, errShard)
+		return nil, r.wrapError(op, lcfs.Invalid, errShard)
 	case state != Good:
-		return nil, r.err(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
+		return nil, r.wrapError(op, lcfs.ChunkClosed, errors.New("the replica is not finalized"))
 	case !code.Fits(length):
-		return nil, r.err(op, lcfs.Invalid, errors.New("the code does not fit the chunk"))
+		return nil, r.wrapError(op, lcfs.Invalid, errors.New("the code does not fit the chunk"))
 	}
 	r.disk.readingBack.Lock()
 	shards, err := r.shardLeaves(code, length)
 	r.disk.readingBack.Unlock()
 	leaves := slices.Concat(shards[:code.Data]...)
 	if err == nil && merkle.RootOf(r.tree, leaves) != root {
-		err = r.err(op, lcfs.Corrupt, errRoot)
+		err = r.wrapError(op, lcfs.Corrupt, errRoot)
 	}
 	if err != nil {
 		r.CheckSoon()

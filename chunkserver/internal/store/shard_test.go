@@ -308,7 +308,7 @@ func TestShardDamage(t *testing.T) {
 	try(4, "own leaves", false, 0, func(r *Replica) { damageFile(t, r.leavesFile(), shardHeadSize+32*6) })
 	h.has("quarantine")
 
-	check(t, os.Remove(h.disks[0].file(1, shardLeavesExt)))
+	check(t, os.Remove(h.disks[0].filePath(1, shardLeavesExt)))
 	h.restart()
 	check(t, h.Erase(1, c.salt, epoch))
 	h.has("chunks/01")
@@ -442,7 +442,7 @@ func TestShardsInIndex(t *testing.T) {
 	put(t, d, 0x201, 5)
 	x, err := d.openIndex(1, time.Now().Add(time.Hour))
 	check(t, err)
-	check(t, errors.Join(x.all(), x.write(), x.dir.Close()))
+	check(t, errors.Join(x.indexAllFiles(), x.write(), x.dir.Close()))
 	h.restart()
 	if n := h.disks[0].read.Load(); n != 0 || len(h.All()) != 3 {
 		t.Errorf("%d files are read for %d replicas", n, len(h.All()))
@@ -508,7 +508,7 @@ func FuzzShardLeaves(f *testing.F) {
 		if off, n := h.Part.Code.Range(h.Length, h.Part.Shard); h.Part.isShard() && (n == 0 || off+n > h.Length) {
 			t.Errorf("%+v has %d bytes from %d", h, n, off)
 		}
-		if again, _, err := parseLeaves(appendLeaves(h.append(nil), leaves)); err != nil || again != h {
+		if again, _, err := parseLeaves(appendLeaves(h.appendTo(nil), leaves)); err != nil || again != h {
 			t.Errorf("%+v becomes %+v, %v", h, again, err)
 		}
 	})

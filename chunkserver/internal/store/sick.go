@@ -56,7 +56,7 @@ var verdicts = []struct {
 	{unix.EINTR, transient},
 }
 
-func classify(err error) verdict {
+func classifyDiskError(err error) verdict {
 	for _, v := range verdicts {
 		if errors.Is(err, v.errno) {
 			return v.verdict
@@ -67,20 +67,20 @@ func classify(err error) verdict {
 
 // isTransient reports whether an error only means that this machine lacked a resource, which says
 // nothing about a disk.
-func isTransient(err error) bool { return classify(err) == transient }
+func isTransient(err error) bool { return classifyDiskError(err) == transient }
 
-// noteWrite updates a disk's health with the result of a write, and returns that result. It may
-// fail the disk.
-func (s *Store) noteWrite(d *disk, err error) error {
-	switch v := classify(err); {
+// noteWriteResult updates a disk's health with the result of a write, and returns that result. It
+// may fail the disk.
+func (s *Store) noteWriteResult(d *disk, err error) error {
+	switch v := classifyDiskError(err); {
 	case err == nil:
 	case v >= spot:
-		s.fail(d, err)
+		s.failDisk(d, err)
 	case v == full && d.isFull():
 	default:
 		s.countFailure(d, &d.writing, err)
 		select {
-		case d.look <- struct{}{}:
+		case d.checkNow <- struct{}{}:
 		default: // a check is already pending
 		}
 	}
@@ -92,8 +92,8 @@ func (s *Store) noteWrite(d *disk, err error) error {
 // fails the disk at once.
 func (s *Store) noteReadError(d *disk, err error) {
 	var p *fs.PathError
-	if v := classify(err); v == sick || v == spot && errors.As(err, &p) && p.Op != "read" {
-		s.fail(d, err)
+	if v := classifyDiskError(err); v == sick || v == spot && errors.As(err, &p) && p.Op != "read" {
+		s.failDisk(d, err)
 	} else {
 		s.countFailure(d, &d.reading, err)
 	}
@@ -137,8 +137,8 @@ func (t *failureStreak) reset() {
 	t.failures, t.pauses, t.until, t.why = 0, 0, time.Time{}, nil
 }
 
-// current returns the last failure while the disk rests, and otherwise nil.
-func (t *failureStreak) current() error {
+// failureWhileResting returns the last failure while the disk rests, and otherwise nil.
+func (t *failureStreak) failureWhileResting() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if time.Now().Before(t.until) {
@@ -154,22 +154,22 @@ type Sick struct {
 	Why    string
 }
 
-// sickness describes the disk's problem, or returns "".
-func (d *disk) sickness() (why string) {
+// describeProblem describes the disk's problem, or returns "".
+func (d *disk) describeProblem() (why string) {
 	if d.failed.Load() {
 		return *d.why.Load()
 	}
-	if d.hangs() {
+	if d.isHanging() {
 		return errHangs.Error()
 	}
-	if err := cmp.Or(d.writing.current(), d.reading.current()); err != nil {
-		return "it fails again and again: " + cause(err)
+	if err := cmp.Or(d.writing.failureWhileResting(), d.reading.failureWhileResting()); err != nil {
+		return "it fails again and again: " + describeCause(err)
 	}
 	return ""
 }
 
-// cause returns the reason for an error, on one line and without file names.
-func cause(err error) string {
+// describeCause returns the reason for an error, on one line and without file names.
+func describeCause(err error) string {
 	var errno unix.Errno
 	if errors.As(err, &errno) {
 		return errno.Error()

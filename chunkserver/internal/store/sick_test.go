@@ -93,7 +93,7 @@ func TestRest(t *testing.T) {
 		tries := func(n int) (failed int) {
 			for range n {
 				id++
-				d, err := h.emptiest()
+				d, err := h.chooseEmptiestDisk()
 				check(t, err)
 				if d == bad {
 					h.faults.Fail("store.create", h.faults.Hits("store.create")+1,

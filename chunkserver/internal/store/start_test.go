@@ -25,7 +25,7 @@ func fill(t testing.TB, dir string, o Owner, n int) {
 	check(t, Format(dir, o))
 	d := &disk{dir: dir}
 	for n := range 256 {
-		check(t, os.MkdirAll(d.folder(uint8(n)), 0o700))
+		check(t, os.MkdirAll(d.folderPath(uint8(n)), 0o700))
 	}
 	for i := range n {
 		put(t, d, lcfs.ChunkID(1<<48|i+1), 5)
@@ -41,7 +41,7 @@ func put(t testing.TB, d *disk, id lcfs.ChunkID, epoch lcfs.Epoch) {
 		Root: merkle.RootOf(merkle.BLAKE3, leaves)}
 	h.Append(head.Header[:0])
 	temporary := d.path("tmp", "new")
-	check(t, os.WriteFile(temporary, appendLeaves(head.append(nil), leaves), 0o600))
+	check(t, os.WriteFile(temporary, appendLeaves(head.appendTo(nil), leaves), 0o600))
 	check(t, os.Rename(temporary, d.leavesFile(id)))
 	check(t, os.WriteFile(d.chunkFile(id), nil, 0o600))
 	check(t, os.Truncate(d.chunkFile(id), 64))
@@ -54,7 +54,7 @@ func note(t testing.TB, dir string) {
 	for n := range 256 {
 		x, err := d.openIndex(uint8(n), time.Now().Add(time.Hour))
 		check(t, err)
-		check(t, errors.Join(x.all(), x.write(), x.dir.Close()))
+		check(t, errors.Join(x.indexAllFiles(), x.write(), x.dir.Close()))
 	}
 }
 
@@ -85,7 +85,7 @@ func TestForeignFiles(t *testing.T) {
 	if !RanAs(h.cfg.Disks, 0) || RanAs(h.cfg.Disks, 4711) {
 		t.Error("the last process was root's")
 	}
-	check(t, os.Mkdir(d.folder(1), 0o755))
+	check(t, os.Mkdir(d.folderPath(1), 0o755))
 	put(t, d, 1, 5)
 	for dir := d.path("chunks"); dir != os.TempDir(); dir = filepath.Dir(dir) {
 		check(t, os.Chmod(dir, 0o755)) // the files themselves are root's alone

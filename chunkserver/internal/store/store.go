@@ -59,14 +59,14 @@ type Store struct {
 	toCheck chan *Replica
 	// maxOpen is how many files of finalized replicas stay open for reading.
 	maxOpen int
-	recent  recent
+	recent  pageCacheWindow
 	done    sync.WaitGroup
 
 	mu       sync.RWMutex
-	replicas map[lcfs.ChunkID]*Replica // guarded by mu
-	open     map[*Replica]struct{}     // finalized replicas with an open file; guarded by mu
-	damaged  map[*Replica]string       // with the reason; guarded by mu
-	erased   map[lcfs.ChunkID]erased   // recent erasures; guarded by mu
+	replicas map[lcfs.ChunkID]*Replica    // guarded by mu
+	open     map[*Replica]struct{}        // finalized replicas with an open file; guarded by mu
+	damaged  map[*Replica]string          // with the reason; guarded by mu
+	erased   map[lcfs.ChunkID]eraseRecord // recent erasures; guarded by mu
 }
 
 // Open locks the disks and starts loading their replicas. Replicas that were Writing become Frozen.
@@ -82,25 +82,25 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s := &Store{cfg: cfg, maxOpen: defaultMaxOpen, stop: make(chan struct{}), loaded: make(chan struct{}),
 		replicas: map[lcfs.ChunkID]*Replica{},
-		open:     map[*Replica]struct{}{}, damaged: map[*Replica]string{}, erased: map[lcfs.ChunkID]erased{},
-		toCheck: make(chan *Replica, maxToCheck), recent: recent{limit: keepCached}}
+		open:     map[*Replica]struct{}{}, damaged: map[*Replica]string{}, erased: map[lcfs.ChunkID]eraseRecord{},
+		toCheck: make(chan *Replica, maxToCheck), recent: pageCacheWindow{limit: keepCached}}
 	for _, dir := range cfg.Disks {
 		d, err := openDisk(dir, cfg.Owner)
-		if v := classify(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
+		if v := classifyDiskError(err); len(s.disks) > 0 && v >= spot && !errors.Is(err, unix.ENOTDIR) {
 			// ENOTDIR is excluded above, as it may only mean that the operator gave a wrong path
 			cfg.Log.Error("disk cannot be used: the server runs on its other disks", "disk", dir, "err", err)
 			d, err = &disk{dir: dir}, nil
-			d.setFailed(cause(err))
+			d.setFailed(describeCause(err))
 			s.disks = append(s.disks, d)
 			continue
 		}
 		if err != nil {
-			s.unlock()
+			s.unlockDisks()
 			return nil, err
 		}
 		s.disks = append(s.disks, d)
-		if err := s.prepare(d); err != nil {
-			s.unlock()
+		if err := s.removeTempFiles(d); err != nil {
+			s.unlockDisks()
 			return nil, lcfs.E("open disk", lcfs.KindOf(err), err)
 		}
 	}
@@ -108,20 +108,20 @@ func Open(cfg Config) (*Store, error) {
 		return nil, lcfs.Errorf("open disk", lcfs.Invalid, "no disk given")
 	}
 	if err := errors.Join(s.fence.open(s.disks[0]), s.Position.open(s.disks[0])); err != nil {
-		s.unlock()
+		s.unlockDisks()
 		return nil, err
 	}
 	s.done.Go(s.emptyTrash)
-	s.done.Go(func() { s.Position.saveOn(s, s.disks[0]) })
+	s.done.Go(func() { s.Position.savePeriodically(s, s.disks[0]) })
 	s.loading.Store(int32(len(s.disks)))
 	for _, d := range s.disks {
-		s.done.Go(func() { s.watch(d) })
-		s.done.Go(func() { s.load(d) })
+		s.done.Go(func() { s.watchDisk(d) })
+		s.done.Go(func() { s.loadDisk(d) })
 	}
 	return s, nil
 }
 
-func (s *Store) unlock() {
+func (s *Store) unlockDisks() {
 	for _, d := range s.disks {
 		if d.lock != nil {
 			_ = osdisk.Unlock(d.lock)
@@ -143,12 +143,12 @@ func (s *Store) Close() {
 			f.Close()
 		}
 	}
-	s.unlock()
+	s.unlockDisks()
 }
 
 // Get returns a replica. While the store is being loaded, it may wait for a folder. Kind NotFound.
 func (s *Store) Get(id lcfs.ChunkID) (*Replica, error) {
-	s.loadFor(id)
+	s.awaitFolderOf(id)
 	s.mu.RLock()
 	r := s.replicas[id]
 	s.mu.RUnlock()
@@ -188,9 +188,9 @@ type DiskUsage struct {
 // Usage returns the current state of the disks.
 func (s *Store) Usage() (u Usage) {
 	for _, d := range s.disks {
-		capacity, free := d.space()
+		capacity, free := d.capacityAndFree()
 		free += d.trash.Load()
-		failed, why := d.failed.Load(), d.sickness()
+		failed, why := d.failed.Load(), d.describeProblem()
 		u.Disks = append(u.Disks, DiskUsage{Dir: d.dir, Capacity: capacity, Used: max(0, capacity-free), Free: free,
 			Sick: why != ""})
 		u.Capacity += capacity
@@ -211,10 +211,10 @@ func (s *Store) Usage() (u Usage) {
 	return u
 }
 
-// emptiest returns the disk for the next chunk: the disk with the most free space that has not
-// failed and does not hang. A resting disk is chosen only if all candidates rest. Kinds: IO if all
-// disks have failed, Unavailable if a disk may answer again.
-func (s *Store) emptiest() (*disk, error) {
+// chooseEmptiestDisk returns the disk for the next chunk: the disk with the most free space that
+// has not failed and does not hang. A resting disk is chosen only if all candidates rest. Kinds: IO
+// if all disks have failed, Unavailable if a disk may answer again.
+func (s *Store) chooseEmptiestDisk() (*disk, error) {
 	const op = "choose disk"
 	var best *disk
 	most, rests, hangs := int64(-1), false, false
@@ -222,13 +222,13 @@ func (s *Store) emptiest() (*disk, error) {
 		if d.failed.Load() {
 			continue
 		}
-		if d.hangs() {
+		if d.isHanging() {
 			hangs = true
 			continue
 		}
-		_, free := d.space()
+		_, free := d.capacityAndFree()
 		free += d.trash.Load()
-		if resting := d.sickness() != ""; best == nil || rests && !resting || rests == resting && free > most {
+		if resting := d.describeProblem() != ""; best == nil || rests && !resting || rests == resting && free > most {
 			best, most, rests = d, free, resting
 		}
 	}
@@ -243,9 +243,9 @@ func (s *Store) emptiest() (*disk, error) {
 
 var errHangs = errors.New("the disk does not answer")
 
-// begin records that an operation waits for a disk, until end is called. The disk hangs while any
-// operation has waited longer than Patience.
-func (s *Store) begin(d *disk) (end func()) {
+// beginDiskWait records that an operation waits for a disk, until end is called. The disk hangs
+// while any operation has waited longer than Patience.
+func (s *Store) beginDiskWait(d *disk) (end func()) {
 	late := time.AfterFunc(s.cfg.Patience, func() {
 		if d.late.Add(1) == 1 {
 			s.cfg.Log.Error("disk does not answer: no new chunks are written to it until it does", "disk", d.dir)
@@ -261,62 +261,62 @@ func (s *Store) begin(d *disk) (end func()) {
 // Hangs returns an error of Kind Unavailable if the chunk lies, or is being created, on a hanging
 // disk.
 func (s *Store) Hangs(id lcfs.ChunkID) error {
-	if r, err := s.Get(id); err == nil && r.disk.hangs() {
-		return r.err("write", lcfs.Unavailable, errHangs)
+	if r, err := s.Get(id); err == nil && r.disk.isHanging() {
+		return r.wrapError("write", lcfs.Unavailable, errHangs)
 	}
 	return nil
 }
 
-// watch checks periodically, until Close, whether a disk was removed or has become read-only. Open
-// files may keep working then, so nothing else might show the failure.
-func (s *Store) watch(d *disk) {
+// watchDisk checks periodically, until Close, whether a disk was removed or has become read-only.
+// Open files may keep working then, so nothing else might show the failure.
+func (s *Store) watchDisk(d *disk) {
 	tick := time.NewTicker(diskPace)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-		case <-d.look: // nil if the disk could not even be opened
+		case <-d.checkNow: // nil if the disk could not even be opened
 		case <-s.stop:
 			return
 		}
 		if d.failed.Load() {
 			continue
 		}
-		end := s.begin(d)
+		end := s.beginDiskWait(d)
 		if err := d.checkPresent(); err != nil && !isTransient(err) {
-			s.fail(d, err)
+			s.failDisk(d, err)
 		}
 		end()
 	}
 }
 
-// fail marks a disk as failed for good. Its replicas can still be read, but count as damaged.
-func (s *Store) fail(d *disk, why error) {
-	if !d.setFailed(cause(why)) {
+// failDisk marks a disk as failed for good. Its replicas can still be read, but count as damaged.
+func (s *Store) failDisk(d *disk, why error) {
+	if !d.setFailed(describeCause(why)) {
 		return
 	}
-	s.noteFailed(d, why)
+	s.writeFailedMarker(d, why)
 	s.done.Go(func() { // the caller may hold a replica's mu
-		for _, r := range s.present() { // loading marks the replicas that it finds later
+		for _, r := range s.loadedReplicas() { // loading marks the replicas that it finds later
 			if r.disk != d {
 				continue
 			}
 			r.mu.Lock() // so that a replica being finalized is not missed
 			if r.state == Good {
-				s.damage(r, errDiskFailed.Error())
+				s.markDamaged(r, errDiskFailed.Error())
 			}
 			r.mu.Unlock()
 		}
 	})
 }
 
-// noteFailed writes the file that keeps the disk failed after a restart, if the disk still takes a
-// write. It does not write to another disk that has been mounted in the same place.
-func (s *Store) noteFailed(d *disk, why error) {
+// writeFailedMarker writes the file that keeps the disk failed after a restart, if the disk still
+// takes a write. It does not write to another disk that has been mounted in the same place.
+func (s *Store) writeFailedMarker(d *disk, why error) {
 	s.cfg.Log.Error("disk has failed: nothing more is written to it", "disk", d.dir, "err", why)
 	err := d.checkIdentity()
 	if err == nil {
-		err = replaceFile(d.path("tmp"), d.dir, failedFile, []byte(cause(why)+"\n"), time.Time{})
+		err = replaceFile(d.path("tmp"), d.dir, failedFile, []byte(describeCause(why)+"\n"), time.Time{})
 	}
 	if err != nil {
 		s.cfg.Log.Error("cannot note that the disk has failed", "disk", d.dir, "err", err)

@@ -299,7 +299,7 @@ func TestErase(t *testing.T) {
 	check(t, h.Erase(1, w.Salt, 5))
 	_, err = h.Create([64]byte(w.bytes), 5, merkle.BLAKE3)
 	want(t, "the order to make it, which comes late", err, lcfs.NotFound)
-	if files, _ := os.ReadDir(h.disks[0].path("trash")); len(files) != 2 && !h.disks[0].nearlyFull() {
+	if files, _ := os.ReadDir(h.disks[0].path("trash")); len(files) != 2 && !h.disks[0].isNearlyFull() {
 		t.Errorf("%d files in the trash", len(files))
 	}
 	h.restart()
@@ -556,14 +556,14 @@ func TestManyFiles(t *testing.T) {
 
 func FuzzLeaves(f *testing.F) {
 	head := leavesHead{Tree: merkle.BLAKE3, State: Writing, Epoch: 3}
-	f.Add(head.append(nil))
+	f.Add(head.appendTo(nil))
 	leaves := []lcfs.Hash{{1}, {2}}
 	head = leavesHead{Tree: merkle.SHA256, State: Good, Epoch: 3, Length: lcfs.LeafSize + 1,
 		Root: merkle.RootOf(merkle.SHA256, leaves)}
-	f.Add(appendLeaves(head.append(nil), leaves))
+	f.Add(appendLeaves(head.appendTo(nil), leaves))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		h, leaves, err := parseLeaves(b)
-		if err == nil && !bytes.Equal(appendLeaves(h.append(nil), leaves), b) {
+		if err == nil && !bytes.Equal(appendLeaves(h.appendTo(nil), leaves), b) {
 			t.Errorf("%+v is written otherwise than it was read", h)
 		}
 	})

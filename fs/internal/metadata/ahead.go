@@ -19,8 +19,8 @@ const (
 	smallFile     = 1 << 20 // bytes; extents of larger files are not prefetched
 )
 
-// ahead counts the requests in a directory, and tracks the prefetch of its names.
-type ahead struct {
+// dirPrefetch counts the requests in a directory, and tracks the prefetch of its names.
+type dirPrefetch struct {
 	names, extents int // requests
 	after          []byte
 	listed         int  // names up to after
@@ -28,31 +28,31 @@ type ahead struct {
 	over           bool // there are no more names
 }
 
-func share(questions int) int {
+func prefetchCount(questions int) int {
 	if questions <= aloneFirst {
 		return 0
 	}
 	return min(firstAhead<<min(questions-aloneFirst-1, 10), maxAhead)
 }
 
-// namesAhead returns the page of names to prefetch with the next request, or nil. It prefetches
-// only under a lease, because only then do the names stay valid. mu is held.
-func (f *fetcher) namesAhead(dir *Node) *wire.List {
+// namesToPrefetch returns the page of names to prefetch with the next request, or nil. It
+// prefetches only under a lease, because only then do the names stay valid. mu is held.
+func (f *fetcher) namesToPrefetch(dir *Node) *wire.List {
 	a := &dir.ahead
 	a.names++
-	n := share(a.names)
-	if n == 0 || a.over || a.listed > maxNamesAhead+a.found || !f.cache.leases.keeps(dir) {
+	n := prefetchCount(a.names)
+	if n == 0 || a.over || a.listed > maxNamesAhead+a.found || !f.cache.leases.hasAnyLease(dir) {
 		return nil
 	}
 	return &wire.List{Ino: uint64(dir.Rec.Ino), After: a.after, Limit: uint32(n), Inodes: true}
 }
 
-// openAhead decrypts a page of prefetched names. It skips names that fail verification: a lookup of
-// such a name reports the error.
-func openAhead(k rowKeys, parent lcfs.Ino, fid lcfs.FID, rows [][]byte) map[string]entry {
+// decryptPrefetchedNames decrypts a page of prefetched names. It skips names that fail
+// verification: a lookup of such a name reports the error.
+func decryptPrefetchedNames(k rowKeys, parent lcfs.Ino, fid lcfs.FID, rows [][]byte) map[string]entry {
 	page := make(map[string]entry, len(rows))
 	for _, b := range rows {
-		e, err := openDentry(k, parent, fid, b)
+		e, err := decryptDentry(k, parent, fid, b)
 		if err != nil {
 			continue
 		}
@@ -63,15 +63,16 @@ func openAhead(k rowKeys, parent lcfs.Ino, fid lcfs.FID, rows [][]byte) map[stri
 	return page
 }
 
-// takeAhead adds a prefetched page to a directory that has not changed since the request. Cached
-// names are newer and take precedence; a complete directory gains only the inode records. After the
-// last page the directory is complete, if its names match the digest. mu is held.
-func (n *Node) takeAhead(q *lookup) {
+// cachePrefetchedNames adds a prefetched page to a directory that has not changed since the
+// request. Cached names are newer and take precedence; a complete directory gains only the inode
+// records. After the last page the directory is complete, if its names match the digest. mu is
+// held.
+func (n *Node) cachePrefetchedNames(q *lookup) {
 	a := &n.ahead
 	if a.over || !bytes.Equal(a.after, q.list.After) { // another request brought the same page
 		return
 	}
-	for name, e := range q.beside {
+	for name, e := range q.prefetched {
 		if _, ok := n.names[name]; !ok && !n.complete {
 			n.names[name] = e
 			n.entries++
@@ -80,50 +81,51 @@ func (n *Node) takeAhead(q *lookup) {
 			a.after = e.Name
 		}
 	}
-	a.listed += len(q.beside)
-	a.over = !q.more || len(q.beside) == 0
+	a.listed += len(q.prefetched)
+	a.over = !q.more || len(q.prefetched) == 0
 	if q.more || n.complete || n.vast {
 		return
 	}
 	var sum seal.Digest
 	for _, e := range n.names {
 		if e.Ino != 0 {
-			sum.Add(e.item(n.Rec.FID))
+			sum.Add(e.digestTerm(n.Rec.FID))
 		}
 	}
 	n.complete = sum == n.sums.Rows
 }
 
-// filesBeside returns small files in the directory of n whose extents are not cached either. mu is
-// held.
-func (f *fetcher) filesBeside(n *Node) (files []lcfs.Ino) {
+// siblingsToPrefetch returns small files in the directory of n whose extents are not cached either.
+// mu is held.
+func (f *fetcher) siblingsToPrefetch(n *Node) (files []lcfs.Ino) {
 	dir := f.cache.nodes[n.Rec.Parent]
 	if dir == nil || dir == n {
 		return nil
 	}
 	dir.ahead.extents++
-	want := share(dir.ahead.extents)
+	want := prefetchCount(dir.ahead.extents)
 	visits := 8 * want
 	for _, e := range dir.names {
 		if len(files) == want || visits == 0 {
 			break
 		}
 		visits--
-		if c := f.cache.nodes[e.Ino]; c != n && c.plain() && c.Rec.Parent == n.Rec.Parent {
+		if c := f.cache.nodes[e.Ino]; c != n && c.canPrefetchExtents() && c.Rec.Parent == n.Rec.Parent {
 			files = append(files, e.Ino)
 		}
 	}
 	return files
 }
 
-// plain reports whether n is a small file whose extents are not cached and can be read at once.
-func (n *Node) plain() bool {
-	return n != nil && !n.gone && n.idle() && !n.listed && n.Rec.IsFile() && n.Rec.Size <= smallFile &&
+// canPrefetchExtents reports whether n is a small file whose extents are not cached and can be read
+// at once.
+func (n *Node) canPrefetchExtents() bool {
+	return n != nil && !n.gone && n.hasNoPendingChanges() && !n.listed && n.Rec.IsFile() && n.Rec.Size <= smallFile &&
 		n.Rec.Flags&FlagWindows == 0
 }
 
-// versionsIn returns the versions of all records in an answer.
-func versionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
+// recordVersionsIn returns the versions of all records in an answer.
+func recordVersionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
 	versions := make(map[lcfs.Ino]uint64, len(rows.Inodes))
 	for _, b := range rows.Inodes {
 		if rec, err := meta.ParseInode(b); err == nil {
@@ -133,15 +135,15 @@ func versionsIn(rows *wire.Rows) map[lcfs.Ino]uint64 {
 	return versions
 }
 
-// filesAhead caches the prefetched extents of files. Extents that fail verification are fetched
-// again later, and reported then.
-func (f *fetcher) filesAhead(files []lcfs.Ino, rows *wire.Rows, extents map[lcfs.Ino][]*wire.FileRow) {
-	versions := versionsIn(rows)
+// cachePrefetchedExtents caches the prefetched extents of files. Extents that fail verification are
+// fetched again later, and reported then.
+func (f *fetcher) cachePrefetchedExtents(files []lcfs.Ino, rows *wire.Rows, extents map[lcfs.Ino][]*wire.FileRow) {
+	versions := recordVersionsIn(rows)
 	for _, ino := range files {
 		f.cache.mu.Lock()
-		if n := f.cache.nodes[ino]; n.plain() && n.Rec.V == versions[ino] {
+		if n := f.cache.nodes[ino]; n.canPrefetchExtents() && n.Rec.V == versions[ino] {
 			l := &windowFetch{ino: ino, fid: n.Rec.FID, changed: map[uint32]*window{}}
-			if l.takeExtents(0, extents[ino], n.key, 0) == nil && l.rows == n.sums.Rows {
+			if l.collectExtents(0, extents[ino], n.key, 0) == nil && l.rows == n.sums.Rows {
 				n.windows.put(0, l.changed[0])
 				n.listed, n.known = true, nil
 			}

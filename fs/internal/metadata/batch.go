@@ -63,8 +63,8 @@ type batch struct {
 	// For the next process; see records.go.
 	changes   []handover.Record
 	command   handover.Record
-	marks     []mark // of a change that is sent alone
-	inherited bool   // the batch is one of the previous process
+	marks     []completionMark // of a change that is sent alone
+	inherited bool             // the batch is one of the previous process
 }
 
 // change holds a row before and after the batch.
@@ -88,8 +88,8 @@ func newBatch() *batch {
 		xattrs: map[xattrKey]change[meta.Xattr]{}, done: make(chan struct{})}
 }
 
-// name records the change of a name in dir. Ino 0 means that the name does not exist.
-func (b *batch) name(dir lcfs.Ino, name string, before, after meta.Dentry) {
+// putNameChange records the change of a name in dir. Ino 0 means that the name does not exist.
+func (b *batch) putNameChange(dir lcfs.Ino, name string, before, after meta.Dentry) {
 	k := nameKey{dir, name}
 	c, ok := b.names[k]
 	if !ok {
@@ -106,7 +106,7 @@ func (b *batch) name(dir lcfs.Ino, name string, before, after meta.Dentry) {
 	b.names[k] = c
 }
 
-func (b *batch) xattr(row meta.Xattr, had bool) {
+func (b *batch) putXattrChange(row meta.Xattr, had bool) {
 	k := xattrKey{row.Ino, string(row.Name)}
 	c, ok := b.xattrs[k]
 	if !ok {
@@ -117,8 +117,8 @@ func (b *batch) xattr(row meta.Xattr, had bool) {
 	b.xattrs[k] = c
 }
 
-// extent records that a file gets an extent, or loses it.
-func (b *batch) extent(ino lcfs.Ino, e *meta.Extent, add bool) {
+// putExtentChange records that a file gets an extent, or loses it.
+func (b *batch) putExtentChange(ino lcfs.Ino, e *meta.Extent, add bool) {
 	k := meta.ExtentKey{Ino: ino, Off: e.Off}
 	c, ok := b.extents[k]
 	if !ok {
@@ -131,25 +131,25 @@ func (b *batch) extent(ino lcfs.Ino, e *meta.Extent, add bool) {
 	b.extents[k] = c
 }
 
-func (b *batch) empty() bool { return len(b.touched) == 0 && len(b.chunks) == 0 }
+func (b *batch) isEmpty() bool { return len(b.touched) == 0 && len(b.chunks) == 0 }
 
-func (b *batch) full() bool { return b.mostRows() > batchRows || b.mostBytes() > batchBytes }
+func (b *batch) isFull() bool { return b.maxRowCount() > batchRows || b.maxCommandBytes() > batchBytes }
 
-// mostRows and mostBytes return upper bounds for the command of a batch of the journal.
-func (b *batch) mostRows() int {
+// maxRowCount and maxCommandBytes return upper bounds for the command of a batch of the journal.
+func (b *batch) maxRowCount() int {
 	return len(b.touched) + 2*len(b.names) + 2*len(b.extents) + b.windows + len(b.xattrs)
 }
 
-func (b *batch) mostBytes() int {
+func (b *batch) maxCommandBytes() int {
 	return emptyBytes + inodeBytes*len(b.touched) + windowBytes*b.windows + b.size
 }
 
-// commit builds the Commit, with new versions and authenticators for all inodes that the batch
+// buildCommit builds the Commit, with new versions and authenticators for all inodes that the batch
 // touches. It is called once, when the command's sequence number is known. mu is held.
-func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
+func (b *batch) buildCommit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Command {
 	c := &meta.Commit{Chunks: b.chunks, Inodes: make([]meta.Inode, 0, len(b.touched))}
 	cmd := &wire.Command{}
-	skipped := b.shortLived(known)
+	skipped := b.shortLivedInodes(known)
 	buf := make([]byte, 0, 256)
 	for _, n := range b.touched {
 		ino := n.Rec.Ino
@@ -158,7 +158,7 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 			known.leases.end(ino)
 			continue
 		}
-		if known.opens.handles(ino) > 0 && (n.Rec.Nlink == 0 || b.alone && n.Rec.V == 0) {
+		if known.opens.handleCount(ino) > 0 && (n.Rec.Nlink == 0 || b.alone && n.Rec.V == 0) {
 			known.opens[ino].told = true
 			cmd.Held = append(cmd.Held, uint64(ino))
 		}
@@ -170,23 +170,23 @@ func (b *batch) commit(known *cache, sid lcfs.SessionID, seq uint64) *wire.Comma
 		c.Windows = n.sealWindows(c.Windows)
 		buf = n.Rec.Fields(buf[:0])
 		rec := n.Rec
-		rec.Quota = b.number(known, n)
+		rec.Quota = b.projectNumberToSend(known, n)
 		rec.Auth = n.key.Authenticate(buf, n.sums)
 		c.Inodes = append(c.Inodes, rec)
 	}
 	b.held = cmd.Held
-	b.rows(c, skipped)
-	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.mostBytes()))}
+	b.addRowsToCommit(c, skipped)
+	cmd.Body = &wire.Command_Commit{Commit: c.Append(make([]byte, 0, b.maxCommandBytes()))}
 	return cmd
 }
 
-// shortLived returns the inodes that were created and removed before the masters heard of them. It
-// leaves out a directory whose lease covers a surviving inode: a new leader refuses a batch unless
-// the sender's leases cover all of it.
-func (b *batch) shortLived(known *cache) map[lcfs.Ino]bool {
+// shortLivedInodes returns the inodes that were created and removed before the masters heard of
+// them. It leaves out a directory whose lease covers a surviving inode: a new leader refuses a
+// batch unless the sender's leases cover all of it.
+func (b *batch) shortLivedInodes(known *cache) map[lcfs.Ino]bool {
 	inos := map[lcfs.Ino]bool{}
 	for _, n := range b.touched {
-		if n.Rec.Nlink == 0 && n.Rec.V == 0 && known.opens.handles(n.Rec.Ino) == 0 {
+		if n.Rec.Nlink == 0 && n.Rec.V == 0 && known.opens.handleCount(n.Rec.Ino) == 0 {
 			inos[n.Rec.Ino] = true
 		}
 	}
@@ -198,7 +198,7 @@ func (b *batch) shortLived(known *cache) map[lcfs.Ino]bool {
 	return inos
 }
 
-func (b *batch) rows(c *meta.Commit, skipped map[lcfs.Ino]bool) {
+func (b *batch) addRowsToCommit(c *meta.Commit, skipped map[lcfs.Ino]bool) {
 	for _, d := range b.names {
 		if d.had && d.has && d.before.Ino == d.after.Ino && bytes.Equal(d.before.Name, d.after.Name) {
 			continue

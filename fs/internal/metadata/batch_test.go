@@ -30,8 +30,8 @@ func TestBatchBounds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			rows, bytes := tx.b.mostRows(), tx.b.mostBytes()
-			cmd := tx.b.commit(v.cache, lcfs.SessionID{}, 1)
+			rows, bytes := tx.b.maxRowCount(), tx.b.maxCommandBytes()
+			cmd := tx.b.buildCommit(v.cache, lcfs.SessionID{}, 1)
 			c, err := meta.ParseCommit(cmd.GetCommit())
 			if err != nil {
 				t.Fatal(err)

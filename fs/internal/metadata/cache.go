@@ -15,39 +15,39 @@ import (
 // cache holds the inodes, leases and open handles of a mount, and the moments at which the inodes
 // were read. Its lock is the lock of the whole package; callers of its methods hold it.
 type cache struct {
-	ring    *keys.Ring
-	root    lcfs.FID
-	saw     func(change int64) // receives the ctime of each record that is read
-	restart func(why error)    // ends the session; see contradicts
+	ring        *keys.Ring
+	root        lcfs.FID
+	observeTime func(change int64) // receives the ctime of each record that is read
+	restart     func(why error)    // ends the session; see refuseContradiction
 	limits
 
-	mu     sync.Mutex
-	clock  uint64 // counts moments
-	nodes  map[lcfs.Ino]*Node
-	opens  opens
-	leases leases
-	kept   map[lcfs.Ino]*known // windows of files whose records must be fetched again
+	mu           sync.Mutex
+	clock        uint64 // counts moments
+	nodes        map[lcfs.Ino]*Node
+	opens        openInodes
+	leases       leases
+	savedWindows map[lcfs.Ino]*knownWindows // windows of files whose records must be fetched again
 	// the histories of the nodes that refusals have dropped
 	dropped map[lcfs.Ino]contentHistory
-	// nodes whose last name is gone, after the masters have applied that change; see sweep
+	// nodes whose last name is gone, after the masters have applied that change; see evictIdleNodes
 	removed []*Node
 	// the last moment at which the inodes of a refused change were dropped
 	forgotAt uint64
-	era      uint64 // see sweep
+	era      uint64 // see evictIdleNodes
 	// reads in flight that began in this era (index era%2) and in the previous era
 	reads        [2]int
-	contradicted bool         // a contradiction has ended the session; see contradicts
-	weighed      int          // the bytes of all rows after the last trim
+	contradicted bool         // a contradiction has ended the session; see refuseContradiction
+	weighed      int          // the bytes of all rows after the last evictToMemoryLimit
 	newBytes     atomic.Int64 // an estimate of the rows that have come since then
 }
 
 func newCache(ring *keys.Ring, root lcfs.FID, l limits, saw func(int64), restart func(error)) *cache {
-	return &cache{ring: ring, root: root, limits: l, saw: saw,
+	return &cache{ring: ring, root: root, limits: l, observeTime: saw,
 		restart: restart, nodes: map[lcfs.Ino]*Node{},
-		opens:   opens{},
-		dropped: map[lcfs.Ino]contentHistory{},
-		kept:    map[lcfs.Ino]*known{},
-		leases:  leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
+		opens:        openInodes{},
+		dropped:      map[lcfs.Ino]contentHistory{},
+		savedWindows: map[lcfs.Ino]*knownWindows{},
+		leases:       leases{held: map[lcfs.Ino]*lease{}, returning: map[lcfs.Ino]*Returning{}}}
 }
 
 // Node is a cached inode. It is guarded by DB.mu: use it only inside the Tx that returned it.
@@ -69,16 +69,16 @@ type Node struct {
 	windows  windows
 	loose    bool             // another mount changed names during the listing: use them only once
 	listed   bool             // windows has the number and version of every window
-	known    *known           // windows of an earlier version; nil if listed, or if none are known
+	known    *knownWindows    // windows of an earlier version; nil if listed, or if none are known
 	resealed []uint32         // windows from 1 on that the next commit has to authenticate
 	xattrs   map[string]xattr // nil: not read yet; the target of a symbolic link has the empty name
 	batch    *batch           // latest change that is pending
 	busy     chan struct{}    // closed when other operations may use the node
 	applied  uint64           // era in which the latest change was answered
-	ahead    ahead
+	ahead    dirPrefetch
 	inOrder  inodePrefetch
 	gone     bool
-	used     bool // since the last sweep
+	used     bool // since the last visit of evictIdleNodes
 }
 
 // xattr is a decrypted extended attribute, with its sealed name, its term of the digest, and its
@@ -90,8 +90,8 @@ type xattr struct {
 	key   *seal.Keys
 }
 
-// hold gives a new node its record, without the authenticator, which is not needed again.
-func (n *Node) hold(rec meta.Inode) {
+// setRecord gives a new node its record, without the authenticator, which is not needed again.
+func (n *Node) setRecord(rec meta.Inode) {
 	n.Rec, n.Rec.Auth = rec, nil
 	if rec.IsDir() {
 		n.names = map[string]entry{}
@@ -100,58 +100,59 @@ func (n *Node) hold(rec meta.Inode) {
 	}
 }
 
-// idle reports whether the masters have applied all changes of this mount to the inode.
-func (n *Node) idle() bool { return n.batch == nil && n.busy == nil }
+// hasNoPendingChanges reports whether the masters have applied all changes of this mount to the
+// inode.
+func (n *Node) hasNoPendingChanges() bool { return n.batch == nil && n.busy == nil }
 
-// pending returns a channel to wait for before n may be used, or nil. An operation waits for a
-// change that was sent alone, and for a change made before the lease on n was recalled.
-func (c *cache) pending(n *Node) <-chan struct{} {
+// changeToAwait returns a channel to wait for before n may be used, or nil. An operation waits for
+// a change that was sent alone, and for a change made before the lease on n was recalled.
+func (c *cache) changeToAwait(n *Node) <-chan struct{} {
 	switch {
 	case n == nil:
 		return nil
 	case n.busy != nil:
 		return n.busy
-	case n.batch != nil && !c.leases.owns(n):
+	case n.batch != nil && !c.leases.hasWriteLease(n):
 		return n.batch.done
 	}
 	return nil
 }
 
-// unlocked runs fn without the lock.
-func (c *cache) unlocked(fn func() error) error {
+// runUnlocked runs fn without the lock.
+func (c *cache) runUnlocked(fn func() error) error {
 	c.mu.Unlock()
 	defer c.mu.Lock()
 	return fn()
 }
 
-// reading is like unlocked, for an fn that reads from the masters; see sweep.
-func (c *cache) reading(fn func() error) error {
+// readUnlocked is like runUnlocked, for an fn that reads from the masters; see evictIdleNodes.
+func (c *cache) readUnlocked(fn func() error) error {
 	era := c.era
 	c.reads[era%2]++
 	defer func() { c.reads[era%2]-- }()
-	return c.unlocked(fn)
+	return c.runUnlocked(fn)
 }
 
-// tick begins a new moment.
-func (c *cache) tick() uint64 {
+// advanceClock begins a new moment.
+func (c *cache) advanceClock() uint64 {
 	c.clock++
 	return c.clock
 }
 
-// sweep makes room for a new node. It visits some idle nodes and evicts up to two that were not
-// used since their last visit.
+// evictIdleNodes makes room for a new node. It visits some idle nodes and evicts up to two that
+// were not used since their last visit.
 //
 // A node that this mount has changed stays cached until all reads have ended that began before the
 // masters applied the change. Their answers may be older than the change, and without the node the
 // mount would trust them. So time is divided into eras, and a new era begins when no read of the
 // previous era is left. A removed inode has no other use and is evicted as soon as this rule
 // allows, so removing millions of files does not push other nodes out.
-func (c *cache) sweep() {
-	c.nextEra()
+func (c *cache) evictIdleNodes() {
+	c.beginEraIfDrained()
 	for len(c.removed) > 0 && c.removed[0].applied+1 < c.era {
 		n := c.removed[0]
 		c.removed = c.removed[1:]
-		if c.nodes[n.Rec.Ino] == n && n.idle() && c.opens[n.Rec.Ino] == nil {
+		if c.nodes[n.Rec.Ino] == n && n.hasNoPendingChanges() && c.opens[n.Rec.Ino] == nil {
 			delete(c.nodes, n.Rec.Ino)
 		}
 	}
@@ -161,22 +162,22 @@ func (c *cache) sweep() {
 			return
 		}
 		visits++
-		if c.evict(ino, n) {
+		if c.tryEvict(ino, n) {
 			freed++
 		}
 	}
 }
 
-// nextEra begins a new era, if no read of the previous one is left.
-func (c *cache) nextEra() {
+// beginEraIfDrained begins a new era, if no read of the previous one is left.
+func (c *cache) beginEraIfDrained() {
 	if c.reads[(c.era+1)%2] == 0 {
 		c.era++
 	}
 }
 
-// evict evicts a node unless it must stay or was used since the last call, and reports whether it
-// did.
-func (c *cache) evict(ino lcfs.Ino, n *Node) bool {
+// tryEvict evicts a node unless it must stay or was used since the last call, and reports whether
+// it did.
+func (c *cache) tryEvict(ino lcfs.Ino, n *Node) bool {
 	switch {
 	case n.batch != nil || n.busy != nil || n.applied+1 >= c.era:
 	case n.used:
@@ -188,23 +189,24 @@ func (c *cache) evict(ino lcfs.Ino, n *Node) bool {
 	return false
 }
 
-// refresh installs the record of n that was read at moment at. The caller keeps n busy. refresh
-// returns false if the operation must start again: the inode is gone, the answer is older than the
-// cache, or the session has ended.
-func (c *cache) refresh(n *Node, ino lcfs.Ino, rows *wire.Rows, at uint64) (bool, error) {
+// refreshNode installs the record of n that was read at moment at. The caller keeps n busy.
+// refreshNode returns false if the operation must start again: the inode is gone, the answer is
+// older than the cache, or the session has ended.
+func (c *cache) refreshNode(n *Node, ino lcfs.Ino, rows *wire.Rows, at uint64) (bool, error) {
 	switch {
 	case c.nodes[ino] != n:
 		return false, nil
-	case versionIn(rows, ino) == 0:
+	case recordVersionIn(rows, ino) == 0:
 		*n = Node{gone: true, checked: at, busy: n.busy}
 		return false, nil
 	}
-	err := c.install(rows, at, n)
+	err := c.installInodes(rows, at, n)
 	return err == nil && n.checked >= at, err
 }
 
-// install verifies and caches inode records. own is a node that the caller keeps busy, or nil.
-func (c *cache) install(rows *wire.Rows, at uint64, own *Node) error {
+// installInodes verifies and caches inode records. own is a node that the caller keeps busy, or
+// nil.
+func (c *cache) installInodes(rows *wire.Rows, at uint64, own *Node) error {
 	for _, b := range rows.Inodes {
 		rec, err := meta.ParseInode(b)
 		if err != nil {
@@ -218,17 +220,17 @@ func (c *cache) install(rows *wire.Rows, at uint64, own *Node) error {
 }
 
 func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
-	if err := c.contradicts(&rec, at, own); err != nil {
+	if err := c.refuseContradiction(&rec, at, own); err != nil {
 		return err
 	}
 	n, o := c.nodes[rec.Ino], c.opens[rec.Ino]
 	if o != nil && o.fid != (lcfs.FID{}) && o.fid != rec.FID {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: errOther}
 	}
-	if n != nil && !n.gone && (n != own && !n.idle() || n.Rec.V > rec.V) {
+	if n != nil && !n.gone && (n != own && !n.hasNoPendingChanges() || n.Rec.V > rec.V) {
 		return nil // the cached record is newer
 	}
-	keys, err := c.keys(&rec)
+	keys, err := c.rowKeysOf(&rec)
 	if err != nil {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
@@ -236,12 +238,12 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 		n.Rec.Nlink, n.Rec.Atime, n.Rec.Quota = rec.Nlink, rec.Atime, rec.Quota
 		n.checked = max(n.checked, at)
 		if n.loose {
-			n.wide = n.large()
+			n.wide = n.isLargeDir()
 			n.names, n.entries, n.complete, n.loose, n.kept = map[string]entry{}, 0, false, false, at
 		}
 		return nil
 	}
-	k := keys.own()
+	k := keys.recordKey()
 	sums, err := k.Verify(rec.Fields(make([]byte, 0, 256)), rec.Auth)
 	if err == nil && rec.Ino == lcfs.RootIno && rec.FID != c.root {
 		err = lcfs.Errorf("verify", lcfs.Corrupt, "not the root directory of this volume")
@@ -249,13 +251,13 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 	if err != nil {
 		return &lcfs.Error{Op: "read inode", Kind: lcfs.Corrupt, Ino: rec.Ino, Err: err}
 	}
-	c.saw(rec.Ctime)
+	c.observeTime(rec.Ctime)
 	if o != nil {
 		o.fid = rec.FID
 	}
 	checked := at
 	if n == nil {
-		c.sweep()
+		c.evictIdleNodes()
 		n = &Node{}
 		c.nodes[rec.Ino] = n
 		if at < c.forgotAt {
@@ -263,27 +265,28 @@ func (c *cache) installInode(rec meta.Inode, at uint64, own *Node) error {
 			checked, at = 0, c.forgotAt
 		}
 	}
-	before := cmp.Or(n.knows(), c.kept[rec.Ino])
-	delete(c.kept, rec.Ino)
+	before := cmp.Or(n.cachedWindows(), c.savedWindows[rec.Ino])
+	delete(c.savedWindows, rec.Ino)
 	*n = Node{sums: sums, key: k, told: rec.V, toldAt: c.clock, checked: checked, kept: at, busy: n.busy, used: true,
-		content: c.historyWith(n, &rec), wide: n.large(), vast: n.vast}
-	n.hold(rec)
+		content: c.contentHistoryAfter(n, &rec), wide: n.isLargeDir(), vast: n.vast}
+	n.setRecord(rec)
 	if none := (seal.Digest{}); sums.Rows == none { // an inode without rows needs no fetch
 		n.complete, n.listed, n.vast = true, true, false
 	}
-	n.remember(before)
+	n.inheritWindows(before)
 	if none := (seal.Digest{}); sums.Xattrs == none {
 		n.xattrs = map[string]xattr{}
 	}
 	return nil
 }
 
-// noteMissing marks the inodes as gone that were requested and are missing from the answer.
-func (c *cache) noteMissing(asked []lcfs.Ino, rows *wire.Rows, at uint64) {
+// markMissingInodesGone marks the inodes as gone that were requested and are missing from the
+// answer.
+func (c *cache) markMissingInodesGone(asked []lcfs.Ino, rows *wire.Rows, at uint64) {
 	came := inodesIn(rows)
 	for _, ino := range asked {
-		if n := c.nodes[ino]; !came[ino] && (n == nil || n.idle() && n.checked < at) {
-			c.sweep()
+		if n := c.nodes[ino]; !came[ino] && (n == nil || n.hasNoPendingChanges() && n.checked < at) {
+			c.evictIdleNodes()
 			c.nodes[ino] = &Node{gone: true, checked: at}
 		}
 	}
@@ -299,8 +302,8 @@ func inodesIn(rows *wire.Rows) map[lcfs.Ino]bool {
 	return came
 }
 
-// versionIn returns the version of an inode's record in an answer, 0 if it is not there.
-func versionIn(rows *wire.Rows, ino lcfs.Ino) uint64 {
+// recordVersionIn returns the version of an inode's record in an answer, 0 if it is not there.
+func recordVersionIn(rows *wire.Rows, ino lcfs.Ino) uint64 {
 	for _, b := range rows.Inodes {
 		if rec, err := meta.ParseInode(b); err == nil && rec.Ino == ino {
 			return rec.V

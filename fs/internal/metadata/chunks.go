@@ -33,7 +33,7 @@ func (c *chunkCache) put(rows []*wire.ChunkRow) {
 // Chunk returns a chunk's row, with capabilities to read the chunk. fresh bypasses the cache. Kind
 // NotFound if the chunk does not exist.
 func (v *DB) Chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
-	return v.fetch.chunk(ctx, id, fresh)
+	return v.fetch.fetchChunkRow(ctx, id, fresh)
 }
 
 // DoubtChunk drops a chunk's row from the cache, unless the masters have just sent it.
@@ -47,7 +47,7 @@ func (v *DB) DoubtChunk(id lcfs.ChunkID) {
 	}
 }
 
-func (f *fetcher) chunk(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
+func (f *fetcher) fetchChunkRow(ctx context.Context, id lcfs.ChunkID, fresh bool) (*wire.ChunkRow, error) {
 	f.cache.mu.Lock()
 	row := f.chunks.rows[id]
 	old := row == nil || time.Since(f.chunks.read[id]) > chunkAge

@@ -15,17 +15,18 @@ var (
 	errOldKey  = errors.New("the record has an older key than it had")
 )
 
-// contradicts compares a record, read at moment at, with the masters' earlier answers in this
-// session. If they conflict, the masters have gone back to an earlier state or are lying, and their
-// answers will no longer match the cache. So contradicts returns an error and ends the session; the
-// next session begins with an empty cache. own is a node that the caller keeps busy, or nil.
-func (c *cache) contradicts(rec *meta.Inode, at uint64, own *Node) error {
+// refuseContradiction compares a record, read at moment at, with the masters' earlier answers in
+// this session. If they conflict, the masters have gone back to an earlier state or are lying, and
+// their answers will no longer match the cache. So refuseContradiction returns an error and ends
+// the session; the next session begins with an empty cache. own is a node that the caller keeps
+// busy, or nil.
+func (c *cache) refuseContradiction(rec *meta.Inode, at uint64, own *Node) error {
 	n := c.nodes[rec.Ino]
 	if n == nil || n.gone {
 		return nil
 	}
 	var why error
-	switch idle := n == own || n.idle(); {
+	switch idle := n == own || n.hasNoPendingChanges(); {
 	case n.Rec.FID != rec.FID:
 		why = errOther
 	case rec.V < n.told && at > n.toldAt:
@@ -50,10 +51,10 @@ func (c *cache) endSession(why error) {
 	}
 }
 
-// compare looks for contradictions among records that came with a refusal.
-func (c *cache) compare(rows *wire.Rows, at uint64) {
+// checkRefusalRecords looks for contradictions among records that came with a refusal.
+func (c *cache) checkRefusalRecords(rows *wire.Rows, at uint64) {
 	for _, b := range rows.GetInodes() {
-		if rec, err := meta.ParseInode(b); err == nil && c.contradicts(&rec, at, nil) != nil {
+		if rec, err := meta.ParseInode(b); err == nil && c.refuseContradiction(&rec, at, nil) != nil {
 			return
 		}
 	}

@@ -28,8 +28,8 @@ func (tx *Tx) CrossBorder(n, dir *Node) {
 	}
 }
 
-// accepted says in which project the mount has accepted the writes to an open file.
-type accepted struct {
+// acceptedWrites says in which project the mount has accepted the writes to an open file.
+type acceptedWrites struct {
 	project lcfs.ProjectID // of the latest write
 	some    bool           // there has been a write
 	mixed   bool           // an earlier write had another project
@@ -51,26 +51,29 @@ func (v *DB) ProjectOfWrite(ino lcfs.Ino, known lcfs.ProjectID) lcfs.ProjectID {
 	} else if a.some {
 		known = a.project
 	}
-	if o.accepted = (accepted{project: known, some: true, mixed: a.outside(known)}); o.accepted != a {
-		o.remember(v.journal.shared, ino)
+	o.accepted = acceptedWrites{project: known, some: true, mixed: a.includesOtherProject(known)}
+	if o.accepted != a {
+		o.recordForHandover(v.journal.shared, ino)
 	}
 	return known
 }
 
-// number returns the Quota with which the batch sends the record of n; see meta.Crossing. A batch
-// with names marks only the inodes of CrossBorder, because the masters would try to move the
-// others, too.
-func (b *batch) number(known *cache, n *Node) lcfs.Ino {
+// projectNumberToSend returns the Quota with which the batch sends the record of n; see
+// meta.Crossing. A batch with names marks only the inodes of CrossBorder, because the masters would
+// try to move the others, too.
+func (b *batch) projectNumberToSend(known *cache, n *Node) lcfs.Ino {
 	if slices.Contains(b.crossing, n) {
 		return meta.Crossing
 	}
 	if b.alone && len(b.names) == 0 {
-		if o := known.opens[n.Rec.Ino]; o != nil && o.accepted.outside(n.Rec.Project()) {
+		if o := known.opens[n.Rec.Ino]; o != nil && o.accepted.includesOtherProject(n.Rec.Project()) {
 			return meta.Crossing
 		}
 	}
 	return n.Rec.Quota
 }
 
-// outside reports whether a write has claimed its room in another project than id.
-func (a *accepted) outside(id lcfs.ProjectID) bool { return a.mixed || a.some && a.project != id }
+// includesOtherProject reports whether a write has claimed its room in another project than id.
+func (a *acceptedWrites) includesOtherProject(id lcfs.ProjectID) bool {
+	return a.mixed || a.some && a.project != id
+}

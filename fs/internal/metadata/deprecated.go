@@ -50,6 +50,6 @@ func (v *DB) VolumeTrust() time.Duration {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	tx := &Tx{v: v}
-	tx.use(&Node{gone: true}) // only the lease on the volume covers such a node
+	tx.noteKernelTrust(&Node{gone: true}) // only the lease on the volume covers such a node
 	return tx.KernelTrust()
 }

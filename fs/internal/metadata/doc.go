@@ -93,8 +93,8 @@
 //
 // # Memory
 //
-// The cache bounds the number of its inodes (cache.sweep), and the bytes of their rows (memory.go).
-// It evicts an inode with all its rows, and never one with a pending change.
+// The cache bounds the number of its inodes (cache.evictIdleNodes), and the bytes of their rows
+// (memory.go). It evicts an inode with all its rows, and never one with a pending change.
 //
 // # Vast directories
 //

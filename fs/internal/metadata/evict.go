@@ -10,8 +10,8 @@ func (j *journal) evictNames(n *Node) {
 	if len(n.names) <= most {
 		return
 	}
-	n.kept = j.cache.tick()
-	pending := j.pending(n)
+	n.kept = j.cache.advanceClock()
+	pending := j.pendingNames(n)
 	if n.entries <= most-most/8 {
 		for name, e := range n.names {
 			if _, keep := pending[name]; e.Ino == 0 && !keep {
@@ -21,7 +21,7 @@ func (j *journal) evictNames(n *Node) {
 		return
 	}
 	if n.complete && !n.loose && n.sieve == nil {
-		n.sieve = newSieve(n.names)
+		n.sieve = newBloomFilter(n.names)
 	}
 	clear(n.names) // later names reuse the map's memory
 	maps.Copy(n.names, pending)
@@ -34,8 +34,8 @@ func (j *journal) evictNames(n *Node) {
 	n.loose, n.complete, n.wide, n.vast = false, false, true, true
 }
 
-// pending returns the names of a directory that pending changes touch.
-func (j *journal) pending(n *Node) map[string]entry {
+// pendingNames returns the names of a directory that pending changes touch.
+func (j *journal) pendingNames(n *Node) map[string]entry {
 	names := map[string]entry{}
 	keep := func(b *batch) {
 		for k := range b.names {
@@ -53,7 +53,7 @@ func (j *journal) pending(n *Node) map[string]entry {
 	return names
 }
 
-// lacks reports whether an uncached name is known not to exist.
-func (n *Node) lacks(name string) bool {
-	return n.complete || n.sieve != nil && !n.sieve.has(name)
+// isKnownAbsent reports whether an uncached name is known not to exist.
+func (n *Node) isKnownAbsent(name string) bool {
+	return n.complete || n.sieve != nil && !n.sieve.mayContain(name)
 }

@@ -42,7 +42,7 @@ type window struct {
 	v      uint64      // random, new with each change that is sent; 0 = not sent yet
 }
 
-// windows holds the windows of a file by number. Only known.drop removes any.
+// windows holds the windows of a file by number. Only knownWindows.dropWindow removes any.
 type windows struct {
 	of    map[uint32]*window
 	order []uint32 // the keys of the map, ascending; valid if the lengths are equal
@@ -58,21 +58,21 @@ func newWindows() windows { return windows{of: map[uint32]*window{}} }
 
 func (ws *windows) put(i uint32, w *window) {
 	if old := ws.of[i]; old != nil {
-		ws.taken -= old.taken()
+		ws.taken -= old.storedBytes()
 	}
 	ws.of[i] = w
-	ws.taken += w.taken()
+	ws.taken += w.storedBytes()
 }
 
-func (w *window) taken() int64 {
+func (w *window) storedBytes() int64 {
 	if w.loaded {
 		return w.stored
 	}
 	return lcfs.WindowSize
 }
 
-// load caches the extents of a window. No change of the file may be pending.
-func (ws *windows) load(i uint32, rows []meta.Extent) {
+// loadExtents caches the extents of a window. No change of the file may be pending.
+func (ws *windows) loadExtents(i uint32, rows []meta.Extent) {
 	if ws.read += len(rows); ws.read > maxRead {
 		for k, w := range ws.of {
 			if k > 0 && w.loaded {
@@ -83,8 +83,8 @@ func (ws *windows) load(i uint32, rows []meta.Extent) {
 		ws.read = len(rows)
 	}
 	w := ws.of[i]
-	ws.taken -= w.taken()
-	w.rows, w.stored, w.loaded = rows, bytesOf(rows), true
+	ws.taken -= w.storedBytes()
+	w.rows, w.stored, w.loaded = rows, sumExtentBytes(rows), true
 	ws.taken += w.stored
 }
 
@@ -119,7 +119,7 @@ func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 		if missing != nil {
 			continue
 		}
-		first := firstBehind(w.rows, p.Off)
+		first := firstExtentEndingAfter(w.rows, p.Off)
 		end := first
 		for end < len(w.rows) && w.rows[end].Off < p.End() {
 			end++
@@ -127,7 +127,7 @@ func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 		out = append(out, w.rows[first:end]...)
 	}
 	if missing != nil {
-		return nil, tx.needWindows(n, missing...)
+		return nil, tx.requireWindows(n, missing...)
 	}
 	return out, nil
 }
@@ -136,16 +136,16 @@ func (tx *Tx) Extents(n *Node, r lcfs.Range) ([]meta.Extent, error) {
 // code that covers a large range iterates over these parts.
 func (tx *Tx) Windows(n *Node, r lcfs.Range) (Parts, error) {
 	if !n.listed && r.Len > 0 && (r.Off < lcfs.WindowSize || n.Rec.Flags&FlagWindows != 0) {
-		return Parts{}, tx.needWindows(n, windowAt(r.Off)) // the answer also lists the other windows
+		return Parts{}, tx.requireWindows(n, windowIndexAt(r.Off)) // the answer also lists the other windows
 	}
-	return n.parts(r), nil
+	return n.extentsInRange(r), nil
 }
 
-func (tx *Tx) needWindows(n *Node, list ...uint32) error {
+func (tx *Tx) requireWindows(n *Node, list ...uint32) error {
 	ino := n.Rec.Ino
-	return tx.fetch(func(ctx context.Context) error {
+	return tx.requestFetch(func(ctx context.Context) error {
 		for _, i := range list {
-			if err := tx.v.fetch.window(ctx, ino, i); err != nil {
+			if err := tx.v.fetch.fetchWindow(ctx, ino, i); err != nil {
 				return err
 			}
 		}
@@ -173,28 +173,28 @@ func (tx *Tx) Stored(n *Node) (int64, error) {
 		sum += w.stored
 	}
 	if missing != nil {
-		return 0, tx.needWindows(n, missing...)
+		return 0, tx.requireWindows(n, missing...)
 	}
 	return min(sum, n.Rec.Size), nil
 }
 
 // Rows returns the number of cached extents in the window that contains off.
 func (n *Node) Rows(off int64) int {
-	if w := n.windows.of[windowAt(off)]; w != nil {
+	if w := n.windows.of[windowIndexAt(off)]; w != nil {
 		return len(w.rows)
 	}
 	return 0
 }
 
-func windowAt(off int64) uint32 { return uint32(off / lcfs.WindowSize) }
+func windowIndexAt(off int64) uint32 { return uint32(off / lcfs.WindowSize) }
 
-// parts is like Tx.Windows, for a file whose windows are listed.
-func (n *Node) parts(r lcfs.Range) Parts {
+// extentsInRange is like Tx.Windows, for a file whose windows are listed.
+func (n *Node) extentsInRange(r lcfs.Range) Parts {
 	p, ws := Parts{r: r}, &n.windows
 	if r.Len <= 0 {
 		return p
 	}
-	first, last := windowAt(r.Off), windowAt(r.End()-1)
+	first, last := windowIndexAt(r.Off), windowIndexAt(r.End()-1)
 	if last-first < 4 {
 		for i := int64(first); i <= int64(last); i++ {
 			if ws.of[uint32(i)] != nil {
@@ -215,8 +215,8 @@ func (n *Node) parts(r lcfs.Range) Parts {
 	return p
 }
 
-// firstBehind returns the index of the first extent that ends after off.
-func firstBehind(rows []meta.Extent, off int64) int {
+// firstExtentEndingAfter returns the index of the first extent that ends after off.
+func firstExtentEndingAfter(rows []meta.Extent, off int64) int {
 	i, _ := slices.BinarySearchFunc(rows, off, func(e meta.Extent, off int64) int {
 		if e.Off+int64(e.Len) <= off {
 			return -1
@@ -230,8 +230,8 @@ func firstBehind(rows []meta.Extent, off int64) int {
 // read these ranges with Extents.
 func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 	for len(extents) > 0 {
-		i, r, some := windowAt(extents[0].Off), extents[0].Range(), 1
-		for ; some < len(extents) && extents[some].Off >= r.End() && windowAt(extents[some].Off) == i; some++ {
+		i, r, some := windowIndexAt(extents[0].Off), extents[0].Range(), 1
+		for ; some < len(extents) && extents[some].Off >= r.End() && windowIndexAt(extents[some].Off) == i; some++ {
 			r.Len = extents[some].Range().End() - r.Off
 		}
 		w := n.windows.of[i]
@@ -239,18 +239,19 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 			w = &window{loaded: true, key: n.key}
 			n.windows.put(i, w)
 		}
-		d := tx.digest(n, i) // only once: it needs all rows if the key has changed, which can happen at any moment
+		// only once: it needs all rows if the key has changed, which can happen at any moment
+		d := tx.editWindowDigest(n, i)
 		// a window can have thousands of extents: work on the extents in r only, so that each
 		// insertion moves few
 		rows := w.rows
-		first, end := firstBehind(rows, r.Off), firstBehind(rows, r.End())
+		first, end := firstExtentEndingAfter(rows, r.Off), firstExtentEndingAfter(rows, r.End())
 		if end < len(rows) && rows[end].Off < r.End() {
 			end++
 		}
 		w.rows = slices.Clone(rows[first:end])
 		for _, e := range extents[:some] {
-			tx.cut(n, i, e.Range(), d)
-			tx.put(n, i, e, d)
+			tx.cutWindowRange(n, i, e.Range(), d)
+			tx.insertExtent(n, i, e, d)
 		}
 		w.rows = slices.Replace(rows, first, end, w.rows...)
 		extents = extents[some:]
@@ -260,21 +261,21 @@ func (tx *Tx) PutExtents(n *Node, extents []meta.Extent) error {
 
 // CutExtents turns r into a hole. This Tx must have read r with Extents.
 func (tx *Tx) CutExtents(n *Node, r lcfs.Range) error {
-	parts := n.parts(r)
+	parts := n.extentsInRange(r)
 	for i, number := range parts.list {
 		r, rows := parts.At(i), n.windows.of[number].rows
-		if first := firstBehind(rows, r.Off); first < len(rows) && rows[first].Off < r.End() {
-			tx.cut(n, number, r, tx.digest(n, number))
+		if first := firstExtentEndingAfter(rows, r.Off); first < len(rows) && rows[first].Off < r.End() {
+			tx.cutWindowRange(n, number, r, tx.editWindowDigest(n, number))
 		}
 	}
 	return nil
 }
 
-// cut removes r from the extents of window i, and keeps the parts outside r. d is the window's
-// digest.
-func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
+// cutWindowRange removes r from the extents of window i, and keeps the parts outside r. d is the
+// window's digest.
+func (tx *Tx) cutWindowRange(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 	w := n.windows.of[i]
-	first := firstBehind(w.rows, r.Off)
+	first := firstExtentEndingAfter(w.rows, r.Off)
 	end := first
 	for end < len(w.rows) && w.rows[end].Off < r.End() {
 		end++
@@ -287,30 +288,30 @@ func (tx *Tx) cut(n *Node, i uint32, r lcfs.Range, d *seal.Digest) {
 	for _, e := range old {
 		w.stored -= int64(e.Len)
 		n.windows.taken -= int64(e.Len)
-		d.Sub(w.item(n.Rec.FID, &e))
-		tx.extent(n, &e, false)
+		d.Sub(w.extentDigest(n.Rec.FID, &e))
+		tx.putExtentChange(n, &e, false)
 	}
 	if e := old[0]; e.Off < r.Off {
-		tx.put(n, i, e.Slice(lcfs.Range{Off: e.Off, Len: r.Off - e.Off}), d)
+		tx.insertExtent(n, i, e.Slice(lcfs.Range{Off: e.Off, Len: r.Off - e.Off}), d)
 	}
 	if e := old[len(old)-1]; e.Range().End() > r.End() {
-		tx.put(n, i, e.Slice(lcfs.Range{Off: r.End(), Len: e.Range().End() - r.End()}), d)
+		tx.insertExtent(n, i, e.Slice(lcfs.Range{Off: r.End(), Len: e.Range().End() - r.End()}), d)
 	}
 }
 
-// put inserts an extent into a hole.
-func (tx *Tx) put(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
+// insertExtent inserts an extent into a hole.
+func (tx *Tx) insertExtent(n *Node, i uint32, e meta.Extent, d *seal.Digest) {
 	w := n.windows.of[i]
-	w.rows = slices.Insert(w.rows, firstBehind(w.rows, e.Off), e)
+	w.rows = slices.Insert(w.rows, firstExtentEndingAfter(w.rows, e.Off), e)
 	w.stored += int64(e.Len)
 	n.windows.taken += int64(e.Len)
-	d.Add(w.item(n.Rec.FID, &e))
-	tx.extent(n, &e, true)
+	d.Add(w.extentDigest(n.Rec.FID, &e))
+	tx.putExtentChange(n, &e, true)
 }
 
-// digest returns the digest of the extents of window i, and marks the window as changed. The window
-// must be loaded, because a window from 1 on moves to the current key here.
-func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
+// editWindowDigest returns the digest of the extents of window i, and marks the window as changed.
+// The window must be loaded, because a window from 1 on moves to the current key here.
+func (tx *Tx) editWindowDigest(n *Node, i uint32) *seal.Digest {
 	rec := tx.Edit(n)
 	if i == 0 {
 		return &n.sums.Rows
@@ -321,37 +322,37 @@ func (tx *Tx) digest(n *Node, i uint32) *seal.Digest {
 		tx.b.windows++
 	}
 	w := n.windows.of[i]
-	if k := tx.v.sealer(n); !sameEpoch(w.key, k) {
-		n.dropWindow(i)
+	if k := tx.v.sealingKey(n); !sameEpoch(w.key, k) {
+		n.dropWindowFromDigest(i)
 		w.key = k
-		w.digest = w.sum(n.Rec.FID)
+		w.digest = w.sumExtentDigests(n.Rec.FID)
 	}
 	return &w.digest
 }
 
-// item returns an extent's term in the digest of its window.
-func (w *window) item(fid lcfs.FID, e *meta.Extent) seal.Digest {
+// extentDigest returns an extent's term in the digest of its window.
+func (w *window) extentDigest(fid lcfs.FID, e *meta.Extent) seal.Digest {
 	return w.key.Item(seal.ItemExtent, fid, e.Fields(make([]byte, 0, 64)))
 }
 
-// sum computes the digest of the window's extents.
-func (w *window) sum(fid lcfs.FID) (sum seal.Digest) {
+// sumExtentDigests computes the digest of the window's extents.
+func (w *window) sumExtentDigests(fid lcfs.FID) (sum seal.Digest) {
 	for i := range w.rows {
-		sum.Add(w.item(fid, &w.rows[i]))
+		sum.Add(w.extentDigest(fid, &w.rows[i]))
 	}
 	return sum
 }
 
-// record returns the term of the record of window i in the digest of its file.
-func (w *window) record(fid lcfs.FID, i uint32) seal.Digest {
+// recordDigest returns the term of the record of window i in the digest of its file.
+func (w *window) recordDigest(fid lcfs.FID, i uint32) seal.Digest {
 	row := meta.Window{Index: i, V: w.v}
 	return w.key.Item(seal.ItemWindow, fid, row.Fields(nil))
 }
 
-// dropWindow takes the record that window i has, if any, out of the file's digest.
-func (n *Node) dropWindow(i uint32) {
+// dropWindowFromDigest takes the record that window i has, if any, out of the file's digest.
+func (n *Node) dropWindowFromDigest(i uint32) {
 	if w := n.windows.of[i]; w.v != 0 {
-		n.sums.Rows.Sub(w.record(n.Rec.FID, i))
+		n.sums.Rows.Sub(w.recordDigest(n.Rec.FID, i))
 		w.v = 0
 	}
 }
@@ -361,18 +362,18 @@ func (n *Node) dropWindow(i uint32) {
 // versions, and the refused rows must not match it.
 func (n *Node) sealWindows(dst []meta.Window) []meta.Window {
 	for _, i := range n.resealed {
-		n.dropWindow(i)
+		n.dropWindowFromDigest(i)
 		w := n.windows.of[i]
 		w.v = max(1, rand.Uint64())
-		n.sums.Rows.Add(w.record(n.Rec.FID, i))
+		n.sums.Rows.Add(w.recordDigest(n.Rec.FID, i))
 		row := meta.Window{Ino: n.Rec.Ino, Index: i, V: w.v}
-		row.Auth = w.key.AuthenticateWindow(windowFields(n.Rec.FID, &row), w.digest)
+		row.Auth = w.key.AuthenticateWindow(encodeWindowFields(n.Rec.FID, &row), w.digest)
 		dst = append(dst, row)
 	}
 	n.resealed = n.resealed[:0]
 	return dst
 }
 
-func windowFields(fid lcfs.FID, w *meta.Window) []byte {
+func encodeWindowFields(fid lcfs.FID, w *meta.Window) []byte {
 	return w.Fields(append([]byte(nil), fid[:]...))
 }

@@ -19,11 +19,11 @@ func TestFileReadThrough(t *testing.T) {
 		ws.put(i, &window{})
 	}
 	for i := range uint32(1000) {
-		ws.load(i, rows)
+		ws.loadExtents(i, rows)
 		there, taken := 0, int64(0)
 		for _, w := range ws.of {
 			there += len(w.rows)
-			taken += w.taken()
+			taken += w.storedBytes()
 		}
 		if there > maxRead+2*len(rows) || !ws.of[i].loaded || !ws.of[0].loaded {
 			t.Fatalf("at window %d there are %d extents", i, there)

@@ -16,11 +16,11 @@ const pageSize = 2000
 // fetcher reads missing rows from the masters, verifies them and caches them. Callers of its
 // methods do not hold the lock, unless a comment says otherwise.
 type fetcher struct {
-	cache   *cache
-	master  Master
-	journal *journal      // sends an inode's pending changes before more of its rows are read
-	chunks  chunkCache    // guarded by DB.mu
-	soon    chan lcfs.Ino // directories whose next inodes should be prefetched
+	cache          *cache
+	master         Master
+	journal        *journal      // sends an inode's pending changes before more of its rows are read
+	chunks         chunkCache    // guarded by DB.mu
+	dirsToPrefetch chan lcfs.Ino // directories whose next inodes should be prefetched
 }
 
 type upkeepKey struct{}
@@ -29,15 +29,15 @@ type upkeepKey struct{}
 // other mount: if one does not return its write lease, they fail with Kind Busy.
 func ForUpkeep(ctx context.Context) context.Context { return context.WithValue(ctx, upkeepKey{}, true) }
 
-// get reads rows, and returns them with the moment just before the request.
-func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
+// getRows reads rows, and returns them with the moment just before the request.
+func (f *fetcher) getRows(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, error) {
 	if settled := f.journal.inherited.settled; settled != nil {
-		if err := await(ctx, settled); err != nil {
+		if err := awaitChannel(ctx, settled); err != nil {
 			return nil, 0, err
 		}
 	}
 	f.cache.mu.Lock()
-	at := f.cache.tick()
+	at := f.cache.advanceClock()
 	f.cache.mu.Unlock()
 	g.Upkeep = ctx.Value(upkeepKey{}) != nil
 	rows, err := f.master.Get(ctx, g)
@@ -45,8 +45,7 @@ func (f *fetcher) get(ctx context.Context, g *wire.Get) (*wire.Rows, uint64, err
 	return rows, at, err
 }
 
-// inodes reads the records of inodes.
-func (f *fetcher) inodes(ctx context.Context, inos ...lcfs.Ino) error {
+func (f *fetcher) fetchInodes(ctx context.Context, inos ...lcfs.Ino) error {
 	for len(inos) > 0 {
 		part := inos[:min(len(inos), pageSize)]
 		inos = inos[len(part):]
@@ -54,14 +53,14 @@ func (f *fetcher) inodes(ctx context.Context, inos ...lcfs.Ino) error {
 		for i, ino := range part {
 			g.Inodes[i] = uint64(ino)
 		}
-		rows, at, err := f.get(ctx, g)
+		rows, at, err := f.getRows(ctx, g)
 		if err != nil {
 			return err
 		}
 		f.cache.mu.Lock()
-		err = f.cache.install(rows, at, nil)
+		err = f.cache.installInodes(rows, at, nil)
 		if err == nil && len(rows.Inodes) < len(part) {
-			f.cache.noteMissing(part, rows, at)
+			f.cache.markMissingInodesGone(part, rows, at)
 		}
 		f.cache.mu.Unlock()
 		if err != nil {
@@ -71,9 +70,9 @@ func (f *fetcher) inodes(ctx context.Context, inos ...lcfs.Ino) error {
 	return nil
 }
 
-// quiesce marks an inode as busy, waits until none of its changes is pending, and runs read without
-// the lock.
-func (f *fetcher) quiesce(ctx context.Context, ino lcfs.Ino, read func(*Node) error) error {
+// readWhenIdle marks an inode as busy, waits until none of its changes is pending, and runs read
+// without the lock.
+func (f *fetcher) readWhenIdle(ctx context.Context, ino lcfs.Ino, read func(*Node) error) error {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	n := f.cache.nodes[ino]
@@ -81,7 +80,7 @@ func (f *fetcher) quiesce(ctx context.Context, ino lcfs.Ino, read func(*Node) er
 		return nil // the operation finds out when it starts again
 	}
 	if wait := n.busy; wait != nil {
-		return f.cache.unlocked(func() error { return await(ctx, wait) })
+		return f.cache.runUnlocked(func() error { return awaitChannel(ctx, wait) })
 	}
 	mine := make(chan struct{})
 	n.busy = mine
@@ -90,23 +89,23 @@ func (f *fetcher) quiesce(ctx context.Context, ino lcfs.Ino, read func(*Node) er
 		close(mine)
 	}()
 	for n.batch != nil {
-		if err := f.journal.await(ctx, n.batch); err != nil {
+		if err := f.journal.awaitBatch(ctx, n.batch); err != nil {
 			return err
 		}
 	}
-	return f.cache.unlocked(func() error { return read(n) })
+	return f.cache.runUnlocked(func() error { return read(n) })
 }
 
-// xattrs reads all extended attributes of an inode.
-func (f *fetcher) xattrs(ctx context.Context, ino lcfs.Ino) error {
-	return f.quiesce(ctx, ino, func(n *Node) error {
-		rows, at, err := f.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, Xattrs: []uint64{uint64(ino)}})
+// fetchXattrs reads all extended attributes of an inode.
+func (f *fetcher) fetchXattrs(ctx context.Context, ino lcfs.Ino) error {
+	return f.readWhenIdle(ctx, ino, func(n *Node) error {
+		rows, at, err := f.getRows(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, Xattrs: []uint64{uint64(ino)}})
 		if err != nil {
 			return err
 		}
 		f.cache.mu.Lock()
 		defer f.cache.mu.Unlock()
-		if ok, err := f.cache.refresh(n, ino, rows, at); err != nil || !ok {
+		if ok, err := f.cache.refreshNode(n, ino, rows, at); err != nil || !ok {
 			return err
 		}
 		if err := n.installXattrs(f.cache, rows); err != nil {
@@ -117,7 +116,7 @@ func (f *fetcher) xattrs(ctx context.Context, ino lcfs.Ino) error {
 }
 
 func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
-	k, err := c.keys(&n.Rec)
+	k, err := c.rowKeysOf(&n.Rec)
 	if err != nil {
 		return err
 	}
@@ -128,7 +127,7 @@ func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
 		if err != nil {
 			return err
 		}
-		name, x, err := openXattr(k, n.Rec.FID, &row)
+		name, x, err := decryptXattr(k, n.Rec.FID, &row)
 		if err != nil {
 			return err
 		}
@@ -142,11 +141,11 @@ func (n *Node) installXattrs(c *cache, rows *wire.Rows) error {
 	return nil
 }
 
-// awaitTurn waits until no other mount has a lease on the inodes of a refused batch. If many is
-// set, it also waits for this mount's turn among the mounts that want to change them. It then
-// fetches the inodes again, and returns the moment just before the first request. mu is held, but
-// not while waiting.
-func (f *fetcher) awaitTurn(ctx context.Context, b *batch, many bool) (at uint64, err error) {
+// awaitTurnAndRefetch waits until no other mount has a lease on the inodes of a refused batch. If
+// many is set, it also waits for this mount's turn among the mounts that want to change them. It
+// then fetches the inodes again, and returns the moment just before the first request. mu is held,
+// but not while waiting.
+func (f *fetcher) awaitTurnAndRefetch(ctx context.Context, b *batch, many bool) (at uint64, err error) {
 	for touched := range slices.Chunk(b.touched, pageSize) {
 		g := &wire.Get{Alone: true, Turn: many}
 		for _, n := range touched {
@@ -154,13 +153,13 @@ func (f *fetcher) awaitTurn(ctx context.Context, b *batch, many bool) (at uint64
 		}
 		var rows *wire.Rows
 		var read uint64
-		err := f.cache.reading(func() (err error) {
-			if rows, read, err = f.get(ctx, g); err != nil {
+		err := f.cache.readUnlocked(func() (err error) {
+			if rows, read, err = f.getRows(ctx, g); err != nil {
 				return err
 			}
 			f.cache.mu.Lock()
 			defer f.cache.mu.Unlock()
-			return f.cache.install(rows, read, nil)
+			return f.cache.installInodes(rows, read, nil)
 		})
 		if err != nil {
 			return 0, err

@@ -26,8 +26,8 @@ func (n *Node) ForeignChange(own lcfs.SessionID) int64 {
 	return n.content.changed
 }
 
-// historyWith returns the history of n after the mount has read the new version rec.
-func (c *cache) historyWith(n *Node, rec *meta.Inode) contentHistory {
+// contentHistoryAfter returns the history of n after the mount has read the new version rec.
+func (c *cache) contentHistoryAfter(n *Node, rec *meta.Inode) contentHistory {
 	h := n.content
 	if !h.known {
 		h = c.dropped[rec.Ino]
@@ -39,8 +39,8 @@ func (c *cache) historyWith(n *Node, rec *meta.Inode) contentHistory {
 	return contentHistory{known: true, mtime: rec.Mtime, changed: rec.Ctime, by: rec.SID}
 }
 
-// keepHistory keeps the history of a node that a refusal drops.
-func (c *cache) keepHistory(n *Node) {
+// saveContentHistory keeps the history of a node that a refusal drops.
+func (c *cache) saveContentHistory(n *Node) {
 	if len(c.dropped) >= maxDropped {
 		clear(c.dropped)
 	}

@@ -18,7 +18,7 @@ type inheritance struct {
 	left    int           // batches without an answer; guarded by DB.mu
 	settled chan struct{} // closed when left is 0; nil: nothing was inherited
 	// The batches' inodes count as open until then. The previous process may have closed a file
-	// without a name while the change that names it was pending; see DB.close.
+	// without a name while the change that names it was pending; see DB.closeHandle.
 	held []lcfs.Ino
 }
 
@@ -34,7 +34,7 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	j := v.journal
-	v.leases.inherit(v.tick())
+	v.leases.inheritFromRecords(v.advanceClock())
 	v.inheritKernelHolds()
 	var last uint64 // order of the last command
 	for _, r := range j.shared.Inherited(handover.Command) {
@@ -43,11 +43,11 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 			return nil, err
 		}
 		last = r.Order()
-		j.adopt(b)
-		if j.track(b); !b.alone {
-			j.order.follow(b, cmd.Seq)
+		j.adoptInheritedBatch(b)
+		if j.trackInFlight(b); !b.alone {
+			j.order.appendBatch(b, cmd.Seq)
 		}
-		resend(cmd, func(r *wire.Result, err error) { j.finish(b, r, err) })
+		resend(cmd, func(r *wire.Result, err error) { j.handleAnswer(b, r, err) })
 	}
 	next, nodes := newBatch(), map[lcfs.Ino]*Node{}
 	for _, r := range j.shared.Inherited(handover.Change) {
@@ -57,9 +57,9 @@ func (v *DB) Inherit(resend Resend) ([]*Promise, error) {
 			return nil, err
 		}
 	}
-	if !next.empty() {
-		j.adopt(next)
-		j.send(next, j.master.Queue)
+	if !next.isEmpty() {
+		j.adoptInheritedBatch(next)
+		j.sendBatch(next, j.master.Queue)
 	}
 	return v.inheritPromises(), nil
 }
@@ -73,11 +73,11 @@ func (v *DB) TakeoverSettled() <-chan struct{} { return v.journal.inherited.sett
 func (v *DB) Reopen(ino lcfs.Ino, fid lcfs.FID) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.opens.reopen(ino, fid)
+	v.opens.addInheritedHandle(ino, fid)
 }
 
-func (s opens) reopen(ino lcfs.Ino, fid lcfs.FID) *open {
-	o := s.hold(ino, nil)
+func (s openInodes) addInheritedHandle(ino lcfs.Ino, fid lcfs.FID) *openInode {
+	o := s.addHandle(ino, nil)
 	o.told, o.firm = true, true
 	if fid != (lcfs.FID{}) {
 		o.fid = fid
@@ -94,8 +94,8 @@ const (
 	openMixed
 )
 
-// remember records the fields of o that the next process cannot find out.
-func (o *open) remember(shared *handover.Memory, ino lcfs.Ino) {
+// recordForHandover records the fields of o that the next process cannot find out.
+func (o *openInode) recordForHandover(shared *handover.Memory, ino lcfs.Ino) {
 	a := o.accepted
 	o.record.Replace(shared.Put(handover.Open, nil, uint64(ino), handover.Flag(o.doubted), uint64(a.project),
 		handover.Flag(a.some), handover.Flag(a.mixed)))
@@ -111,16 +111,17 @@ func (v *DB) InheritOpens(dirty func(lcfs.Ino) bool) (held []lcfs.Ino) {
 		holds := dirty(ino) // without mu, as package filedata commits under its own locks
 		v.mu.Lock()
 		if holds {
-			v.opens.reopen(ino, lcfs.FID{})
+			v.opens.addInheritedHandle(ino, lcfs.FID{})
 			held = append(held, ino)
 		}
 		if o := v.opens[ino]; o == nil {
 			r.Drop()
 		} else {
 			o.record.Replace(r)
-			o.accepted = accepted{lcfs.ProjectID(r.Word(openProject)), r.Word(openSome) != 0, r.Word(openMixed) != 0}
+			o.accepted = acceptedWrites{lcfs.ProjectID(r.Word(openProject)),
+				r.Word(openSome) != 0, r.Word(openMixed) != 0}
 			if o.doubted = r.Word(openDoubted) != 0; o.doubted {
-				v.recheckSoon()
+				v.scheduleOpenRecheck()
 			}
 		}
 		v.mu.Unlock()
@@ -128,7 +129,7 @@ func (v *DB) InheritOpens(dirty func(lcfs.Ino) bool) (held []lcfs.Ino) {
 	return held
 }
 
-func (ls *leases) inherit(at uint64) {
+func (ls *leases) inheritFromRecords(at uint64) {
 	for _, r := range ls.shared.Inherited(handover.Lease) {
 		ino := lcfs.Ino(r.Word(0))
 		ls.records[ino] = r
@@ -136,13 +137,14 @@ func (ls *leases) inherit(at uint64) {
 	}
 	if whole := ls.held[lcfs.WholeVolume]; whole != nil { // the others have ended with its grant
 		ls.held = map[lcfs.Ino]*lease{lcfs.WholeVolume: whole}
-		ls.recordEnded()
+		ls.dropEndedRecords()
 	}
 }
 
-// adopt makes a batch part of the inheritance. If the masters refuse the batch, its inodes get a
-// loss, but the UndoneHandler gets nothing: the cache has no names to describe it with.
-func (j *journal) adopt(b *batch) {
+// adoptInheritedBatch makes a batch part of the inheritance. If the masters refuse the batch, its
+// inodes get a loss, but the UndoneHandler gets nothing: the cache has no names to describe it
+// with.
+func (j *journal) adoptInheritedBatch(b *batch) {
 	in := &j.inherited
 	if in.left++; in.settled == nil {
 		in.settled = make(chan struct{})
@@ -150,13 +152,13 @@ func (j *journal) adopt(b *batch) {
 	b.inherited, b.undone = true, true
 	for _, n := range b.touched {
 		// The masters cannot tell the directory of an inode that they do not have yet.
-		j.cache.opens.reopen(n.Rec.Ino, n.Rec.FID).dir = n.Rec.Home()
+		j.cache.opens.addInheritedHandle(n.Rec.Ino, n.Rec.FID).dir = n.Rec.Home()
 		in.held = append(in.held, n.Rec.Ino)
 	}
 }
 
-// settle is called when the masters have answered an inherited batch.
-func (j *journal) settle() {
+// noteInheritedAnswer is called when the masters have answered an inherited batch.
+func (j *journal) noteInheritedAnswer() {
 	in := &j.inherited
 	if in.left--; in.left > 0 {
 		return
@@ -165,7 +167,7 @@ func (j *journal) settle() {
 	for _, ino := range in.held {
 		o := j.cache.opens[ino]
 		if o.handles--; o.handles == 0 {
-			j.cache.opens.forget(ino)
+			j.cache.opens.removeUnused(ino)
 			closed = append(closed, ino)
 		}
 	}
@@ -176,8 +178,8 @@ func (j *journal) settle() {
 	close(in.settled)
 }
 
-func (j *journal) readMark(r *fields.Reader) mark {
-	return mark{j.shared.Note(r.U64()), lcfs.Ino(r.U64())}
+func (j *journal) readCompletionMark(r *fields.Reader) completionMark {
+	return completionMark{j.shared.Note(r.U64()), lcfs.Ino(r.U64())}
 }
 
 func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, error) {
@@ -185,7 +187,7 @@ func (j *journal) readCommand(record handover.Record) (*batch, *wire.Command, er
 	b.command, b.alone = record, record.Word(commandAlone) != 0
 	r := fields.Read(record.Body())
 	for range r.Count(markSize) {
-		m := j.readMark(&r)
+		m := j.readCompletionMark(&r)
 		m.note.Sent(m.ino)
 		b.marks = append(b.marks, m)
 	}
@@ -225,18 +227,19 @@ func (j *journal) readChange(b *batch, nodes map[lcfs.Ino]*Node, record handover
 				nodes[n.Rec.Ino], b.touched = n, append(b.touched, n)
 			}
 		case itemName:
-			b.name(lcfs.Ino(r.U64()), string(r.Bytes()), readRow(&r, meta.ParseDentry), readRow(&r, meta.ParseDentry))
+			b.putNameChange(lcfs.Ino(r.U64()), string(r.Bytes()),
+				readRow(&r, meta.ParseDentry), readRow(&r, meta.ParseDentry))
 		case itemExtent:
 			add, ino, e := r.U8() != 0, lcfs.Ino(r.U64()), readRow(&r, meta.ParseExtent)
-			b.extent(ino, &e, add)
+			b.putExtentChange(ino, &e, add)
 		case itemXattr:
 			had, row := r.U8() != 0, readRow(&r, meta.ParseXattr)
 			if len(row.Value) == 0 { // a sealed value is never empty
 				row.Value = nil
 			}
-			b.xattr(row, had)
+			b.putXattrChange(row, had)
 		case itemMark:
-			if m := j.readMark(&r); !r.Failed() {
+			if m := j.readCompletionMark(&r); !r.Failed() {
 				m.note.Made(m.ino)
 			}
 		default:
@@ -252,7 +255,7 @@ func (j *journal) readChange(b *batch, nodes map[lcfs.Ino]*Node, record handover
 func (j *journal) readNode(r *fields.Reader) (n *Node, err error) {
 	const windowSize = 4 + 4 + 8 + 32
 	n = &Node{}
-	n.hold(readRow(r, meta.ParseInode))
+	n.setRecord(readRow(r, meta.ParseInode))
 	r.Fixed(n.sums.Rows[:])
 	r.Fixed(n.sums.Xattrs[:])
 	windows := r.Count(windowSize)
@@ -279,7 +282,7 @@ func (v *DB) inheritPromises() []*Promise {
 			Name: string(r.Body()), At: int64(r.Word(promiseTime)), record: r, nlink: 1}
 		p.node = &Node{Rec: meta.Inode{Ino: p.Ino, Mode: meta.TypeFile}}
 		v.promises.add(p)
-		v.opens.reopen(p.Ino, lcfs.FID{})
+		v.opens.addInheritedHandle(p.Ino, lcfs.FID{})
 		shared.Note(r.Word(promiseRequest)).Made(p.Ino)
 	}
 	return slices.Clone(v.promises.list)

@@ -14,7 +14,7 @@ import (
 )
 
 // journal holds the pending changes and sends them in the order in which they were made. It is
-// guarded by DB.mu, which callers hold for all methods except run and finish.
+// guarded by DB.mu, which callers hold for all methods except run and handleAnswer.
 type journal struct {
 	cache  *cache
 	master Master
@@ -28,72 +28,72 @@ type journal struct {
 	inFlight map[*batch]struct{} // sent, not answered
 	sent     int                 // number of inodes that the batches in flight touch
 	undone   undoneBatches
-	order    order
+	order    batchOrder
 	// the masters had no space for the last batch: changes bypass the journal, so that callers get
 	// the error
 	full bool
 
-	draft     draft
+	draft     recordDraft
 	inherited inheritance
 }
 
-// busy reports whether new changes must wait, because too many are in flight or these will be
-// refused.
-func (j *journal) busy() bool {
+// mustDelayChanges reports whether new changes must wait, because too many are in flight or these
+// will be refused.
+func (j *journal) mustDelayChanges() bool {
 	return len(j.inFlight) >= j.cache.maxInFlight || j.sent >= j.cache.maxSent || j.order.undoing
 }
 
-// send passes a batch to the session. by is Master.Submit or Master.Queue.
-func (j *journal) send(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
-	j.track(b)
+// sendBatch passes a batch to the session. by is Master.Submit or Master.Queue.
+func (j *journal) sendBatch(b *batch, by func(func(lcfs.SessionID, uint64) *wire.Command, func(*wire.Result, error))) {
+	j.trackInFlight(b)
 	by(func(sid lcfs.SessionID, seq uint64) *wire.Command {
-		cmd := b.commit(j.cache, sid, seq)
+		cmd := b.buildCommit(j.cache, sid, seq)
 		if !b.alone {
-			cmd.After = j.order.follow(b, seq)
+			cmd.After = j.order.appendBatch(b, seq)
 		}
 		j.recordCommand(b, seq, cmd)
 		return cmd
-	}, func(r *wire.Result, err error) { j.finish(b, r, err) })
-	b.dropChanges()
+	}, func(r *wire.Result, err error) { j.handleAnswer(b, r, err) })
+	b.dropChangeRecords()
 }
 
-// track counts a batch as in flight.
-func (j *journal) track(b *batch) {
-	b.sent = j.cache.tick()
+// trackInFlight counts a batch as in flight.
+func (j *journal) trackInFlight(b *batch) {
+	b.sent = j.cache.advanceClock()
 	j.inFlight[b] = struct{}{}
 	j.sent += len(b.touched)
 	j.cache.newBytes.Add(int64(len(b.names)*cachedName + len(b.extents)*cachedExtent + b.size))
 }
 
-// finish handles the masters' answer to a batch.
-func (j *journal) finish(b *batch, r *wire.Result, err error) {
+// handleAnswer handles the masters' answer to a batch.
+func (j *journal) handleAnswer(b *batch, r *wire.Result, err error) {
 	_ = j.fault.At("journal.answered")
-	j.conclude(b, r, err)
+	j.concludeBatch(b, r, err)
 	if b.answered != nil {
 		b.answered(b.err)
 	}
 }
 
-func (j *journal) conclude(b *batch, r *wire.Result, err error) {
+func (j *journal) concludeBatch(b *batch, r *wire.Result, err error) {
 	j.cache.mu.Lock()
 	defer j.cache.mu.Unlock()
 	delete(j.inFlight, b)
 	j.sent -= len(b.touched)
 	if err == nil && len(r.GetFreed()) > 0 {
-		err = j.dropFreed(b, r)
+		err = j.dropFreedInodes(b, r)
 	}
 	if !b.alone {
-		err = j.keepOrder(b, err)
+		err = j.propagateRefusal(b, err)
 	}
 	j.full = lcfs.KindOf(err) == lcfs.NoSpace
 	if err != nil {
-		j.cache.compare(r.GetRows(), b.sent) // before forget drops the cached records
-		j.forget(b, err)
+		j.cache.checkRefusalRecords(r.GetRows(), b.sent) // before dropRefusedNodes drops the cached records
+		j.dropRefusedNodes(b, err)
 		if r.GetRows() != nil {
 			// a record that fails verification is fetched again later, and reported then
-			_ = j.cache.install(r.Rows, b.sent, nil)
+			_ = j.cache.installInodes(r.Rows, b.sent, nil)
 		}
-		j.cache.forgotAt = j.cache.tick()
+		j.cache.forgotAt = j.cache.advanceClock()
 	}
 	for _, n := range b.touched {
 		if n.batch == b {
@@ -106,22 +106,22 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 		if err == nil {
 			n.content.known, n.content.mtime = true, n.Rec.Mtime
 		}
-		n.heard(b, err, j.cache.clock)
+		n.noteBatchAnswer(b, err, j.cache.clock)
 		j.evictNames(n)
 		if b.alone && n.busy == b.done {
 			n.busy = nil
 		}
 	}
-	j.release(b)
+	j.reportDeferredCloses(b)
 	if err != nil && !b.alone {
 		j.log.Error("changes were refused and are lost", "err", err, "inodes", len(b.touched))
-		j.lose(b, err)
+		j.recordLosses(b, err)
 	}
 	if err != nil {
 		j.undone.add(b, err)
 	}
 	if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
-		j.undone.tell(j.inFlight)
+		j.undone.deliverIfSettled(j.inFlight)
 	}
 	for _, m := range b.marks {
 		if err == nil {
@@ -132,27 +132,27 @@ func (j *journal) conclude(b *batch, r *wire.Result, err error) {
 	}
 	b.command.Drop() // only now: notes and losses have taken its place
 	if b.inherited {
-		j.settle()
+		j.noteInheritedAnswer()
 	}
 	b.err, b.leased = err, r.GetLeased()
 	close(b.done)
 }
 
-// lose records a loss for each inode that a batch has changed.
-func (j *journal) lose(b *batch, why error) {
+// recordLosses records a loss for each inode that a batch has changed.
+func (j *journal) recordLosses(b *batch, why error) {
 	for _, n := range b.touched {
 		j.losses.Add(n.Rec.Ino, &lcfs.Error{Op: "change", Kind: lcfs.KindOf(why), Ino: n.Rec.Ino, Err: why})
 	}
 }
 
-// forget drops the cached inodes of a refused batch.
-func (j *journal) forget(b *batch, why error) {
+// dropRefusedNodes drops the cached inodes of a refused batch.
+func (j *journal) dropRefusedNodes(b *batch, why error) {
 	for _, n := range b.touched {
 		if j.cache.nodes[n.Rec.Ino] == n {
 			if b.alone && lcfs.KindOf(why) == lcfs.Conflict {
-				j.cache.keep(n, b)
+				j.cache.saveWindows(n, b)
 			}
-			j.cache.keepHistory(n)
+			j.cache.saveContentHistory(n)
 			delete(j.cache.nodes, n.Rec.Ino)
 			if n.Rec.V <= 1 { // the inode was new: a new directory takes its lease with it
 				j.cache.leases.end(n.Rec.Ino)
@@ -166,36 +166,36 @@ func (j *journal) forget(b *batch, why error) {
 // take effect must not be reported as interrupted.
 func (j *journal) sendAlone(ctx context.Context, b *batch) error {
 	ctx.Done() // tells package fusefs that the operation blocks
-	j.startAlone(b)
-	return j.cache.unlocked(func() error {
+	j.queueAlone(b)
+	return j.cache.runUnlocked(func() error {
 		j.master.Send()
 		<-b.done
 		return b.err
 	})
 }
 
-// startAlone queues a change in the session by itself. The caller must then call Master.Send.
-func (j *journal) startAlone(b *batch) {
+// queueAlone queues a change in the session by itself. The caller must then call Master.Send.
+func (j *journal) queueAlone(b *batch) {
 	b.alone, b.marks = true, slices.Clone(j.draft.marks)
 	for _, n := range b.touched {
 		n.busy = b.done
 	}
-	j.send(b, j.master.Queue)
+	j.sendBatch(b, j.master.Queue)
 }
 
-// sendNext sends the batch that is collecting changes.
-func (j *journal) sendNext() {
-	if b := j.next; b != nil && !b.empty() {
+// sendNextBatch sends the batch that is collecting changes.
+func (j *journal) sendNextBatch() {
+	if b := j.next; b != nil && !b.isEmpty() {
 		j.next = nil
-		j.send(b, j.master.Submit)
+		j.sendBatch(b, j.master.Submit)
 	}
 }
 
-// grew sends the next batch at once if it is full; otherwise it wakes run, which sends the batch
-// soon.
-func (j *journal) grew() {
-	if j.next.full() {
-		j.sendNext()
+// scheduleNextBatch sends the next batch at once if it is full; otherwise it wakes run, which sends
+// the batch soon.
+func (j *journal) scheduleNextBatch() {
+	if j.next.isFull() {
+		j.sendNextBatch()
 		return
 	}
 	select {
@@ -212,29 +212,29 @@ func (j *journal) run(ctx context.Context) error {
 			return nil
 		case <-j.wake:
 		}
-		if pause(ctx, batchAge) != nil {
+		if sleepOrInterrupt(ctx, batchAge) != nil {
 			return nil
 		}
 		j.cache.mu.Lock()
-		j.sendNext()
+		j.sendNextBatch()
 		j.cache.mu.Unlock()
 	}
 }
 
-// await sends b if it is still unsent, and waits for the answer. mu is not held while waiting.
-func (j *journal) await(ctx context.Context, b *batch) error {
+// awaitBatch sends b if it is still unsent, and waits for the answer. mu is not held while waiting.
+func (j *journal) awaitBatch(ctx context.Context, b *batch) error {
 	if b == j.next {
-		j.sendNext()
+		j.sendNextBatch()
 	}
-	return j.cache.unlocked(func() error { return await(ctx, b.done) })
+	return j.cache.runUnlocked(func() error { return awaitChannel(ctx, b.done) })
 }
 
 // flush waits until the masters have answered all changes made so far. If they refuse a batch,
 // flush returns its error. mu is not held while waiting.
 func (j *journal) flush(ctx context.Context) (refused error) {
-	j.sendNext()
+	j.sendNextBatch()
 	for _, b := range slices.Collect(maps.Keys(j.inFlight)) {
-		if err := j.cache.unlocked(func() error { return await(ctx, b.done) }); err != nil {
+		if err := j.cache.runUnlocked(func() error { return awaitChannel(ctx, b.done) }); err != nil {
 			return err
 		}
 		if b.err != nil && !b.alone {
@@ -252,10 +252,10 @@ func (j *journal) reset(cause error) {
 	if j.next != nil {
 		j.undone.add(j.next, lcfs.Fenced)
 	}
-	j.undone.tellAll()
+	j.undone.deliverAll()
 	if j.next != nil {
-		j.lose(j.next, cause)
-		j.next.dropChanges()
+		j.recordLosses(j.next, cause)
+		j.next.dropChangeRecords()
 	}
 	j.next, j.order.last = nil, nil
 }

@@ -18,12 +18,12 @@ type kernelHold struct {
 	shares.Party      // the inode's project, and the user who removed it
 	// The removal, if it was sent alone. The masters may still refuse it while it is in flight.
 	removal *batch
-	// ends the wait for the inode's room; nil: no operation waits. See expectRoom.
+	// ends the wait for the inode's room; nil: no operation waits. See expectFreedRoom.
 	released func()
 	old      bool // the hold was the inode's only handle at the last review
 }
 
-func (s opens) kernelHold(ino lcfs.Ino) *kernelHold {
+func (s openInodes) kernelHold(ino lcfs.Ino) *kernelHold {
 	if o := s[ino]; o != nil {
 		return o.kernel
 	}
@@ -54,29 +54,31 @@ func (tx *Tx) HoldForKernel(n *Node, user shares.User) {
 		}
 		h.record = v.journal.shared.Put(handover.KernelHold, nil, uint64(ino), handover.Flag(h.file), uint64(h.Project),
 			uint64(user))
-		o := v.opens.hold(ino, n)
+		o := v.opens.addHandle(ino, n)
 		o.dir, o.firm, o.kernel = n.Rec.Home(), true, h
 	}
 	if h.removal, tx.heldForKernel = nil, ino; !tx.journaled {
 		h.removal = tx.b
 	}
-	v.expectRoom(ino)
+	v.expectFreedRoom(ino)
 }
 
-// expectRoom makes operations in a full project wait for the room of an inode that only the kernel
-// holds. The kernel usually forgets the inode at once. If not, a review ends the wait.
-func (v *DB) expectRoom(ino lcfs.Ino) {
+// expectFreedRoom makes operations in a full project wait for the room of an inode that only the
+// kernel holds. The kernel usually forgets the inode at once. If not, a review ends the wait.
+func (v *DB) expectFreedRoom(ino lcfs.Ino) {
 	h := v.opens.kernelHold(ino)
-	if h != nil && h.Project != 0 && h.released == nil && v.rooms != nil && v.opens.handles(ino) == 1 {
+	if h != nil && h.Project != 0 && h.released == nil && v.rooms != nil && v.opens.handleCount(ino) == 1 {
 		h.released = v.rooms.ExpectRoom(h.Project)
 	}
 }
 
-// refused reports whether the masters have refused the removal. The inode then has its name, and
-// they may know nothing of the hold. h may be nil.
-func (h *kernelHold) refused() bool { return h != nil && h.removal != nil && h.removal.err != nil }
+// isRemovalRefused reports whether the masters have refused the removal. The inode then has its
+// name, and they may know nothing of the hold. h may be nil.
+func (h *kernelHold) isRemovalRefused() bool {
+	return h != nil && h.removal != nil && h.removal.err != nil
+}
 
-func (h *kernelHold) endWait() {
+func (h *kernelHold) endWaitForRoom() {
 	if h.released != nil {
 		h.released()
 		h.released = nil
@@ -87,10 +89,10 @@ func (h *kernelHold) endWait() {
 func (v *DB) ReleaseForKernel(ino lcfs.Ino) (gone bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.releaseForKernel(ino)
+	return v.releaseKernelHold(ino)
 }
 
-func (v *DB) releaseForKernel(ino lcfs.Ino) (gone bool) {
+func (v *DB) releaseKernelHold(ino lcfs.Ino) (gone bool) {
 	h := v.opens.kernelHold(ino)
 	if h == nil {
 		return false
@@ -101,8 +103,8 @@ func (v *DB) releaseForKernel(ino lcfs.Ino) (gone bool) {
 	v.opens[ino].kernel = nil
 	v.kernelHolds.Add(h.Party, -1)
 	h.record.Drop()
-	defer h.endWait()
-	return v.close(ino)
+	defer h.endWaitForRoom()
+	return v.closeHandle(ino)
 }
 
 // ReviewKernelHolds calls review, without the lock, for each inode that only the kernel has held
@@ -114,8 +116,8 @@ func (v *DB) ReviewKernelHolds(all bool, review func(ino lcfs.Ino, file bool)) {
 	for ino, o := range v.opens {
 		switch h, only := o.kernel, o.handles == 1; {
 		case h == nil:
-		case h.refused():
-			v.releaseForKernel(ino)
+		case h.isRemovalRefused():
+			v.releaseKernelHold(ino)
 		case all || only && h.old:
 			due[ino] = h
 		default:
@@ -126,7 +128,7 @@ func (v *DB) ReviewKernelHolds(all bool, review func(ino lcfs.Ino, file bool)) {
 		v.mu.Unlock()
 		review(ino, h.file)
 		v.mu.Lock()
-		h.endWait()
+		h.endWaitForRoom()
 	}
 }
 
@@ -139,7 +141,7 @@ func (v *DB) inheritKernelHolds() {
 		}
 		h := &kernelHold{record: r, file: r.Word(kernelHoldFile) != 0}
 		h.Project, h.User = lcfs.ProjectID(r.Word(kernelHoldProject)), shares.User(r.Word(kernelHoldUser))
-		v.opens.reopen(ino, lcfs.FID{}).kernel = h
+		v.opens.addInheritedHandle(ino, lcfs.FID{}).kernel = h
 		v.kernelHolds.Add(h.Party, 1)
 	}
 }

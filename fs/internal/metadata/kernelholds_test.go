@@ -13,7 +13,7 @@ import (
 // After a takeover, operations in a full project must still wait for the room of a removed file.
 func TestInheritKernelHold(t *testing.T) {
 	process := func(shared *handover.Memory) *DB {
-		return &DB{cache: &cache{opens: opens{}}, journal: &journal{shared: shared},
+		return &DB{cache: &cache{opens: openInodes{}}, journal: &journal{shared: shared},
 			kernelHolds: shares.NewPool(2)}
 	}
 	memory := handovertest.New(t)
@@ -28,7 +28,7 @@ func TestInheritKernelHold(t *testing.T) {
 
 // A user with a full share of the holds gets no more of them, but another user does.
 func TestSharesOfKernelHolds(t *testing.T) {
-	v := &DB{cache: &cache{opens: opens{}}, journal: &journal{}, kernelHolds: shares.NewPool(4)}
+	v := &DB{cache: &cache{opens: openInodes{}}, journal: &journal{}, kernelHolds: shares.NewPool(4)}
 	for i, c := range []struct {
 		user shares.User
 		held bool

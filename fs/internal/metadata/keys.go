@@ -12,16 +12,16 @@ import (
 // to the epoch of the record. A row's term in a digest uses the row's own key.
 type rowKeys []*seal.Keys
 
-// keys returns the keys for the rows of an inode. Kind Corrupt if the record's epoch is no longer
-// accepted. keys needs no lock.
-func (c *cache) keys(rec *meta.Inode) (rowKeys, error) { return c.ring.Rows(rec.D, rec.E) }
+// rowKeysOf returns the keys for the rows of an inode. Kind Corrupt if the record's epoch is no
+// longer accepted. rowKeysOf needs no lock.
+func (c *cache) rowKeysOf(rec *meta.Inode) (rowKeys, error) { return c.ring.Rows(rec.D, rec.E) }
 
-// own returns the key of the record.
-func (k rowKeys) own() *seal.Keys { return k[len(k)-1] }
+// recordKey returns the key of the record.
+func (k rowKeys) recordKey() *seal.Keys { return k[len(k)-1] }
 
-// sealer returns the key for new rows of an inode. It works even if the record's epoch is no longer
-// accepted, so a Tx can call it after its first write.
-func (c *cache) sealer(n *Node) *seal.Keys {
+// sealingKey returns the key for new rows of an inode. It works even if the record's epoch is no
+// longer accepted, so a Tx can call it after its first write.
+func (c *cache) sealingKey(n *Node) *seal.Keys {
 	if e := c.ring.Write(n.Rec.D); e > n.Rec.E {
 		if k, err := c.ring.Keys(n.Rec.D, e); err == nil {
 			return k
@@ -30,9 +30,9 @@ func (c *cache) sealer(n *Node) *seal.Keys {
 	return n.key
 }
 
-func sameEpoch(a, b *seal.Keys) bool { return epoch(a) == epoch(b) }
+func sameEpoch(a, b *seal.Keys) bool { return epochOf(a) == epochOf(b) }
 
-func epoch(k *seal.Keys) uint32 {
+func epochOf(k *seal.Keys) uint32 {
 	_, e := k.Domain()
 	return e
 }
@@ -43,13 +43,14 @@ type entry struct {
 	key *seal.Keys
 }
 
-// item returns the entry's term in the digest of its directory.
-func (e *entry) item(dir lcfs.FID) seal.Digest {
+// digestTerm returns the entry's term in the digest of its directory.
+func (e *entry) digestTerm(dir lcfs.FID) seal.Digest {
 	return e.key.Item(seal.ItemDentry, dir, e.Fields(make([]byte, 0, 96)))
 }
 
-// questions seals each name with every key, because the directory may hold it under any of them.
-func (k rowKeys) questions(dir lcfs.FID, names []string) (asked []entry, err error) {
+// sealUnderAllKeys seals each name with every key, because the directory may hold it under any of
+// them.
+func (k rowKeys) sealUnderAllKeys(dir lcfs.FID, names []string) (asked []entry, err error) {
 	asked = make([]entry, 0, len(names)*len(k))
 	for _, name := range names {
 		for _, key := range k {
@@ -63,15 +64,15 @@ func (k rowKeys) questions(dir lcfs.FID, names []string) (asked []entry, err err
 	return asked, nil
 }
 
-// knows reports whether k includes the newest key of a directory. If not, another mount may have
-// created a name with that key before the masters answered.
-func (c *cache) knows(k rowKeys, dir *Node) bool {
-	now, err := c.keys(&dir.Rec)
+// includesNewestKey reports whether k includes the newest key of a directory. If not, another mount
+// may have created a name with that key before the masters answered.
+func (c *cache) includesNewestKey(k rowKeys, dir *Node) bool {
+	now, err := c.rowKeysOf(&dir.Rec)
 	return err == nil && sameEpoch(now[0], k[0])
 }
 
-// found returns the answer for name number i. Its Ino is 0 if the name does not exist.
-func (k rowKeys) found(answers []entry, i int) entry {
+// answerForName returns the answer for name number i. Its Ino is 0 if the name does not exist.
+func (k rowKeys) answerForName(answers []entry, i int) entry {
 	answers = answers[i*len(k):][:len(k)]
 	for _, e := range answers {
 		if e.Ino != 0 {
@@ -81,8 +82,8 @@ func (k rowKeys) found(answers []entry, i int) entry {
 	return answers[0]
 }
 
-// openDentry parses and verifies a row of a directory.
-func openDentry(keys rowKeys, parent lcfs.Ino, fid lcfs.FID, row []byte) (entry, error) {
+// decryptDentry parses and verifies a row of a directory.
+func decryptDentry(keys rowKeys, parent lcfs.Ino, fid lcfs.FID, row []byte) (entry, error) {
 	d, err := meta.ParseDentry(row)
 	if err == nil && d.Parent != parent {
 		err = lcfs.Errorf("verify", lcfs.Corrupt, "entry of directory %d", d.Parent)
@@ -98,8 +99,9 @@ func openDentry(keys rowKeys, parent lcfs.Ino, fid lcfs.FID, row []byte) (entry,
 	return entry{Dentry: d}, &lcfs.Error{Op: "read directory", Kind: lcfs.Corrupt, Ino: parent, Err: err}
 }
 
-// openXattr decrypts an extended attribute, or the target of a symbolic link, whose name is empty.
-func openXattr(keys rowKeys, fid lcfs.FID, row *meta.Xattr) (name string, x xattr, err error) {
+// decryptXattr decrypts an extended attribute, or the target of a symbolic link, whose name is
+// empty.
+func decryptXattr(keys rowKeys, fid lcfs.FID, row *meta.Xattr) (name string, x xattr, err error) {
 	for _, k := range keys {
 		kind := seal.ValueSymlink
 		if len(row.Name) > 0 {
@@ -116,10 +118,11 @@ func openXattr(keys rowKeys, fid lcfs.FID, row *meta.Xattr) (name string, x xatt
 	return "", x, err
 }
 
-// openWindow verifies the record of a window from 1 on, and returns the window without its extents.
-func openWindow(keys rowKeys, fid lcfs.FID, row *meta.Window) (w *window, err error) {
+// verifyWindowRecord verifies the record of a window from 1 on, and returns the window without its
+// extents.
+func verifyWindowRecord(keys rowKeys, fid lcfs.FID, row *meta.Window) (w *window, err error) {
 	w = &window{v: row.V}
-	fields := windowFields(fid, row)
+	fields := encodeWindowFields(fid, row)
 	for _, k := range keys {
 		if w.digest, err = k.VerifyWindow(fields, row.Auth); err == nil {
 			w.key = k

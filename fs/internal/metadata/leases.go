@@ -39,7 +39,7 @@ type leases struct {
 	returning map[lcfs.Ino]*Returning
 
 	shared  *handover.Memory
-	records map[lcfs.Ino]handover.Record // see record
+	records map[lcfs.Ino]handover.Record // see updateHandoverRecord
 }
 
 // Returning holds recalled leases that the mount returns later. It returns read leases once the
@@ -50,28 +50,28 @@ type Returning struct {
 	Kernel      time.Duration
 }
 
-// on returns the lease that covers n, nil if there is none.
-func (ls *leases) on(n *Node) *lease {
+// leaseCovering returns the lease that covers n, nil if there is none.
+func (ls *leases) leaseCovering(n *Node) *lease {
 	if whole := ls.held[lcfs.WholeVolume]; whole != nil || n.gone {
 		return whole
 	}
 	return ls.held[n.Rec.Home()]
 }
 
-// owns reports whether a write lease covers n: no other mount may read or change n.
-func (ls *leases) owns(n *Node) bool {
-	l := ls.on(n)
+// hasWriteLease reports whether a write lease covers n: no other mount may read or change n.
+func (ls *leases) hasWriteLease(n *Node) bool {
+	l := ls.leaseCovering(n)
 	return l != nil && l.write
 }
 
-// keeps reports whether any lease covers n: no other mount may change n.
-func (ls *leases) keeps(n *Node) bool { return ls.on(n) != nil }
+// hasAnyLease reports whether any lease covers n: no other mount may change n.
+func (ls *leases) hasAnyLease(n *Node) bool { return ls.leaseCovering(n) != nil }
 
-// kernelTrust returns how long the kernel may cache n, and notes in the lease when that cache
-// expires. The kernel's timeout starts only when the answered program runs again, so the noted time
-// has a margin.
-func (ls *leases) kernelTrust(n *Node) time.Duration {
-	l, now := ls.on(n), time.Now()
+// grantKernelCacheTime returns how long the kernel may cache n, and notes in the lease when that
+// cache expires. The kernel's timeout starts only when the answered program runs again, so the
+// noted time has a margin.
+func (ls *leases) grantKernelCacheTime(n *Node) time.Duration {
+	l, now := ls.leaseCovering(n), time.Now()
 	switch {
 	case l == nil:
 		return 0
@@ -90,7 +90,7 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 	if slices.Contains(dirs, lcfs.WholeVolume) { // the masters have dropped the other leases
 		clear(ls.held)
 		clear(ls.returning)
-		defer ls.recordEnded() // only once the new lease has its record
+		defer ls.dropEndedRecords() // only once the new lease has its record
 	}
 	now := time.Now()
 	for _, ino := range dirs {
@@ -100,7 +100,7 @@ func (ls *leases) grant(dirs []lcfs.Ino, write bool, at uint64) {
 			ls.held[ino] = l
 		}
 		l.write = write
-		ls.record(ino)
+		ls.updateHandoverRecord(ino)
 		if ino == lcfs.WholeVolume { // the kernel may still cache inodes from the other leases
 			l.kernel = now.Add(2 * dirTrust)
 		}
@@ -119,13 +119,13 @@ func inheritedLease(ino lcfs.Ino, write bool, at uint64) *lease {
 // end drops the lease on a directory that the masters never had.
 func (ls *leases) end(ino lcfs.Ino) {
 	delete(ls.held, ino)
-	ls.record(ino)
+	ls.updateHandoverRecord(ino)
 }
 
 func (ls *leases) endAll() {
 	clear(ls.held)
 	clear(ls.returning)
-	ls.recordEnded()
+	ls.dropEndedRecords()
 }
 
 // recall ends leases. The leases in free can be returned at once.
@@ -152,7 +152,7 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 			r.Read[ino] = struct{}{}
 		default:
 			free[ino] = struct{}{}
-			ls.record(ino)
+			ls.updateHandoverRecord(ino)
 			continue
 		}
 		ls.returning[ino] = r
@@ -160,14 +160,14 @@ func (ls *leases) recall(dirs []lcfs.Ino) (r *Returning, free map[lcfs.Ino]struc
 	return r, free
 }
 
-// hides reports whether this mount holds a write lease on n or has yet to return one. Until the
-// return, no other mount can read n.
-func (ls *leases) hides(n *Node) bool {
-	if ls.owns(n) {
+// excludesOtherMounts reports whether this mount holds a write lease on n or has yet to return one.
+// Until the return, no other mount can read n.
+func (ls *leases) excludesOtherMounts(n *Node) bool {
+	if ls.hasWriteLease(n) {
 		return true
 	}
 	for _, ino := range [...]lcfs.Ino{lcfs.WholeVolume, n.Rec.Home()} {
-		if r := ls.returning[ino]; r != nil && r.writes(ino) {
+		if r := ls.returning[ino]; r != nil && r.hasWriteLease(ino) {
 			return true
 		}
 	}
@@ -184,7 +184,7 @@ func (ls *leases) list() (read, write, returning []lcfs.Ino) {
 		}
 	}
 	for ino, r := range ls.returning {
-		note(ino, r.writes(ino))
+		note(ino, r.hasWriteLease(ino))
 		returning = append(returning, ino)
 	}
 	for ino, l := range ls.held {
@@ -199,7 +199,7 @@ func (v *DB) Owns(ino lcfs.Ino) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := v.nodes[ino]
-	return n != nil && !n.gone && v.leases.owns(n)
+	return n != nil && !n.gone && v.leases.hasWriteLease(n)
 }
 
 // Alone reports whether this mount has the lease on the whole volume.
@@ -213,7 +213,7 @@ func (v *DB) Alone() bool {
 func (v *DB) Grant(dirs []lcfs.Ino, write bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.leases.grant(dirs, write, v.tick())
+	v.leases.grant(dirs, write, v.advanceClock())
 }
 
 // Recall ends leases on directories. Two kinds can be returned at once: read leases under which the
@@ -224,10 +224,10 @@ func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returnin
 	defer v.mu.Unlock()
 	r, free := v.leases.recall(dirs)
 	if len(free) > 0 {
-		done(list(free), v.opens.within(free))
+		done(inodeList(free), v.opens.coveredByLeases(free))
 	}
 	if len(r.Write) > 0 {
-		v.journal.sendNext()
+		v.journal.sendNextBatch()
 	}
 	return r
 }
@@ -239,7 +239,7 @@ func (v *DB) Recall(dirs []lcfs.Ino, done func(dirs, open []lcfs.Ino)) *Returnin
 func (v *DB) Flush(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	broken := v.promises.await(ctx, v.cache)
+	broken := v.promises.awaitAll(ctx, v.cache)
 	if lcfs.KindOf(broken) == lcfs.Interrupted {
 		return broken
 	}
@@ -258,10 +258,10 @@ func (v *DB) Return(r *Returning, dirs map[lcfs.Ino]struct{}, done func(dirs, op
 			continue
 		}
 		delete(v.leases.returning, ino)
-		v.leases.record(ino)
+		v.leases.updateHandoverRecord(ino)
 	}
 	if len(dirs) > 0 {
-		done(list(dirs), v.opens.within(dirs))
+		done(inodeList(dirs), v.opens.coveredByLeases(dirs))
 	}
 }
 
@@ -271,27 +271,27 @@ func (v *DB) EndReadLeases() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	maps.DeleteFunc(v.leases.held, func(_ lcfs.Ino, l *lease) bool { return !l.write })
-	maps.DeleteFunc(v.leases.returning, func(ino lcfs.Ino, r *Returning) bool { return !r.writes(ino) })
-	v.leases.recordEnded()
+	maps.DeleteFunc(v.leases.returning, func(ino lcfs.Ino, r *Returning) bool { return !r.hasWriteLease(ino) })
+	v.leases.dropEndedRecords()
 }
 
-func (r *Returning) writes(ino lcfs.Ino) bool {
+func (r *Returning) hasWriteLease(ino lcfs.Ino) bool {
 	_, writes := r.Write[ino]
 	return writes
 }
 
-func list(set map[lcfs.Ino]struct{}) []lcfs.Ino { return slices.Collect(maps.Keys(set)) }
+func inodeList(set map[lcfs.Ino]struct{}) []lcfs.Ino { return slices.Collect(maps.Keys(set)) }
 
 // Within reports whether leases on dirs may cover an inode.
 func (v *DB) Within(ino lcfs.Ino, dirs map[lcfs.Ino]struct{}) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := v.nodes[ino]
-	return n == nil || n.gone || covers(dirs, n.Rec.Home())
+	return n == nil || n.gone || leasesCoverHome(dirs, n.Rec.Home())
 }
 
-// covers reports whether leases on dirs cover the inodes created in the directory home.
-func covers(dirs map[lcfs.Ino]struct{}, home lcfs.Ino) bool {
+// leasesCoverHome reports whether leases on dirs cover the inodes created in the directory home.
+func leasesCoverHome(dirs map[lcfs.Ino]struct{}, home lcfs.Ino) bool {
 	_, whole := dirs[lcfs.WholeVolume]
 	_, in := dirs[home]
 	return whole || in
@@ -303,5 +303,5 @@ func (v *DB) Holdings(tell func(open, read, write, returning []lcfs.Ino)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	read, write, returning := v.leases.list()
-	tell(v.opens.within(map[lcfs.Ino]struct{}{lcfs.WholeVolume: {}}), read, write, returning)
+	tell(v.opens.coveredByLeases(map[lcfs.Ino]struct{}{lcfs.WholeVolume: {}}), read, write, returning)
 }

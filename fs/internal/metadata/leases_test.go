@@ -17,7 +17,7 @@ func TestKernelOutlivesLease(t *testing.T) {
 		n := &Node{Rec: meta.Inode{Ino: 7, Mode: meta.TypeDir}}
 		ls.grant([]lcfs.Ino{n.Rec.Home()}, true, 1)
 		time.Sleep(quietAll)
-		trust := ls.kernelTrust(n)
+		trust := ls.grantKernelCacheTime(n)
 		ls.grant([]lcfs.Ino{lcfs.WholeVolume}, true, 2)
 		if r, _ := ls.recall([]lcfs.Ino{lcfs.WholeVolume}); trust == 0 || r.Kernel < trust {
 			t.Errorf("it goes back after %v, and the kernel was told to believe for %v", r.Kernel, trust)

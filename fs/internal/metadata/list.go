@@ -16,14 +16,14 @@ import (
 // lock.
 const installedAtOnce = 100
 
-// list reads all names of a directory and the records of their inodes, unless the directory is
-// vast. If other mounts keep changing the directory, list accepts the third listing without the
-// digest. Each name is still verified by its tag. Names created or removed meanwhile may or may not
-// appear, as POSIX allows.
-func (f *fetcher) list(ctx context.Context, ino lcfs.Ino) error {
-	return f.quiesce(ctx, ino, func(n *Node) error {
+// fetchListing reads all names of a directory and the records of their inodes, unless the directory
+// is vast. If other mounts keep changing the directory, fetchListing accepts the third listing
+// without the digest. Each name is still verified by its tag. Names created or removed meanwhile
+// may or may not appear, as POSIX allows.
+func (f *fetcher) fetchListing(ctx context.Context, ino lcfs.Ino) error {
+	return f.readWhenIdle(ctx, ino, func(n *Node) error {
 		for try := 1; ; try++ {
-			done, err := f.listOnce(ctx, n, ino, try == 3)
+			done, err := f.fetchListingOnce(ctx, n, ino, try == 3)
 			if err != nil || done {
 				return err
 			}
@@ -31,9 +31,9 @@ func (f *fetcher) list(ctx context.Context, ino lcfs.Ino) error {
 	})
 }
 
-// listOnce reads all pages. done is false if the directory changed between pages and accept is not
-// set.
-func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bool) (done bool, err error) {
+// fetchListingOnce reads all pages. done is false if the directory changed between pages and accept
+// is not set.
+func (f *fetcher) fetchListingOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bool) (done bool, err error) {
 	var after []byte
 	var sum seal.Digest
 	var version uint64
@@ -41,7 +41,7 @@ func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bo
 	all, most := map[string]entry{}, f.cache.maxNames/2
 	for more := true; more; {
 		page := uint32(min(pageSize, most+1))
-		rows, ok, err := f.listing(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true})
+		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: page, Inodes: true})
 		if err != nil || !ok {
 			return true, err
 		}
@@ -53,10 +53,10 @@ func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bo
 		if changed && !accept {
 			return false, nil
 		}
-		if after, err = f.openPage(n, ino, rows, after, all, &sum); err != nil {
+		if after, err = f.decryptPage(n, ino, rows, after, all, &sum); err != nil {
 			return false, err
 		}
-		if len(all) > most || more && expected(len(all), after) > most {
+		if len(all) > most || more && estimateNameCount(len(all), after) > most {
 			f.cache.mu.Lock()
 			defer f.cache.mu.Unlock()
 			n.wide, n.vast = true, true
@@ -66,7 +66,7 @@ func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bo
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	if !changed && sum != n.sums.Rows {
-		return false, unlike(ino)
+		return false, digestMismatchError(ino)
 	}
 	if f.cache.nodes[ino] == n {
 		n.names, n.entries, n.complete, n.loose = all, len(all), true, changed
@@ -75,26 +75,26 @@ func (f *fetcher) listOnce(ctx context.Context, n *Node, ino lcfs.Ino, accept bo
 	return true, nil
 }
 
-func unlike(ino lcfs.Ino) error {
+func digestMismatchError(ino lcfs.Ino) error {
 	return &lcfs.Error{Op: "list directory", Kind: lcfs.Corrupt, Ino: ino,
 		Err: lcfs.Errorf("verify", lcfs.Corrupt, "names are missing or are not those that were written")}
 }
 
-// expected estimates the number of names in a directory that has count names up to the sealed name
-// last. Sealed names are evenly distributed.
-func expected(count int, last []byte) int {
+// estimateNameCount estimates the number of names in a directory that has count names up to the
+// sealed name last. Sealed names are evenly distributed.
+func estimateNameCount(count int, last []byte) int {
 	if count < pageSize/2 { // too few for an estimate
 		return 0
 	}
-	return int(float64(count) / (float64(cookie(last)) / (1 << 63)))
+	return int(float64(count) / (float64(cookieOf(last)) / (1 << 63)))
 }
 
-// listing reads a page of a directory that the caller keeps busy, and installs the directory's
-// record and the other records in the answer. It returns false if the operation must start again;
-// see refresh.
-func (f *fetcher) listing(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.List) (*wire.Rows, bool, error) {
+// fetchListingPage reads a page of a directory that the caller keeps busy, and installs the
+// directory's record and the other records in the answer. It returns false if the operation must
+// start again; see refreshNode.
+func (f *fetcher) fetchListingPage(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.List) (*wire.Rows, bool, error) {
 	l.Ino = uint64(ino)
-	rows, at, err := f.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, List: l})
+	rows, at, err := f.getRows(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, List: l})
 	if err != nil {
 		return nil, false, err
 	}
@@ -104,14 +104,14 @@ func (f *fetcher) listing(ctx context.Context, n *Node, ino lcfs.Ino, l *wire.Li
 	}
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
-	ok, err := f.cache.refresh(n, ino, own, at)
+	ok, err := f.cache.refreshNode(n, ino, own, at)
 	for part := range slices.Chunk(rows.Inodes, installedAtOnce) {
 		if err != nil || !ok {
 			return nil, false, err
 		}
 		f.cache.mu.Unlock() // let other operations run
 		f.cache.mu.Lock()
-		err = f.cache.install(&wire.Rows{Inodes: part}, at, nil)
+		err = f.cache.installInodes(&wire.Rows{Inodes: part}, at, nil)
 	}
 	return rows, ok, err
 }
@@ -124,22 +124,22 @@ func inoOf(row []byte) lcfs.Ino {
 	return rec.Ino
 }
 
-// openPage decrypts the names of a page into all, adds them to sum, and returns the last sealed
+// decryptPage decrypts the names of a page into all, adds them to sum, and returns the last sealed
 // name. The page must begin behind the sealed name after. The caller keeps n busy, so its keys and
 // FID do not change.
-func (f *fetcher) openPage(n *Node, ino lcfs.Ino, rows *wire.Rows, after []byte, all map[string]entry,
+func (f *fetcher) decryptPage(n *Node, ino lcfs.Ino, rows *wire.Rows, after []byte, all map[string]entry,
 	sum *seal.Digest) ([]byte, error) {
-	k, err := f.cache.keys(&n.Rec)
+	k, err := f.cache.rowKeysOf(&n.Rec)
 	if err != nil {
 		return nil, err
 	}
-	return openNames(k, ino, n.Rec.FID, rows.Dentries, after, all, sum)
+	return decryptNames(k, ino, n.Rec.FID, rows.Dentries, after, all, sum)
 }
 
-func openNames(k rowKeys, ino lcfs.Ino, fid lcfs.FID, rows [][]byte, after []byte, all map[string]entry,
+func decryptNames(k rowKeys, ino lcfs.Ino, fid lcfs.FID, rows [][]byte, after []byte, all map[string]entry,
 	sum *seal.Digest) ([]byte, error) {
 	for _, b := range rows {
-		e, err := openDentry(k, ino, fid, b)
+		e, err := decryptDentry(k, ino, fid, b)
 		if err != nil {
 			return nil, err
 		}
@@ -152,7 +152,7 @@ func openNames(k rowKeys, ino lcfs.Ino, fid lcfs.FID, rows [][]byte, after []byt
 		if err != nil {
 			return nil, &lcfs.Error{Op: "list directory", Kind: lcfs.Corrupt, Ino: ino, Err: err}
 		}
-		sum.Add(e.item(fid))
+		sum.Add(e.digestTerm(fid))
 		all[name] = e
 		after = e.Name
 	}
@@ -168,7 +168,7 @@ func (v *DB) Listing(dir lcfs.Ino) uint64 {
 	if n == nil || n.gone {
 		return 0
 	}
-	tx.use(n)
+	tx.noteKernelTrust(n)
 	if tx.KernelTrust() == 0 {
 		return 0
 	}

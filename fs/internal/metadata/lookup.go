@@ -23,29 +23,29 @@ type lookup struct {
 	asked  []entry    // each name under each key, with the answer; Ino 0: no such name (keys.go)
 	list   *wire.List // names to prefetch, or nil
 	// list asks for the whole directory (whole.go); otherwise for a page (ahead.go)
-	whole  bool
-	beside map[string]entry // the prefetched names
-	sum    seal.Digest      // digest of beside, if whole is set
-	more   bool             // more names follow the prefetched ones
+	whole      bool
+	prefetched map[string]entry // the prefetched names
+	sum        seal.Digest      // digest of prefetched, if whole is set
+	more       bool             // more names follow the prefetched ones
 }
 
-// names reads a directory, some of its names and their inodes. It retries an inconsistent answer
-// once before it returns an error.
-func (f *fetcher) names(ctx context.Context, dir lcfs.Ino, names ...string) error {
-	err := f.lookUp(ctx, dir, names)
+// fetchNames reads a directory, some of its names and their inodes. It retries an inconsistent
+// answer once before it returns an error.
+func (f *fetcher) fetchNames(ctx context.Context, dir lcfs.Ino, names ...string) error {
+	err := f.fetchNamesOnce(ctx, dir, names)
 	if lcfs.KindOf(err) == lcfs.Corrupt {
-		err = f.lookUp(ctx, dir, names)
+		err = f.fetchNamesOnce(ctx, dir, names)
 	}
 	return err
 }
 
-func (f *fetcher) lookUp(ctx context.Context, dir lcfs.Ino, names []string) error {
+func (f *fetcher) fetchNamesOnce(ctx context.Context, dir lcfs.Ino, names []string) error {
 	q := f.newLookup(dir, names)
 	if q == nil {
-		return f.inodes(ctx, dir)
+		return f.fetchInodes(ctx, dir)
 	}
 	var err error
-	if q.asked, err = q.k.questions(q.fid, names); err != nil {
+	if q.asked, err = q.k.sealUnderAllKeys(q.fid, names); err != nil {
 		return err
 	}
 	g := &wire.Get{List: q.list, Names: make([]*wire.Name, len(q.asked))}
@@ -55,19 +55,19 @@ func (f *fetcher) lookUp(ctx context.Context, dir lcfs.Ino, names []string) erro
 	for _, ino := range q.inodes {
 		g.Inodes = append(g.Inodes, uint64(ino))
 	}
-	rows, at, err := f.get(ctx, g)
+	rows, at, err := f.getRows(ctx, g)
 	if err != nil {
 		return err
 	}
-	if err := q.open(rows); err != nil {
+	if err := q.verifyAnswer(rows); err != nil {
 		return err
 	}
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
-	if err := f.cache.install(rows, at, nil); err != nil {
+	if err := f.cache.installInodes(rows, at, nil); err != nil {
 		return err
 	}
-	return f.answered(q, versionIn(rows, dir), at)
+	return f.cacheNames(q, recordVersionIn(rows, dir), at)
 }
 
 // newLookup prepares a request for names, and decides what to prefetch. It returns nil if the
@@ -79,16 +79,16 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 	if n == nil || n.gone {
 		return nil
 	}
-	k, err := f.cache.keys(&n.Rec)
+	k, err := f.cache.rowKeysOf(&n.Rec)
 	if err != nil { // the cached record is from before a change of the volume's key
 		return nil
 	}
 	q := &lookup{dir: dir, fid: n.Rec.FID, k: k, names: names}
 	if len(names) == 1 {
-		if e := n.names[names[0]]; n.vast && e.Ino != 0 && f.cache.leases.keeps(n) {
-			q.inodes = n.inOrder.from(e.Ino, n.names, f.cache.nodes)
+		if e := n.names[names[0]]; n.vast && e.Ino != 0 && f.cache.leases.hasAnyLease(n) {
+			q.inodes = n.inOrder.inodesToFetchWith(e.Ino, n.names, f.cache.nodes)
 		} else {
-			q.list = f.namesAhead(n)
+			q.list = f.namesToPrefetch(n)
 		}
 	}
 	if !n.complete && !n.wide {
@@ -97,16 +97,16 @@ func (f *fetcher) newLookup(dir lcfs.Ino, names []string) *lookup {
 	return q
 }
 
-// open verifies the names of an answer. The requested names that exist come first, in the order of
-// the request; prefetched names follow.
-func (q *lookup) open(rows *wire.Rows) error {
+// verifyAnswer verifies the names of an answer. The requested names that exist come first, in the
+// order of the request; prefetched names follow.
+func (q *lookup) verifyAnswer(rows *wire.Rows) error {
 	came := inodesIn(rows)
 	others := rows.Dentries
 	for i := range q.asked {
 		if len(others) == 0 {
 			break
 		}
-		e, err := openDentry(rowKeys{q.asked[i].key}, q.dir, q.fid, others[0])
+		e, err := decryptDentry(rowKeys{q.asked[i].key}, q.dir, q.fid, others[0])
 		if !bytes.Equal(e.Name, q.asked[i].Name) {
 			continue
 		}
@@ -114,77 +114,77 @@ func (q *lookup) open(rows *wire.Rows) error {
 			return err
 		}
 		if !came[e.Ino] {
-			return unfit(q.dir, fmt.Errorf("there is nothing behind a name, which is that of inode %d", e.Ino))
+			return badAnswerError(q.dir, fmt.Errorf("there is nothing behind a name, which is that of inode %d", e.Ino))
 		}
 		q.asked[i], others = e, others[1:]
 	}
 	q.more = rows.More
 	switch {
 	case q.whole:
-		return q.openWhole(others)
+		return q.decryptWholeDir(others)
 	case q.list != nil:
-		q.beside = openAhead(q.k, q.dir, q.fid, others)
+		q.prefetched = decryptPrefetchedNames(q.k, q.dir, q.fid, others)
 	case len(others) > 0:
-		return unfit(q.dir, errors.New("an entry with another name"))
+		return badAnswerError(q.dir, errors.New("an entry with another name"))
 	}
 	return nil
 }
 
-func unfit(dir lcfs.Ino, why error) error {
+func badAnswerError(dir lcfs.Ino, why error) error {
 	return &lcfs.Error{Op: "read directory", Kind: lcfs.Corrupt, Ino: dir, Err: why}
 }
 
-// answered caches names that were read at moment at. version is the directory's version at that
+// cacheNames caches names that were read at moment at. version is the directory's version at that
 // moment, or 0 if the directory was gone. mu is held.
-func (f *fetcher) answered(q *lookup, version, at uint64) error {
+func (f *fetcher) cacheNames(q *lookup, version, at uint64) error {
 	n := f.cache.nodes[q.dir]
 	switch {
 	case n == nil || n.gone:
 		return nil
 	case version == 0:
-		if n.idle() {
+		if n.hasNoPendingChanges() {
 			*n = Node{gone: true, checked: at}
 		}
 		return nil
-	case !f.cache.knows(q.k, n):
+	case !f.cache.includesNewestKey(q.k, n):
 		return nil // another mount may have used a newer key: ask again
 	}
-	same := n.idle() && n.Rec.V == version
-	if !same && !(f.cache.leases.owns(n) && n.kept <= at) {
+	same := n.hasNoPendingChanges() && n.Rec.V == version
+	if !same && !(f.cache.leases.hasWriteLease(n) && n.kept <= at) {
 		return nil // the names may be older than n: ask again
 	}
-	fits := (!q.whole || n.takeWhole(q)) && (!n.complete || n.agrees(q))
+	fits := (!q.whole || n.cacheWholeDir(q)) && (!n.complete || n.agreesWithLookup(q))
 	if same && !fits {
-		return unfit(q.dir, errors.New("names are missing or are not those that were written"))
+		return badAnswerError(q.dir, errors.New("names are missing or are not those that were written"))
 	}
 	f.journal.evictNames(n)
-	if q.list != nil && !q.whole && f.cache.leases.keeps(n) {
-		n.takeAhead(q)
+	if q.list != nil && !q.whole && f.cache.leases.hasAnyLease(n) {
+		n.cachePrefetchedNames(q)
 	}
 	if n.wide && !n.complete {
 		for i, name := range q.names {
-			n.learn(name, q.k.found(q.asked, i))
+			n.cacheNameIfNew(name, q.k.answerForName(q.asked, i))
 		}
 	}
 	return nil
 }
 
-// learn caches the masters' answer for a name, unless the name is cached already: the cached entry
-// is newer.
-func (n *Node) learn(name string, e entry) {
+// cacheNameIfNew caches the masters' answer for a name, unless the name is cached already: the
+// cached entry is newer.
+func (n *Node) cacheNameIfNew(name string, e entry) {
 	if _, ok := n.names[name]; ok {
 		return
 	}
 	if e.Ino == 0 {
-		n.absent(name, e)
+		n.noteNameAbsent(name, e)
 		return
 	}
 	n.names[name] = e
 	n.entries++
 }
 
-// absent records that a name does not exist. e has the sealed name and its key.
-func (n *Node) absent(name string, e entry) {
+// noteNameAbsent records that a name does not exist. e has the sealed name and its key.
+func (n *Node) noteNameAbsent(name string, e entry) {
 	if n.complete {
 		delete(n.names, name)
 		return

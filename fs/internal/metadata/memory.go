@@ -64,22 +64,23 @@ func answerBytes(g *wire.Get, rows *wire.Rows) int {
 	return sum
 }
 
-// trim evicts nodes while the rows of all nodes take too much memory; sweep bounds only their
-// number. It weighs the nodes only when enough rows have come since the last time. Like sweep, it
-// spares the nodes that were used since its last visit, because an operation may be about to run
-// again on them. mu is held, but not all the time, and no Tx is running.
-func (c *cache) trim() {
+// evictToMemoryLimit evicts nodes while the rows of all nodes take too much memory; evictIdleNodes
+// bounds only their number. It weighs the nodes only when enough rows have come since the last
+// time. Like evictIdleNodes, it spares the nodes that were used since its last visit, because an
+// operation may be about to run again on them. mu is held, but not all the time, and no Tx is
+// running.
+func (c *cache) evictToMemoryLimit() {
 	if int(c.newBytes.Load()) < max(c.maxRowBytes/8, c.maxRowBytes-c.weighed) {
 		return
 	}
 	c.newBytes.Store(0)
 	sum := 0
-	c.visit(func(_ lcfs.Ino, n *Node) { sum += n.rowBytes() })
+	c.forEachNode(func(_ lcfs.Ino, n *Node) { sum += n.rowBytes() })
 	if enough := c.maxRowBytes / 4 * 3; sum > enough {
-		c.nextEra()
-		c.nextEra() // a node must stay for two eras after a change
-		c.visit(func(ino lcfs.Ino, n *Node) {
-			if bytes := n.rowBytes(); sum > enough && bytes > 0 && c.evict(ino, n) {
+		c.beginEraIfDrained()
+		c.beginEraIfDrained() // a node must stay for two eras after a change
+		c.forEachNode(func(ino lcfs.Ino, n *Node) {
+			if bytes := n.rowBytes(); sum > enough && bytes > 0 && c.tryEvict(ino, n) {
 				sum -= bytes
 			}
 		})
@@ -87,9 +88,9 @@ func (c *cache) trim() {
 	c.weighed = sum
 }
 
-// visit calls fn for the nodes that are not busy. It releases the lock now and then, so it may miss
-// new nodes.
-func (c *cache) visit(fn func(lcfs.Ino, *Node)) {
+// forEachNode calls fn for the nodes that are not busy. It releases the lock now and then, so it
+// may miss new nodes.
+func (c *cache) forEachNode(fn func(lcfs.Ino, *Node)) {
 	visits := 0
 	for ino, n := range c.nodes {
 		if n.busy == nil {

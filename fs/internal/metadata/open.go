@@ -8,8 +8,8 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// open is an inode that has handles.
-type open struct {
+// openInode is an inode that has handles.
+type openInode struct {
 	handles int
 	fid     lcfs.FID // zero: not known yet
 	// the inode had a name or another handle while it was open, so none of its data was dropped
@@ -18,36 +18,36 @@ type open struct {
 	told bool     // the masters know that this mount has the inode open
 	// after the last handle: the batch that the masters must answer before they hear of the close
 	last    *batch
-	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see opens.doubt
+	doubted bool // the inode had a name when a session ended, and is not rechecked yet; see markForRecheck
 
 	kernel   *kernelHold     // nil unless one of the handles is the kernel's
-	accepted accepted        // see ProjectOfWrite
+	accepted acceptedWrites  // see ProjectOfWrite
 	record   handover.Record // of accepted and doubted; see inherit.go
 }
 
-// opens holds the inodes that have handles, or whose close the masters have yet to hear of. Guarded
-// by DB.mu.
-type opens map[lcfs.Ino]*open
+// openInodes holds the inodes that have handles, or whose close the masters have yet to hear of.
+// Guarded by DB.mu.
+type openInodes map[lcfs.Ino]*openInode
 
-func (s opens) handles(ino lcfs.Ino) int {
+func (s openInodes) handleCount(ino lcfs.Ino) int {
 	if o := s[ino]; o != nil {
 		return o.handles
 	}
 	return 0
 }
 
-// keeps reports whether a handle keeps the masters from freeing an inode. A handle whose Open is
-// still under way does not.
-func (s opens) keeps(ino lcfs.Ino) bool {
+// preventsFreeing reports whether a handle keeps the masters from freeing an inode. A handle whose
+// Open is still under way does not.
+func (s openInodes) preventsFreeing(ino lcfs.Ino) bool {
 	o := s[ino]
 	return o != nil && o.firm
 }
 
-// hold counts a handle. n is the inode, nil if it is not in memory.
-func (s opens) hold(ino lcfs.Ino, n *Node) *open {
+// addHandle counts a handle. n is the inode, nil if it is not in memory.
+func (s openInodes) addHandle(ino lcfs.Ino, n *Node) *openInode {
 	o := s[ino]
 	if o == nil {
-		o = &open{}
+		o = &openInode{}
 		s[ino] = o
 	}
 	if n != nil && !n.gone {
@@ -57,28 +57,28 @@ func (s opens) hold(ino lcfs.Ino, n *Node) *open {
 	return o
 }
 
-// forget removes an inode that has no handle left.
-func (s opens) forget(ino lcfs.Ino) {
+// removeUnused removes an inode that has no handle left.
+func (s openInodes) removeUnused(ino lcfs.Ino) {
 	s[ino].record.Drop()
 	delete(s, ino)
 }
 
-// doubt marks the open inodes when a session has ended. Until the masters know the next session,
-// other mounts treat these inodes as closed. A mount that removes such a file drops its own
-// unwritten data, even if the masters keep the rest because this mount is back. So an inode counts
-// as gone if it had a name at the end of the session and has none now. Run rechecks soon, because a
-// file that is removed later must stay usable through its open handles.
-func (s opens) doubt(nodes map[lcfs.Ino]*Node, shared *handover.Memory) {
+// markForRecheck marks the open inodes when a session has ended. Until the masters know the next
+// session, other mounts treat these inodes as closed. A mount that removes such a file drops its
+// own unwritten data, even if the masters keep the rest because this mount is back. So an inode
+// counts as gone if it had a name at the end of the session and has none now. Run rechecks soon,
+// because a file that is removed later must stay usable through its open handles.
+func (s openInodes) markForRecheck(nodes map[lcfs.Ino]*Node, shared *handover.Memory) {
 	for ino, o := range s {
 		if n := nodes[ino]; n == nil || n.Rec.Nlink > 0 {
 			o.doubted = true
-			o.remember(shared, ino)
+			o.recordForHandover(shared, ino)
 		}
 	}
 }
 
-// survives reports whether the open handles of n are still valid; see doubt.
-func (s opens) survives(n *Node) bool {
+// handlesStayValid reports whether the open handles of n are still valid; see markForRecheck.
+func (s openInodes) handlesStayValid(n *Node) bool {
 	o := s[n.Rec.Ino]
 	if o != nil && o.doubted && n.Rec.Nlink > 0 {
 		o.doubted = false
@@ -87,11 +87,12 @@ func (s opens) survives(n *Node) bool {
 	return o == nil || !o.doubted
 }
 
-// within returns the open inodes that leases on dirs cover. The caller reports them to the masters.
-func (s opens) within(dirs map[lcfs.Ino]struct{}) []lcfs.Ino {
+// coveredByLeases returns the open inodes that leases on dirs cover. The caller reports them to the
+// masters.
+func (s openInodes) coveredByLeases(dirs map[lcfs.Ino]struct{}) []lcfs.Ino {
 	var list []lcfs.Ino
 	for ino, o := range s {
-		if covers(dirs, o.dir) {
+		if leasesCoverHome(dirs, o.dir) {
 			o.told = true
 			list = append(list, ino)
 		}
@@ -99,13 +100,13 @@ func (s opens) within(dirs map[lcfs.Ino]struct{}) []lcfs.Ino {
 	return list
 }
 
-// recheckOpensOn rechecks the doubted inodes after each end of a session, until ctx ends.
-func (v *DB) recheckOpensOn(ctx context.Context) {
+// runOpenRechecks rechecks the doubted inodes after each end of a session, until ctx ends.
+func (v *DB) runOpenRechecks(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-v.renewed:
+		case <-v.sessionEnded:
 			v.recheckOpens(ctx)
 		}
 	}
@@ -129,27 +130,27 @@ func (v *DB) recheckOpens(ctx context.Context) {
 // they keep the inode after its last name is removed. Kind Stale if the last name is already gone.
 func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	v.mu.Lock()
-	if v.opens.kernelHold(ino).refused() {
-		v.releaseForKernel(ino)
+	if v.opens.kernelHold(ino).isRemovalRefused() {
+		v.releaseKernelHold(ino)
 	}
-	o := v.opens.hold(ino, v.nodes[ino])
+	o := v.opens.addHandle(ino, v.nodes[ino])
 	leased, tx := false, &Tx{v: v}
 	if n := v.nodes[ino]; n != nil && !n.gone {
 		o.dir = n.Rec.Home()
-		leased = v.leases.keeps(n) && tx.current(n)
+		leased = v.leases.hasAnyLease(n) && tx.isCurrent(n)
 	}
 	if leased || o.told && o.firm {
 		defer v.mu.Unlock()
-		err := v.confirm(ino)
+		err := v.confirmOpen(ino)
 		if err != nil {
-			v.close(ino)
+			v.closeHandle(ino)
 		}
 		return err
 	}
 	o.told = true
 	v.mu.Unlock()
 	told := make(chan error, 1)
-	go func() { told <- v.tell(ino) }()
+	go func() { told <- v.reportOpen(ino) }()
 	select {
 	case err := <-told:
 		if err != nil {
@@ -157,7 +158,7 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 		}
 		return err
 	case <-ctx.Done():
-		go func() { // close only after tell: otherwise the masters would hear of the close first
+		go func() { // close only after reportOpen: otherwise the masters would hear of the close first
 			<-told
 			v.Close(ino)
 		}()
@@ -165,9 +166,9 @@ func (v *DB) Open(ctx context.Context, ino lcfs.Ino) error {
 	}
 }
 
-// confirm completes the opening of a handle. If the inode had neither a name nor a handle before,
-// its data is gone, and the error has Kind Stale. mu is held.
-func (v *DB) confirm(ino lcfs.Ino) error {
+// confirmOpen completes the opening of a handle. If the inode had neither a name nor a handle
+// before, its data is gone, and the error has Kind Stale. mu is held.
+func (v *DB) confirmOpen(ino lcfs.Ino) error {
 	n, o := v.nodes[ino], v.opens[ino]
 	if n != nil && !n.gone && n.Rec.Nlink == 0 && !o.firm {
 		return &lcfs.Error{Op: "open", Kind: lcfs.Stale, Ino: ino}
@@ -176,28 +177,28 @@ func (v *DB) confirm(ino lcfs.Ino) error {
 	return nil
 }
 
-// tell reports to the masters that this mount has an inode open. It first waits for the commit of
-// an inode that was created under a lease that has ended since, because the request could overtake
-// that commit.
-func (v *DB) tell(ino lcfs.Ino) error {
+// reportOpen reports to the masters that this mount has an inode open. It first waits for the
+// commit of an inode that was created under a lease that has ended since, because the request could
+// overtake that commit.
+func (v *DB) reportOpen(ino lcfs.Ino) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	ctx := context.Background()
 	for n := v.nodes[ino]; n != nil && n.told == 0 && n.batch != nil; n = v.nodes[ino] {
-		if err := v.journal.await(ctx, n.batch); err != nil {
+		if err := v.journal.awaitBatch(ctx, n.batch); err != nil {
 			return err
 		}
 	}
 	var rows *wire.Rows
 	var at uint64
-	err := v.unlocked(func() (err error) {
-		rows, at, err = v.fetch.get(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, Open: true})
+	err := v.runUnlocked(func() (err error) {
+		rows, at, err = v.fetch.getRows(ctx, &wire.Get{Inodes: []uint64{uint64(ino)}, Open: true})
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := v.install(rows, at, nil); err != nil {
+	if err := v.installInodes(rows, at, nil); err != nil {
 		return err
 	}
 	if len(rows.Inodes) == 0 {
@@ -212,41 +213,41 @@ func (v *DB) tell(ino lcfs.Ino) error {
 func (v *DB) Close(ino lcfs.Ino) (gone bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.close(ino)
+	return v.closeHandle(ino)
 }
 
-// close is Close with mu held. The masters free an inode without a name as soon as no mount has it
-// open, regardless of changes in flight. Such a change may give the inode a name, so the mount
-// reports the close only after the masters have answered all earlier changes of the inode.
-func (v *DB) close(ino lcfs.Ino) (gone bool) {
+// closeHandle is Close with mu held. The masters free an inode without a name as soon as no mount
+// has it open, regardless of changes in flight. Such a change may give the inode a name, so the
+// mount reports the close only after the masters have answered all earlier changes of the inode.
+func (v *DB) closeHandle(ino lcfs.Ino) (gone bool) {
 	o := v.opens[ino]
 	if o.handles--; o.handles > 0 {
-		v.expectRoom(ino)
+		v.expectFreedRoom(ino)
 		return false
 	}
 	o.firm = false
 	n := v.nodes[ino]
 	gone = n != nil && !n.gone && n.Rec.Nlink == 0
 	if n != nil && !o.told { // if the inode is gone, the batch that removes it is still unsent
-		v.opens.forget(ino)
+		v.opens.removeUnused(ino)
 		return gone
 	}
 	if n != nil && n.batch != nil && (n.Rec.V > 0 || !gone) {
 		if o.last = n.batch; o.last == v.journal.next {
-			v.journal.sendNext()
+			v.journal.sendNextBatch()
 		}
 		return gone
 	}
-	v.opens.forget(ino)
+	v.opens.removeUnused(ino)
 	v.master.Release(ino)
 	return gone
 }
 
-// release reports the closes that waited for the masters' answer to a batch.
-func (j *journal) release(b *batch) {
+// reportDeferredCloses reports the closes that waited for the masters' answer to a batch.
+func (j *journal) reportDeferredCloses(b *batch) {
 	for _, n := range b.touched {
 		if o := j.cache.opens[n.Rec.Ino]; o != nil && o.handles == 0 && o.last == b {
-			j.cache.opens.forget(n.Rec.Ino)
+			j.cache.opens.removeUnused(n.Rec.Ino)
 			j.master.Release(n.Rec.Ino)
 		}
 	}

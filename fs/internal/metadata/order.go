@@ -7,13 +7,13 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// order keeps a refusal from breaking the order of changes. Each batch of the journal names the
-// batch before it, and the masters refuse it unless they have applied that one. So a refusal undoes
-// all changes that are pending behind it, as a crash would. Guarded by DB.mu.
+// batchOrder keeps a refusal from breaking the order of changes. Each batch of the journal names
+// the batch before it, and the masters refuse it unless they have applied that one. So a refusal
+// undoes all changes that are pending behind it, as a crash would. Guarded by DB.mu.
 //
 // A change that is sent alone names no batch. Its operation has not returned yet, so it counts as
 // made after the refusal.
-type order struct {
+type batchOrder struct {
 	last    *batch // the journal's latest batch, while it is in flight
 	lastSeq uint64 // the number of its command
 
@@ -23,9 +23,9 @@ type order struct {
 	undoing bool
 }
 
-// follow makes b, whose command has the number seq, the latest batch of the journal. It returns the
-// number of the batch that b follows, 0 if all earlier ones are answered.
-func (o *order) follow(b *batch, seq uint64) (after uint64) {
+// appendBatch makes b, whose command has the number seq, the latest batch of the journal. It
+// returns the number of the batch that b follows, 0 if all earlier ones are answered.
+func (o *batchOrder) appendBatch(b *batch, seq uint64) (after uint64) {
 	if o.last != nil {
 		after = o.lastSeq
 	}
@@ -33,19 +33,19 @@ func (o *order) follow(b *batch, seq uint64) (after uint64) {
 	return after
 }
 
-// keepOrder handles the answer to a batch of the journal. If the batch is lost, keepOrder returns
-// the reason that programs get: that of the first refusal.
-func (j *journal) keepOrder(b *batch, err error) error {
+// propagateRefusal handles the answer to a batch of the journal. If the batch is lost,
+// propagateRefusal returns the reason that programs get: that of the first refusal.
+func (j *journal) propagateRefusal(b *batch, err error) error {
 	o := &j.order
 	if err != nil {
-		j.sendNext() // the unsent changes share the fate of the batches in flight
+		j.sendNextBatch() // the unsent changes share the fate of the batches in flight
 	}
 	switch {
 	case err == nil || lcfs.KindOf(err) == lcfs.Fenced: // Reset undoes the rest
 	case o.undoing:
 		err = o.refusal
 	default:
-		o.undoing, o.refusal, o.refusedAt = true, err, j.cache.tick()
+		o.undoing, o.refusal, o.refusedAt = true, err, j.cache.advanceClock()
 	}
 	if o.last == b {
 		o.last = nil
@@ -65,10 +65,10 @@ func (j *journal) hasBatchInFlight() bool {
 
 var errFreed = lcfs.Errorf("commit", lcfs.Conflict, "the masters have freed the inodes")
 
-// dropFreed handles a result for which the masters have left out the changes of freed inodes. If
-// nothing is left of a change that was sent alone, dropFreed returns a refusal, so that the
-// operation runs again.
-func (j *journal) dropFreed(b *batch, r *wire.Result) error {
+// dropFreedInodes handles a result for which the masters have left out the changes of freed inodes.
+// If nothing is left of a change that was sent alone, dropFreedInodes returns a refusal, so that
+// the operation runs again.
+func (j *journal) dropFreedInodes(b *batch, r *wire.Result) error {
 	if b.alone && len(r.Freed) == len(b.touched) {
 		return errFreed
 	}
@@ -77,7 +77,7 @@ func (j *journal) dropFreed(b *batch, r *wire.Result) error {
 		if !slices.Contains(r.Freed, uint64(ino)) {
 			continue
 		}
-		if n.gone = true; !b.alone && j.cache.opens.handles(ino) > 0 {
+		if n.gone = true; !b.alone && j.cache.opens.handleCount(ino) > 0 {
 			err := &lcfs.Error{Op: "change", Kind: lcfs.Stale, Ino: ino}
 			j.log.Error("changes were refused and are lost", "err", err, "inodes", 1)
 			j.losses.Add(ino, err)

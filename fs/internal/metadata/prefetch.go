@@ -23,8 +23,8 @@ type inodePrefetch struct {
 	last   lcfs.Ino      // last inode of the prefetch in flight
 }
 
-// from returns the inodes to prefetch together with ino, which is not cached.
-func (o *inodePrefetch) from(ino lcfs.Ino, names map[string]entry, nodes map[lcfs.Ino]*Node) []lcfs.Ino {
+// inodesToFetchWith returns the inodes to prefetch together with ino, which is not cached.
+func (o *inodePrefetch) inodesToFetchWith(ino lcfs.Ino, names map[string]entry, nodes map[lcfs.Ino]*Node) []lcfs.Ino {
 	at, found := slices.BinarySearch(o.all, ino)
 	if !found && o.listed {
 		o.all, o.next, o.listed = o.all[:0], 0, false
@@ -43,13 +43,13 @@ func (o *inodePrefetch) from(ino lcfs.Ino, names map[string]entry, nodes map[lcf
 		o.streak = 0
 	}
 	o.next = at
-	return o.more(nodes)
+	return o.nextInodes(nodes)
 }
 
-// more returns the next inodes, more each time.
-func (o *inodePrefetch) more(nodes map[lcfs.Ino]*Node) (list []lcfs.Ino) {
+// nextInodes returns the next inodes, more each time.
+func (o *inodePrefetch) nextInodes(nodes map[lcfs.Ino]*Node) (list []lcfs.Ino) {
 	o.streak++
-	for most := max(1, share(o.streak)/2); len(list) < most && o.next < len(o.all); o.next++ {
+	for most := max(1, prefetchCount(o.streak)/2); len(list) < most && o.next < len(o.all); o.next++ {
 		if ino := o.all[o.next]; nodes[ino] == nil {
 			list = append(list, ino)
 		}
@@ -60,9 +60,9 @@ func (o *inodePrefetch) more(nodes map[lcfs.Ino]*Node) (list []lcfs.Ino) {
 	return list
 }
 
-// wanted is called for each inode that a lookup finds. It reports whether to start the next
+// isTriggeredBy is called for each inode that a lookup finds. It reports whether to start the next
 // prefetch.
-func (o *inodePrefetch) wanted(ino lcfs.Ino) bool {
+func (o *inodePrefetch) isTriggeredBy(ino lcfs.Ino) bool {
 	if o.mark == 0 || ino < o.mark {
 		return false
 	}
@@ -70,34 +70,34 @@ func (o *inodePrefetch) wanted(ino lcfs.Ino) bool {
 	return true
 }
 
-// follow prefetches inodes for the directories in f.soon, until ctx ends.
-func (f *fetcher) follow(ctx context.Context) {
+// runInodePrefetch prefetches inodes for the directories in f.soon, until ctx ends.
+func (f *fetcher) runInodePrefetch(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case dir := <-f.soon:
+		case dir := <-f.dirsToPrefetch:
 			f.cache.mu.Lock()
-			f.bringNext(ctx, dir)
+			f.prefetchNextInodes(ctx, dir)
 			f.cache.mu.Unlock()
 		}
 	}
 }
 
-// bringNext prefetches the next inodes of a directory. mu is held, but not while waiting.
-func (f *fetcher) bringNext(ctx context.Context, dir lcfs.Ino) {
+// prefetchNextInodes prefetches the next inodes of a directory. mu is held, but not while waiting.
+func (f *fetcher) prefetchNextInodes(ctx context.Context, dir lcfs.Ino) {
 	n := f.cache.nodes[dir]
-	if n == nil || n.gone || !f.cache.leases.keeps(n) {
+	if n == nil || n.gone || !f.cache.leases.hasAnyLease(n) {
 		return
 	}
-	list := n.inOrder.more(f.cache.nodes)
+	list := n.inOrder.nextInodes(f.cache.nodes)
 	if len(list) == 0 {
 		return
 	}
 	come := make(chan struct{})
 	n.inOrder.coming, n.inOrder.last = come, list[len(list)-1]
 	// an operation that needs a missing inode fetches it again, and gets the error
-	_ = f.cache.reading(func() error { return f.inodes(ctx, list...) })
+	_ = f.cache.readUnlocked(func() error { return f.fetchInodes(ctx, list...) })
 	if n.inOrder.coming == come {
 		n.inOrder.coming = nil
 	}

@@ -36,7 +36,7 @@ func (tx *Tx) ClaimRoom(n *Node, need lcfs.Amount) (lcfs.Amount, error) {
 		w.full = false
 		return need, nil
 	}
-	return lcfs.Amount{}, tx.fetch(func(ctx context.Context) (err error) {
+	return lcfs.Amount{}, tx.requestFetch(func(ctx context.Context) (err error) {
 		if w.claim, ok, err = all.ClaimFreeRoom(ctx, id, quota.Need{Amount: need}); !ok && err == nil {
 			w.claim, err = all.ClaimAfterFlush(ctx, id, quota.Need{Amount: need})
 		}
@@ -63,15 +63,15 @@ func ProjectFullError(id lcfs.ProjectID) error {
 // project of n. Kind Quota. Call it once, before the first write, and after ClaimRoom: the answer
 // to that request renews the mount's credit.
 func (tx *Tx) SpendAllowance(n *Node, bytes int64) error {
-	return tx.spend(n, quota.Cost{Bytes: bytes})
+	return tx.spendCost(n, quota.Cost{Bytes: bytes})
 }
 
 // OverdrawAllowance is like SpendAllowance, for an operation that frees data; see quota.Cost.
 func (tx *Tx) OverdrawAllowance(n *Node, bytes int64) error {
-	return tx.spend(n, quota.Cost{Bytes: bytes, Frees: true})
+	return tx.spendCost(n, quota.Cost{Bytes: bytes, Frees: true})
 }
 
-func (tx *Tx) spend(n *Node, cost quota.Cost) error {
+func (tx *Tx) spendCost(n *Node, cost quota.Cost) error {
 	id, all, w := n.Rec.Project(), tx.v.rooms, &tx.projects
 	if id == 0 || all == nil || w.spentIn == id && w.spent >= cost.Bytes {
 		return nil
@@ -80,7 +80,7 @@ func (tx *Tx) spend(n *Node, cost quota.Cost) error {
 		w.spent, w.spentIn = cost.Bytes, id
 		return nil
 	}
-	return tx.fetch(func(ctx context.Context) error {
+	return tx.requestFetch(func(ctx context.Context) error {
 		if ok, err := all.Spend(ctx, id, cost); !ok {
 			return cmp.Or(err, NoAllowanceError(id))
 		}
@@ -104,7 +104,7 @@ func (tx *Tx) CheckBorder(a, b *Node) error {
 	case w.asked == pair:
 		return &lcfs.Error{Op: "cross projects", Kind: lcfs.CrossDomain, Ino: a.Rec.Ino}
 	}
-	return tx.fetch(func(ctx context.Context) (err error) {
+	return tx.requestFetch(func(ctx context.Context) (err error) {
 		w.asked = pair
 		w.joined, err = all.AskJoined(ctx, pair[0], pair[1])
 		return err
@@ -115,7 +115,7 @@ func (tx *Tx) CheckBorder(a, b *Node) error {
 func (v *DB) SendJournal() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.journal.sendNext()
+	v.journal.sendNextBatch()
 }
 
 // Rooms returns Config.Rooms.

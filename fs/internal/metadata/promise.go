@@ -48,8 +48,9 @@ type promises struct {
 	pause time.Time // no new promise until then
 }
 
-// about returns a promise that has to be kept before tx may use an inode, nil if there is none.
-func (ps *promises) about(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
+// blockingInode returns a promise that has to be kept before tx may use an inode, nil if there is
+// none.
+func (ps *promises) blockingInode(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
 	if len(ps.list) == 0 || tx.bytes || tx.keeps != nil {
 		return nil
 	}
@@ -66,8 +67,8 @@ func (ps *promises) about(tx *Tx, ino lcfs.Ino, n *Node) *Promise {
 	return p
 }
 
-// of returns the promise of a name, nil if there is none.
-func (ps *promises) of(tx *Tx, dir lcfs.Ino, name string) *Promise {
+// findByName returns the promise of a name, nil if there is none.
+func (ps *promises) findByName(tx *Tx, dir lcfs.Ino, name string) *Promise {
 	for _, p := range ps.list {
 		if p.Dir == dir && p.Name == name && p != tx.keeps {
 			return p
@@ -76,9 +77,9 @@ func (ps *promises) of(tx *Tx, dir lcfs.Ino, name string) *Promise {
 	return nil
 }
 
-// in returns the last promise of a name in a directory that was given before a moment, nil if there
-// is none.
-func (ps *promises) in(dir lcfs.Ino, moment uint64) (last *Promise) {
+// lastInDir returns the last promise of a name in a directory that was given before a moment, nil
+// if there is none.
+func (ps *promises) lastInDir(dir lcfs.Ino, moment uint64) (last *Promise) {
 	for _, p := range ps.list {
 		if p.Dir == dir && p.given < moment {
 			last = p
@@ -87,15 +88,15 @@ func (ps *promises) in(dir lcfs.Ino, moment uint64) (last *Promise) {
 	return last
 }
 
-// awaited makes a Tx start again when the promise is over.
-func (p *Promise) awaited(tx *Tx) error {
-	return tx.fetch(func(ctx context.Context) error { return await(ctx, p.done) })
+// restartTxWhenOver makes a Tx start again when the promise is over.
+func (p *Promise) restartTxWhenOver(tx *Tx) error {
+	return tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, p.done) })
 }
 
 // ChangeUnseen is like Change, for changes that no other program can see yet: files without a name,
 // and promises. It does not wait for promises about other inodes.
 func (v *DB) ChangeUnseen(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v, writes: true, unseen: true}, fn)
+	return v.runTx(ctx, &Tx{v: v, writes: true, unseen: true}, fn)
 }
 
 // PromiseName promises n a free name in dir, and counts a handle on n as Tx.Hold does. The caller
@@ -114,7 +115,7 @@ func (tx *Tx) PromiseName(dir *Node, name string, n *Node) *Promise {
 }
 
 func (ps *promises) add(p *Promise) {
-	p.given, p.done = p.v.tick(), make(chan struct{})
+	p.given, p.done = p.v.advanceClock(), make(chan struct{})
 	if len(ps.list) > 0 {
 		p.before = ps.list[len(ps.list)-1].done
 	}
@@ -131,7 +132,7 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 	}
 	v := p.v
 	if err == nil {
-		err = v.run(ctx, &Tx{v: v, writes: true, keeps: p}, func(tx *Tx) error {
+		err = v.runTx(ctx, &Tx{v: v, writes: true, keeps: p}, func(tx *Tx) error {
 			if p.over {
 				return p.err
 			}
@@ -148,12 +149,12 @@ func (p *Promise) Keep(ctx context.Context, err error, fn func(*Tx) error) (gone
 	case err == nil:
 		p.end()
 	default:
-		p.broken(err, err)
+		p.abandon(err, err)
 		if lcfs.KindOf(err) != lcfs.Fenced { // after Fenced, Reset hands over the undone changes
-			v.journal.undone.tell(v.journal.inFlight)
+			v.journal.undone.deliverIfSettled(v.journal.inFlight)
 		}
 	}
-	return v.close(p.Ino)
+	return v.closeHandle(p.Ino)
 }
 
 // AwaitPromise waits until an inode has no promised name.
@@ -162,7 +163,7 @@ func (v *DB) AwaitPromise(ctx context.Context, ino lcfs.Ino) error {
 	defer v.mu.Unlock()
 	for _, p := range v.promises.list {
 		if p.Ino == ino { // an inode has at most one promise: a second link waits for the first
-			return v.unlocked(func() error { return await(ctx, p.done) })
+			return v.runUnlocked(func() error { return awaitChannel(ctx, p.done) })
 		}
 	}
 	return nil
@@ -180,9 +181,9 @@ func (p *Promise) end() {
 	close(p.done)
 }
 
-// broken ends a promise without creating the name, and records the file as programs saw it under
+// abandon ends a promise without creating the name, and records the file as programs saw it under
 // the name. undone is the reason that the journal gets. DB.mu is held.
-func (p *Promise) broken(why, undone error) {
+func (p *Promise) abandon(why, undone error) {
 	p.err = why
 	j := p.v.journal
 	j.log.Error("a file does not get its new name", "err", why, "inode", p.Ino)
@@ -204,11 +205,11 @@ func (p *Promise) broken(why, undone error) {
 	j.undone.add(b, undone)
 }
 
-// await waits until all promises given so far are over. If one was broken, await returns its error.
-// c.mu is not held while waiting.
-func (ps *promises) await(ctx context.Context, c *cache) (broken error) {
+// awaitAll waits until all promises given so far are over. If one was broken, awaitAll returns its
+// error. c.mu is not held while waiting.
+func (ps *promises) awaitAll(ctx context.Context, c *cache) (broken error) {
 	for _, p := range slices.Clone(ps.list) {
-		if err := c.unlocked(func() error { return await(ctx, p.done) }); err != nil {
+		if err := c.runUnlocked(func() error { return awaitChannel(ctx, p.done) }); err != nil {
 			return err
 		}
 		if p.err != nil {

@@ -35,8 +35,8 @@ const (
 	commandAfter // earlier releases leave 0 here, and ignore it
 )
 
-// mark says that a change completes a request; see handover.Note.
-type mark struct {
+// completionMark says that a change completes a request; see handover.Note.
+type completionMark struct {
 	note *handover.Note
 	ino  lcfs.Ino
 }
@@ -45,25 +45,25 @@ type mark struct {
 // the inode that the change creates or changes. note may be nil.
 func (tx *Tx) CompleteRequest(note *handover.Note, ino lcfs.Ino) {
 	if note != nil {
-		tx.v.journal.draft.marks = append(tx.v.journal.draft.marks, mark{note, ino})
+		tx.v.journal.draft.marks = append(tx.v.journal.draft.marks, completionMark{note, ino})
 	}
 }
 
-// draft collects the record of the running Tx. Guarded by DB.mu.
-type draft struct {
+// recordDraft collects the record of the running Tx. Guarded by DB.mu.
+type recordDraft struct {
 	on    bool // the Tx is journaled, and there is a shared memory
 	rows  []byte
 	nodes []*Node
-	marks []mark
+	marks []completionMark
 }
 
-func (d *draft) begin(on bool) {
+func (d *recordDraft) begin(on bool) {
 	clear(d.nodes)
 	clear(d.marks)
 	d.on, d.rows, d.nodes, d.marks = on, d.rows[:0], d.nodes[:0], d.marks[:0]
 }
 
-func (d *draft) edit(n *Node) {
+func (d *recordDraft) addNode(n *Node) {
 	if d.on && !slices.Contains(d.nodes, n) {
 		d.nodes = append(d.nodes, n)
 	}
@@ -77,40 +77,40 @@ func appendRow(dst []byte, put func([]byte) []byte) []byte {
 	return dst
 }
 
-// name changes a name in the batch of the Tx; see batch.name.
-func (tx *Tx) name(dir *Node, name string, before, after meta.Dentry) {
-	tx.b.name(dir.Rec.Ino, name, before, after)
+// putNameChange changes a name in the batch of the Tx; see batch.putNameChange.
+func (tx *Tx) putNameChange(dir *Node, name string, before, after meta.Dentry) {
+	tx.b.putNameChange(dir.Rec.Ino, name, before, after)
 	if d := &tx.v.journal.draft; d.on {
 		d.rows = fields.AppendBytes(be.AppendUint64(append(d.rows, itemName), uint64(dir.Rec.Ino)), name)
 		d.rows = appendRow(appendRow(d.rows, before.Append), after.Append)
 	}
 }
 
-// extent adds an extent to the batch of the Tx, or removes it.
-func (tx *Tx) extent(n *Node, e *meta.Extent, add bool) {
-	tx.b.extent(n.Rec.Ino, e, add)
+// putExtentChange adds an extent to the batch of the Tx, or removes it.
+func (tx *Tx) putExtentChange(n *Node, e *meta.Extent, add bool) {
+	tx.b.putExtentChange(n.Rec.Ino, e, add)
 	if d := &tx.v.journal.draft; d.on {
 		d.rows = be.AppendUint64(append(d.rows, itemExtent, byte(handover.Flag(add))), uint64(n.Rec.Ino))
 		d.rows = appendRow(d.rows, e.Append)
 	}
 }
 
-// xattr changes an extended attribute in the batch of the Tx; see batch.xattr.
-func (tx *Tx) xattr(row meta.Xattr, had bool) {
-	tx.b.xattr(row, had)
+// putXattrChange changes an extended attribute in the batch of the Tx; see batch.putXattrChange.
+func (tx *Tx) putXattrChange(row meta.Xattr, had bool) {
+	tx.b.putXattrChange(row, had)
 	if d := &tx.v.journal.draft; d.on {
 		d.rows = appendRow(append(d.rows, itemXattr, byte(handover.Flag(had))), row.Append)
 	}
 }
 
-// appendNode appends all that batch.commit needs of a node.
+// appendNode appends all that batch.buildCommit needs of a node.
 func appendNode(dst []byte, n *Node) []byte {
 	dst = appendRow(append(dst, itemNode), n.Rec.Append)
 	dst = append(append(dst, n.sums.Rows[:]...), n.sums.Xattrs[:]...)
 	dst = be.AppendUint32(dst, uint32(len(n.resealed)))
 	for _, i := range n.resealed {
 		w := n.windows.of[i]
-		dst = be.AppendUint64(be.AppendUint32(be.AppendUint32(dst, i), epoch(w.key)), w.v)
+		dst = be.AppendUint64(be.AppendUint32(be.AppendUint32(dst, i), epochOf(w.key)), w.v)
 		dst = append(dst, w.digest[:]...)
 	}
 	return dst
@@ -118,7 +118,7 @@ func appendNode(dst []byte, n *Node) []byte {
 
 const markSize = 16
 
-func (m mark) append(dst []byte) []byte {
+func (m completionMark) appendTo(dst []byte) []byte {
 	return be.AppendUint64(be.AppendUint64(dst, m.note.Request()), uint64(m.ino))
 }
 
@@ -132,7 +132,7 @@ func (j *journal) recordChange() {
 		d.rows = appendNode(d.rows, n)
 	}
 	for _, m := range d.marks {
-		d.rows = m.append(append(d.rows, itemMark))
+		d.rows = m.appendTo(append(d.rows, itemMark))
 	}
 	j.next.changes = append(j.next.changes, j.shared.Put(handover.Change, d.rows))
 	_ = j.fault.At("journal.recorded")
@@ -152,7 +152,7 @@ func (j *journal) recordCommand(b *batch, seq uint64, cmd *wire.Command) {
 	b.command = j.shared.Alloc(3*4 + markSize*len(b.marks) + 8*(len(cmd.Held)+len(cmd.Keep)) + len(commit))
 	body := be.AppendUint32(b.command.Body()[:0], uint32(len(b.marks)))
 	for _, m := range b.marks {
-		body = m.append(body)
+		body = m.appendTo(body)
 	}
 	for _, list := range [...][]uint64{cmd.Held, cmd.Keep} {
 		body = be.AppendUint32(body, uint32(len(list)))
@@ -168,23 +168,23 @@ func (j *journal) recordCommand(b *batch, seq uint64, cmd *wire.Command) {
 	_ = j.fault.At("journal.built")
 }
 
-// dropChanges drops the records of a batch's transactions. The latest goes first: the others are
-// still a state in which the volume has been.
-func (b *batch) dropChanges() {
+// dropChangeRecords drops the records of a batch's transactions. The latest goes first: the others
+// are still a state in which the volume has been.
+func (b *batch) dropChangeRecords() {
 	for i := range slices.Backward(b.changes) {
 		b.changes[i].Drop()
 	}
 	b.changes = nil
 }
 
-// record updates the record of the lease on a directory. A lease has a record until the mount
-// returns it. The words are the directory, and whether the lease is a write lease.
-func (ls *leases) record(ino lcfs.Ino) {
+// updateHandoverRecord updates the record of the lease on a directory. A lease has a record until
+// the mount returns it. The words are the directory, and whether the lease is a write lease.
+func (ls *leases) updateHandoverRecord(ino lcfs.Ino) {
 	if ls.shared == nil {
 		return
 	}
 	l, back, r := ls.held[ino], ls.returning[ino], ls.records[ino]
-	write := handover.Flag(l != nil && l.write || back != nil && back.writes(ino))
+	write := handover.Flag(l != nil && l.write || back != nil && back.hasWriteLease(ino))
 	switch {
 	case l == nil && back == nil:
 		r.Drop()
@@ -196,10 +196,10 @@ func (ls *leases) record(ino lcfs.Ino) {
 	}
 }
 
-// recordEnded drops the records of all leases that have ended.
-func (ls *leases) recordEnded() {
+// dropEndedRecords drops the records of all leases that have ended.
+func (ls *leases) dropEndedRecords() {
 	for ino := range ls.records {
-		ls.record(ino)
+		ls.updateHandoverRecord(ino)
 	}
 }
 

@@ -18,8 +18,8 @@ const (
 	renewWindows = 8 // all their extents must be in memory
 )
 
-// renewal reseals one inode.
-type renewal struct {
+// resealer reseals one inode.
+type resealer struct {
 	v   *DB
 	ino lcfs.Ino
 	to  uint32 // target epoch; if the key has changed again, rows get a later epoch
@@ -30,16 +30,16 @@ type renewal struct {
 // leaves the inode consistent, so the work may stop at any point. An inode that no longer exists is
 // no error.
 func (v *DB) ResealInode(ctx context.Context, ino lcfs.Ino, epoch uint32) error {
-	r := &renewal{v: v, ino: ino, to: epoch}
-	old, dir, err := r.look(ctx)
+	r := &resealer{v: v, ino: ino, to: epoch}
+	old, dir, err := r.inspectInode(ctx)
 	if old {
-		defer r.forget()
+		defer r.evictResealedRows()
 	}
 	if dir && old {
-		err = r.names(ctx)
+		err = r.resealNames(ctx)
 	}
 	for more := old; more && err == nil; {
-		more, err = r.rest(ctx)
+		more, err = r.resealRemainingRows(ctx)
 	}
 	if lcfs.KindOf(err) == lcfs.Stale {
 		return nil
@@ -47,7 +47,7 @@ func (v *DB) ResealInode(ctx context.Context, ino lcfs.Ino, epoch uint32) error 
 	return err
 }
 
-func (r *renewal) look(ctx context.Context) (old, dir bool, err error) {
+func (r *resealer) inspectInode(ctx context.Context) (old, dir bool, err error) {
 	err = r.v.View(ctx, func(tx *Tx) error {
 		n, err := tx.Inode(r.ino)
 		if err != nil {
@@ -62,22 +62,22 @@ func (r *renewal) look(ctx context.Context) (old, dir bool, err error) {
 	return old, dir, err
 }
 
-// apply calls ChangeAndWait, unless ctx has ended.
-func (r *renewal) apply(ctx context.Context, fn func(*Tx) error) error {
+// changeAndWait calls ChangeAndWait, unless ctx has ended.
+func (r *resealer) changeAndWait(ctx context.Context, fn func(*Tx) error) error {
 	if err := ctx.Err(); err != nil {
 		return lcfs.E("seal again", lcfs.Interrupted, err)
 	}
 	return r.v.ChangeAndWait(ctx, fn)
 }
 
-func (r *renewal) old(k *seal.Keys) bool { return epoch(k) < r.to }
+func (r *resealer) isOldKey(k *seal.Keys) bool { return epochOf(k) < r.to }
 
-// names reseals the names of a directory in one pass over its pages. Other mounts may change the
-// directory meanwhile, but cannot add a name under an old key: after the first change here, the
+// resealNames reseals the names of a directory in one pass over its pages. Other mounts may change
+// the directory meanwhile, but cannot add a name under an old key: after the first change here, the
 // masters refuse changes that were in flight, and a mount that has seen that first change also has
 // the new key.
-func (r *renewal) names(ctx context.Context) error {
-	err := r.apply(ctx, func(tx *Tx) error {
+func (r *resealer) resealNames(ctx context.Context) error {
+	err := r.changeAndWait(ctx, func(tx *Tx) error {
 		dir, err := tx.Dir(r.ino)
 		if err == nil {
 			tx.Edit(dir)
@@ -87,18 +87,18 @@ func (r *renewal) names(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for p := (page{more: true}); p.more; {
+	for p := (resealCursor{more: true}); p.more; {
 		p.read = false
 		err := r.v.View(ctx, func(tx *Tx) error {
 			if _, err := tx.Dir(r.ino); err != nil || p.read {
 				return err
 			}
-			return tx.fetch(func(ctx context.Context) error { return r.nextPage(ctx, &p) })
+			return tx.requestFetch(func(ctx context.Context) error { return r.fetchNextPage(ctx, &p) })
 		})
 		for len(p.old) > 0 && err == nil {
 			part := p.old[:min(len(p.old), renewNames)]
 			p.old = p.old[len(part):]
-			err = r.apply(ctx, func(tx *Tx) error { return r.relink(tx, part) })
+			err = r.changeAndWait(ctx, func(tx *Tx) error { return r.resealEntries(tx, part) })
 		}
 		if err != nil {
 			return err
@@ -107,35 +107,36 @@ func (r *renewal) names(ctx context.Context) error {
 	return nil
 }
 
-// page is the position of renewal.names in a directory.
-type page struct {
+// resealCursor is the position of resealNames in a directory.
+type resealCursor struct {
 	read  bool
 	more  bool
 	after []byte  // the last sealed name
 	old   []Entry // only Name is set
 }
 
-// nextPage waits until this mount's changes of the directory are applied, then reads the next page.
-func (r *renewal) nextPage(ctx context.Context, p *page) error {
+// fetchNextPage waits until this mount's changes of the directory are applied, then reads the next
+// page.
+func (r *resealer) fetchNextPage(ctx context.Context, p *resealCursor) error {
 	v := r.v
-	return v.fetch.quiesce(ctx, r.ino, func(n *Node) error {
-		rows, at, err := v.fetch.get(ctx, &wire.Get{Inodes: []uint64{uint64(r.ino)},
+	return v.fetch.readWhenIdle(ctx, r.ino, func(n *Node) error {
+		rows, at, err := v.fetch.getRows(ctx, &wire.Get{Inodes: []uint64{uint64(r.ino)},
 			List: &wire.List{Ino: uint64(r.ino), After: p.after, Limit: pageSize}})
 		if err != nil {
 			return err
 		}
 		v.mu.Lock()
-		ok, err := v.refresh(n, r.ino, rows, at)
+		ok, err := v.refreshNode(n, r.ino, rows, at)
 		v.mu.Unlock()
 		if err != nil || !ok {
 			return err
 		}
 		all, sum := map[string]entry{}, seal.Digest{} // sum is unused: a single page cannot match the digest
-		if p.after, err = v.fetch.openPage(n, r.ino, rows, p.after, all, &sum); err != nil {
+		if p.after, err = v.fetch.decryptPage(n, r.ino, rows, p.after, all, &sum); err != nil {
 			return err
 		}
 		for name, e := range all {
-			if r.old(e.key) {
+			if r.isOldKey(e.key) {
 				p.old = append(p.old, Entry{Name: name})
 			}
 		}
@@ -144,9 +145,9 @@ func (r *renewal) nextPage(ctx context.Context, p *page) error {
 	})
 }
 
-// relink replaces names with the same names under the current key. The masters require the records
-// of the named inodes in the same commit.
-func (r *renewal) relink(tx *Tx, list []Entry) error {
+// resealEntries replaces names with the same names under the current key. The masters require the
+// records of the named inodes in the same commit.
+func (r *resealer) resealEntries(tx *Tx, list []Entry) error {
 	type link struct {
 		name string
 		n    *Node
@@ -165,27 +166,27 @@ func (r *renewal) relink(tx *Tx, list []Entry) error {
 	}
 	for _, l := range links {
 		old := dir.names[l.name]
-		if !r.old(old.key) {
+		if !r.isOldKey(old.key) {
 			continue
 		}
-		e, err := tx.entry(dir, l.name, l.n)
+		e, err := tx.sealEntry(dir, l.name, l.n)
 		if err != nil {
 			return err
 		}
 		tx.Edit(dir)
 		tx.Edit(l.n)
-		dir.sums.Rows.Sub(old.item(dir.Rec.FID))
-		dir.sums.Rows.Add(e.item(dir.Rec.FID))
-		tx.name(dir, l.name, old.Dentry, e.Dentry)
+		dir.sums.Rows.Sub(old.digestTerm(dir.Rec.FID))
+		dir.sums.Rows.Add(e.digestTerm(dir.Rec.FID))
+		tx.putNameChange(dir, l.name, old.Dentry, e.Dentry)
 		dir.names[l.name] = e
 	}
 	return nil
 }
 
-// rest reseals as many extended attributes and windows as suit one command. When none is left, it
-// reseals the record.
-func (r *renewal) rest(ctx context.Context) (more bool, err error) {
-	err = r.apply(ctx, func(tx *Tx) error {
+// resealRemainingRows reseals as many extended attributes and windows as suit one command. When
+// none is left, it reseals the record.
+func (r *resealer) resealRemainingRows(ctx context.Context) (more bool, err error) {
+	err = r.changeAndWait(ctx, func(tx *Tx) error {
 		more = false
 		n, err := tx.Inode(r.ino)
 		if err != nil || n.Rec.E >= r.to {
@@ -195,28 +196,28 @@ func (r *renewal) rest(ctx context.Context) (more bool, err error) {
 		if err != nil {
 			return err
 		}
-		xattrs, left, err := r.xattrs(tx, n)
+		xattrs, left, err := r.xattrsWithOldKeys(tx, n)
 		if err != nil {
 			return err
 		}
-		windows, others, err := r.windows(tx, n)
+		windows, others, err := r.windowsWithOldKeys(tx, n)
 		if err != nil {
 			return err
 		}
 		for _, i := range windows {
-			tx.digest(n, i)
+			tx.editWindowDigest(n, i)
 		}
 		if more = left || others; more {
-			return r.reseal(tx, n, xattrs)
+			return r.resealXattrs(tx, n, xattrs)
 		}
-		return r.record(tx, n, key, xattrs)
+		return r.resealRecord(tx, n, key, xattrs)
 	})
 	return more, err
 }
 
-// reseal rewrites extended attributes, and the target of a symbolic link, with their current
+// resealXattrs rewrites extended attributes, and the target of a symbolic link, with their current
 // values.
-func (r *renewal) reseal(tx *Tx, n *Node, xattrs map[string]xattr) error {
+func (r *resealer) resealXattrs(tx *Tx, n *Node, xattrs map[string]xattr) error {
 	for name, x := range maps.Clone(xattrs) { // xattrs may be n.xattrs, which SetXattr changes
 		kind := seal.ValueXattr
 		if name == "" {
@@ -229,15 +230,15 @@ func (r *renewal) reseal(tx *Tx, n *Node, xattrs map[string]xattr) error {
 	return nil
 }
 
-// xattrs returns extended attributes that have old keys. left is true if more remain.
-func (r *renewal) xattrs(tx *Tx, n *Node) (old map[string]xattr, left bool, err error) {
+// xattrsWithOldKeys returns extended attributes that have old keys. left is true if more remain.
+func (r *resealer) xattrsWithOldKeys(tx *Tx, n *Node) (old map[string]xattr, left bool, err error) {
 	if _, err := tx.Xattrs(n); err != nil {
 		return nil, false, err
 	}
 	old = map[string]xattr{}
 	size := 0
 	for name, x := range n.xattrs {
-		if !r.old(x.key) {
+		if !r.isOldKey(x.key) {
 			continue
 		}
 		if size += xattrCost + len(name) + len(x.value); size > batchBytes {
@@ -248,9 +249,9 @@ func (r *renewal) xattrs(tx *Tx, n *Node) (old map[string]xattr, left bool, err 
 	return old, false, nil
 }
 
-// windows returns windows from 1 on that have old keys. It loads their extents and the extents of
-// window 0. left is true if more remain.
-func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) {
+// windowsWithOldKeys returns windows from 1 on that have old keys. It loads their extents and the
+// extents of window 0. left is true if more remain.
+func (r *resealer) windowsWithOldKeys(tx *Tx, n *Node) (old []uint32, left bool, err error) {
 	if !n.Rec.IsFile() {
 		return nil, false, nil
 	}
@@ -258,7 +259,7 @@ func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) 
 		return nil, false, err
 	}
 	for i, w := range n.windows.of {
-		if i > 0 && r.old(w.key) {
+		if i > 0 && r.isOldKey(w.key) {
 			old = append(old, i)
 		}
 	}
@@ -267,7 +268,7 @@ func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) 
 	old = old[:min(len(old), renewWindows)]
 	missing := slices.DeleteFunc(slices.Clone(old), func(i uint32) bool { return n.windows.of[i].loaded })
 	if len(missing) > 0 {
-		err = tx.needWindows(n, missing...)
+		err = tx.requireWindows(n, missing...)
 	}
 	return old, left, err
 }
@@ -276,25 +277,25 @@ func (r *renewal) windows(tx *Tx, n *Node) (old []uint32, left bool, err error) 
 func (n *Node) rekey(k *seal.Keys) {
 	n.key = k
 	if w := n.windows.of[0]; w != nil {
-		n.sums.Rows.Sub(w.sum(n.Rec.FID))
+		n.sums.Rows.Sub(w.sumExtentDigests(n.Rec.FID))
 		w.key = k
-		n.sums.Rows.Add(w.sum(n.Rec.FID))
+		n.sums.Rows.Add(w.sumExtentDigests(n.Rec.FID))
 	}
 }
 
-// forget evicts the rows that were read only for resealing. Otherwise the rows of the whole volume
-// would fill the cache.
-func (r *renewal) forget() {
+// evictResealedRows evicts the rows that were read only for resealing. Otherwise the rows of the
+// whole volume would fill the cache.
+func (r *resealer) evictResealedRows() {
 	v := r.v
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	n := v.nodes[r.ino]
-	if n == nil || n.gone || !n.idle() || v.opens[r.ino] != nil {
+	if n == nil || n.gone || !n.hasNoPendingChanges() || v.opens[r.ino] != nil {
 		return
 	}
 	none := seal.Digest{}
 	if n.Rec.IsDir() && (!n.complete || n.entries > 0 && n.entries <= maxWhole) {
-		n.names, n.entries, n.complete, n.kept, n.ahead = map[string]entry{}, 0, false, v.tick(), ahead{}
+		n.names, n.entries, n.complete, n.kept, n.ahead = map[string]entry{}, 0, false, v.advanceClock(), dirPrefetch{}
 	}
 	if n.Rec.IsFile() && n.sums.Rows != none {
 		n.windows, n.listed, n.known = newWindows(), false, nil

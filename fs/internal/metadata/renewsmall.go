@@ -12,22 +12,22 @@ import (
 // RenewSmall reseals many inodes with one command. It returns the inodes that need ResealInode
 // instead: directories with names, large files, and inodes that are in use.
 func (v *DB) RenewSmall(ctx context.Context, inos []lcfs.Ino, epoch uint32) (left []lcfs.Ino, err error) {
-	if err := v.fetch.inodes(ctx, inos...); err != nil {
+	if err := v.fetch.fetchInodes(ctx, inos...); err != nil {
 		return nil, err
 	}
-	if err := v.fetch.small(ctx, inos); err != nil {
+	if err := v.fetch.fetchSmallInodeRows(ctx, inos); err != nil {
 		return nil, err
 	}
-	r := &renewal{v: v, to: epoch}
-	err = r.apply(ctx, func(tx *Tx) error {
+	r := &resealer{v: v, to: epoch}
+	err = r.changeAndWait(ctx, func(tx *Tx) error {
 		left = nil
 		size := 0
 		for _, ino := range inos {
 			n := v.nodes[ino]
-			if n != nil && n.gone && n.idle() || n != nil && n.Rec.E >= epoch {
+			if n != nil && n.gone && n.hasNoPendingChanges() || n != nil && n.Rec.E >= epoch {
 				continue
 			}
-			if !n.small() || !tx.current(n) {
+			if !n.fitsSharedReseal() || !tx.isCurrent(n) {
 				left = append(left, ino)
 				continue
 			}
@@ -42,22 +42,23 @@ func (v *DB) RenewSmall(ctx context.Context, inos []lcfs.Ino, epoch uint32) (lef
 				left = append(left, ino)
 				continue
 			}
-			if err := r.record(tx, n, key, n.xattrs); err != nil {
+			if err := r.resealRecord(tx, n, key, n.xattrs); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
 	for _, r.ino = range inos {
-		r.forget()
+		r.evictResealedRows()
 	}
 	return left, err
 }
 
-// small reports whether all rows of an inode are cached, and few enough to share a command.
-func (n *Node) small() bool {
+// fitsSharedReseal reports whether all rows of an inode are cached, and few enough to share a
+// command.
+func (n *Node) fitsSharedReseal() bool {
 	switch {
-	case n == nil || n.gone || !n.idle() || n.xattrs == nil:
+	case n == nil || n.gone || !n.hasNoPendingChanges() || n.xattrs == nil:
 		return false
 	case n.Rec.IsDir():
 		return n.complete && n.entries == 0
@@ -67,17 +68,17 @@ func (n *Node) small() bool {
 	return true
 }
 
-// small fetches the extents and extended attributes of small inodes with one request. It skips rows
-// that fail verification: ResealInode fetches them again and reports the error.
-func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
+// fetchSmallInodeRows fetches the extents and extended attributes of small inodes with one request.
+// It skips rows that fail verification: ResealInode fetches them again and reports the error.
+func (f *fetcher) fetchSmallInodeRows(ctx context.Context, inos []lcfs.Ino) error {
 	g := &wire.Get{}
 	f.cache.mu.Lock()
 	for _, ino := range inos {
 		n := f.cache.nodes[ino]
-		if n == nil || n.gone || !n.idle() {
+		if n == nil || n.gone || !n.hasNoPendingChanges() {
 			continue
 		}
-		extents, xattrs := n.plain(), n.xattrs == nil
+		extents, xattrs := n.canPrefetchExtents(), n.xattrs == nil
 		if extents {
 			g.Windows = append(g.Windows, &wire.WindowRef{Ino: uint64(ino)})
 		}
@@ -92,7 +93,7 @@ func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
 	if len(g.Inodes) == 0 {
 		return nil
 	}
-	rows, _, err := f.get(ctx, g)
+	rows, _, err := f.getRows(ctx, g)
 	if err != nil {
 		return err
 	}
@@ -109,23 +110,23 @@ func (f *fetcher) small(ctx context.Context, inos []lcfs.Ino) error {
 	for i, w := range g.Windows {
 		files[i] = lcfs.Ino(w.Ino)
 	}
-	f.filesAhead(files, rows, extents)
+	f.cachePrefetchedExtents(files, rows, extents)
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
-	versions := versionsIn(rows)
+	versions := recordVersionsIn(rows)
 	for _, ino := range g.Xattrs {
 		n := f.cache.nodes[lcfs.Ino(ino)]
-		if n != nil && !n.gone && n.idle() && n.xattrs == nil && n.Rec.V == versions[n.Rec.Ino] {
+		if n != nil && !n.gone && n.hasNoPendingChanges() && n.xattrs == nil && n.Rec.V == versions[n.Rec.Ino] {
 			_ = n.installXattrs(f.cache, &wire.Rows{Xattrs: xattrs[n.Rec.Ino]})
 		}
 	}
 	return nil
 }
 
-// record reseals the given extended attributes, then the record and window 0, which shares the
-// record's key.
-func (r *renewal) record(tx *Tx, n *Node, key *seal.Keys, xattrs map[string]xattr) error {
-	if err := r.reseal(tx, n, xattrs); err != nil {
+// resealRecord reseals the given extended attributes, then the record and window 0, which shares
+// the record's key.
+func (r *resealer) resealRecord(tx *Tx, n *Node, key *seal.Keys, xattrs map[string]xattr) error {
+	if err := r.resealXattrs(tx, n, xattrs); err != nil {
 		return err
 	}
 	tx.Edit(n).E = r.to

@@ -13,22 +13,22 @@ func (v *DB) Reset(cause error, renew func()) {
 	defer v.mu.Unlock()
 	defer renew()
 	for _, p := range slices.Clone(v.promises.list) {
-		p.broken(cause, lcfs.Fenced)
+		p.abandon(cause, lcfs.Fenced)
 	}
 	v.journal.reset(cause)
 	v.leases.endAll()
 	v.inos = inoRange{}
-	v.began.Store(v.tick())
+	v.began.Store(v.advanceClock())
 	v.contradicted = false
-	v.opens.doubt(v.nodes, v.journal.shared)
+	v.opens.markForRecheck(v.nodes, v.journal.shared)
 	clear(v.nodes)
-	v.recheckSoon()
+	v.scheduleOpenRecheck()
 }
 
-// recheckSoon has Run recheck the doubted inodes.
-func (v *DB) recheckSoon() {
+// scheduleOpenRecheck has Run recheck the doubted inodes.
+func (v *DB) scheduleOpenRecheck() {
 	select {
-	case v.renewed <- struct{}{}:
+	case v.sessionEnded <- struct{}{}:
 	default:
 	}
 }

@@ -17,7 +17,7 @@ const (
 	sieveProbes = 4
 )
 
-func newSieve(names map[string]entry) *bloomFilter {
+func newBloomFilter(names map[string]entry) *bloomFilter {
 	s := &bloomFilter{seed: maphash.MakeSeed()}
 	for name, e := range names {
 		if e.Ino != 0 {
@@ -35,21 +35,21 @@ func (s *bloomFilter) add(name string) {
 	s.room--
 	part, h := s.parts[len(s.parts)-1], maphash.String(s.seed, name)
 	for range sieveProbes {
-		at, bit := place(part, h)
+		at, bit := bitPosition(part, h)
 		part[at] |= bit
-		h = again(h)
+		h = nextHash(h)
 	}
 }
 
-// has returns false only for names that were never added.
-func (s *bloomFilter) has(name string) bool {
+// mayContain returns false only for names that were never added.
+func (s *bloomFilter) mayContain(name string) bool {
 	first := maphash.String(s.seed, name)
 	for _, part := range s.parts {
 		missing := false
 		for h, i := first, 0; i < sieveProbes && !missing; i++ {
-			at, bit := place(part, h)
+			at, bit := bitPosition(part, h)
 			missing = part[at]&bit == 0
-			h = again(h)
+			h = nextHash(h)
 		}
 		if !missing {
 			return true
@@ -58,13 +58,13 @@ func (s *bloomFilter) has(name string) bool {
 	return false
 }
 
-// place returns the word and bit of a hash in a part, whose length is a power of two.
-func place(part []uint64, h uint64) (at int, bit uint64) {
+// bitPosition returns the word and bit of a hash in a part, whose length is a power of two.
+func bitPosition(part []uint64, h uint64) (at int, bit uint64) {
 	return int(h >> 6 % uint64(len(part))), 1 << (h % 64)
 }
 
-// again derives the next hash from h.
-func again(h uint64) uint64 {
+// nextHash derives the next hash from h.
+func nextHash(h uint64) uint64 {
 	h *= 0x9e3779b97f4a7c15
 	return h ^ h>>32
 }

@@ -38,11 +38,11 @@ type Tx struct {
 	heldForKernel lcfs.Ino // the inode to which this run has given a kernelHold, or 0
 }
 
-func (tx *Tx) start() {
+func (tx *Tx) beginAttempt() {
 	v := tx.v
 	tx.floor, tx.wrote, tx.miss, tx.b, tx.journaled, tx.held, tx.used = v.began.Load(), false, nil, nil, false, 0, 0
 	if tx.heldForKernel != 0 { // the masters have refused the previous run
-		v.releaseForKernel(tx.heldForKernel)
+		v.releaseKernelHold(tx.heldForKernel)
 		tx.heldForKernel = 0
 	}
 	if tx.strict {
@@ -59,13 +59,13 @@ func (tx *Tx) start() {
 		tx.b, tx.journaled = v.journal.next, true
 		return
 	}
-	v.journal.sendNext() // the records in the journal's batch must not include this change
+	v.journal.sendNextBatch() // the records in the journal's batch must not include this change
 	tx.b = newBatch()
 }
 
-// try runs fn once.
-func try(tx *Tx, fn func(*Tx) error) error {
-	tx.start()
+// runTxOnce runs fn once.
+func runTxOnce(tx *Tx, fn func(*Tx) error) error {
+	tx.beginAttempt()
 	err := fn(tx)
 	if err != nil && tx.miss == nil && tx.wrote {
 		panic("metadata: an operation failed after its first write: " + err.Error())
@@ -73,7 +73,7 @@ func try(tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
-func (tx *Tx) fetch(fn func(context.Context) error) error {
+func (tx *Tx) requestFetch(fn func(context.Context) error) error {
 	if tx.wrote {
 		panic("metadata: read after a write that is not in memory")
 	}
@@ -85,14 +85,14 @@ func (tx *Tx) fetch(fn func(context.Context) error) error {
 
 // Owns reports whether this mount holds a write lease on n, so that changes to n may be flushed
 // later.
-func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.owns(n) }
+func (tx *Tx) Owns(n *Node) bool { return tx.v.leases.hasWriteLease(n) }
 
 // Hidden reports whether no other mount can read n yet.
-func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.hides(n) }
+func (tx *Tx) Hidden(n *Node) bool { return tx.v.leases.excludesOtherMounts(n) }
 
-// use notes how long the kernel may cache n.
-func (tx *Tx) use(n *Node) {
-	if d := tx.v.leases.kernelTrust(n); tx.used == 0 || d < tx.kernel {
+// noteKernelTrust notes how long the kernel may cache n.
+func (tx *Tx) noteKernelTrust(n *Node) {
+	if d := tx.v.leases.grantKernelCacheTime(n); tx.used == 0 || d < tx.kernel {
 		tx.kernel = d
 	}
 	tx.used++
@@ -111,33 +111,33 @@ func (tx *Tx) KernelTrust() time.Duration {
 // inode without a name and without a handle does not exist: the masters may free it at any moment.
 func (tx *Tx) Inode(ino lcfs.Ino) (*Node, error) {
 	n := tx.v.nodes[ino]
-	if ch := tx.v.pending(n); ch != nil {
-		return nil, tx.fetch(func(ctx context.Context) error { return await(ctx, ch) })
+	if ch := tx.v.changeToAwait(n); ch != nil {
+		return nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, ch) })
 	}
-	if p := tx.v.promises.about(tx, ino, n); p != nil {
-		return nil, p.awaited(tx)
+	if p := tx.v.promises.blockingInode(tx, ino, n); p != nil {
+		return nil, p.restartTxWhenOver(tx)
 	}
-	if tx.journaled && n != nil && !n.gone && !tx.v.leases.owns(n) {
+	if tx.journaled && n != nil && !n.gone && !tx.v.leases.hasWriteLease(n) {
 		tx.alone = true
-		return nil, tx.fetch(func(context.Context) error { return nil })
+		return nil, tx.requestFetch(func(context.Context) error { return nil })
 	}
-	if !tx.current(n) {
-		return nil, tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, ino) })
+	if !tx.isCurrent(n) {
+		return nil, tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchInodes(ctx, ino) })
 	}
 	n.used = true
-	if n.gone || !tx.v.opens.survives(n) || tx.writes && n.Rec.Nlink == 0 && !tx.v.opens.keeps(ino) {
+	if n.gone || !tx.v.opens.handlesStayValid(n) || tx.writes && n.Rec.Nlink == 0 && !tx.v.opens.preventsFreeing(ino) {
 		return nil, &lcfs.Error{Op: "find", Kind: lcfs.Stale, Ino: ino}
 	}
-	tx.use(n)
+	tx.noteKernelTrust(n)
 	return n, nil
 }
 
-// current reports whether the cached record of n can be trusted.
-func (tx *Tx) current(n *Node) bool {
+// isCurrent reports whether the cached record of n can be trusted.
+func (tx *Tx) isCurrent(n *Node) bool {
 	if n == nil || n.batch != nil {
 		return n != nil
 	}
-	if l := tx.v.leases.on(n); l != nil {
+	if l := tx.v.leases.leaseCovering(n); l != nil {
 		return n.checked >= l.since
 	}
 	return n.checked >= tx.floor
@@ -147,7 +147,7 @@ func (tx *Tx) current(n *Node) bool {
 func (tx *Tx) Inodes(inos []lcfs.Ino) error {
 	var missing []lcfs.Ino
 	for _, ino := range inos {
-		if n := tx.v.nodes[ino]; !tx.current(n) && tx.v.pending(n) == nil {
+		if n := tx.v.nodes[ino]; !tx.isCurrent(n) && tx.v.changeToAwait(n) == nil {
 			// pending inodes are left out: Inode waits for them
 			missing = append(missing, ino)
 		}
@@ -155,7 +155,7 @@ func (tx *Tx) Inodes(inos []lcfs.Ino) error {
 	if len(missing) == 0 {
 		return nil
 	}
-	return tx.fetch(func(ctx context.Context) error { return tx.v.fetch.inodes(ctx, missing...) })
+	return tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchInodes(ctx, missing...) })
 }
 
 // EachInode fetches many inodes with few requests, and calls each for every one that exists.
@@ -191,30 +191,30 @@ func (tx *Tx) Dir(ino lcfs.Ino) (*Node, error) {
 // exist.
 func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error) {
 	v := tx.v
-	if p := v.promises.of(tx, parent, name); p != nil {
-		return nil, nil, p.awaited(tx)
+	if p := v.promises.findByName(tx, parent, name); p != nil {
+		return nil, nil, p.restartTxWhenOver(tx)
 	}
-	ask := func(ctx context.Context) error { return v.fetch.names(ctx, parent, name) }
-	if d := v.nodes[parent]; d != nil && !d.gone && v.pending(d) == nil && (d.loose || !tx.current(d)) {
-		return nil, nil, tx.fetch(ask) // one request for the directory, the name and the inode
+	ask := func(ctx context.Context) error { return v.fetch.fetchNames(ctx, parent, name) }
+	if d := v.nodes[parent]; d != nil && !d.gone && v.changeToAwait(d) == nil && (d.loose || !tx.isCurrent(d)) {
+		return nil, nil, tx.requestFetch(ask) // one request for the directory, the name and the inode
 	}
 	dir, err = tx.Dir(parent)
 	if err != nil {
 		return nil, nil, err
 	}
 	e, ok := dir.names[name]
-	if !ok && !dir.lacks(name) {
-		return nil, nil, tx.fetch(ask)
+	if !ok && !dir.isKnownAbsent(name) {
+		return nil, nil, tx.requestFetch(ask)
 	}
 	if e.Ino == 0 {
 		return dir, nil, nil
 	}
-	if c := v.nodes[e.Ino]; c == nil || v.pending(c) == nil && (c.gone || !tx.current(c)) {
+	if c := v.nodes[e.Ino]; c == nil || v.changeToAwait(c) == nil && (c.gone || !tx.isCurrent(c)) {
 		if o := &dir.inOrder; o.coming != nil && e.Ino <= o.last {
 			come := o.coming
-			return nil, nil, tx.fetch(func(ctx context.Context) error { return await(ctx, come) })
+			return nil, nil, tx.requestFetch(func(ctx context.Context) error { return awaitChannel(ctx, come) })
 		}
-		return nil, nil, tx.fetch(ask) // fetch the name too: it may have gone with the inode
+		return nil, nil, tx.requestFetch(ask) // fetch the name too: it may have gone with the inode
 	}
 	child, err = tx.Inode(e.Ino)
 	if err != nil {
@@ -224,9 +224,9 @@ func (tx *Tx) Resolve(parent lcfs.Ino, name string) (dir, child *Node, err error
 		return nil, nil, &lcfs.Error{Op: "find", Kind: lcfs.Corrupt, Ino: e.Ino}
 	}
 	dir.ahead.found++
-	if dir.inOrder.wanted(e.Ino) {
+	if dir.inOrder.isTriggeredBy(e.Ino) {
 		select {
-		case v.fetch.soon <- parent:
+		case v.fetch.dirsToPrefetch <- parent:
 		default:
 		}
 	}
@@ -243,10 +243,10 @@ func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error
 		for i, e := range list {
 			all[i] = e.Name
 		}
-		return v.fetch.names(ctx, parent, all...)
+		return v.fetch.fetchNames(ctx, parent, all...)
 	}
-	if d := v.nodes[parent]; d != nil && !d.gone && v.pending(d) == nil && (d.loose || !tx.current(d)) {
-		return tx.fetch(ask)
+	if d := v.nodes[parent]; d != nil && !d.gone && v.changeToAwait(d) == nil && (d.loose || !tx.isCurrent(d)) {
+		return tx.requestFetch(ask)
 	}
 	dir, err := tx.Dir(parent)
 	if err != nil {
@@ -254,11 +254,12 @@ func (tx *Tx) Present(parent lcfs.Ino, list []Entry, each func(int, *Node) error
 	}
 	for _, e := range list {
 		now, ok := dir.names[e.Name]
-		if !ok && !dir.lacks(e.Name) {
-			return tx.fetch(ask)
+		if !ok && !dir.isKnownAbsent(e.Name) {
+			return tx.requestFetch(ask)
 		}
-		if c := v.nodes[now.Ino]; now.Ino != 0 && (c == nil || v.pending(c) == nil && (c.gone || !tx.current(c))) {
-			return tx.fetch(ask)
+		if c := v.nodes[now.Ino]; now.Ino != 0 &&
+			(c == nil || v.changeToAwait(c) == nil && (c.gone || !tx.isCurrent(c))) {
+			return tx.requestFetch(ask)
 		}
 	}
 	used, kernel := tx.used, tx.kernel
@@ -287,7 +288,7 @@ func (n *Node) Empty() bool { return n.sums.Rows == seal.Digest{} }
 func (tx *Tx) Xattrs(n *Node) ([]string, error) {
 	if n.xattrs == nil {
 		ino := n.Rec.Ino
-		return nil, tx.fetch(func(ctx context.Context) error { return tx.v.fetch.xattrs(ctx, ino) })
+		return nil, tx.requestFetch(func(ctx context.Context) error { return tx.v.fetch.fetchXattrs(ctx, ino) })
 	}
 	list := make([]string, 0, len(n.xattrs))
 	for name := range n.xattrs {
@@ -331,7 +332,7 @@ func (tx *Tx) Xattr(n *Node, name string) ([]byte, error) {
 // ContentVersion returns a number that stays the same only if no other mount can have changed the
 // inode.
 func (tx *Tx) ContentVersion(n *Node) uint64 {
-	if l := tx.v.leases.on(n); l != nil {
+	if l := tx.v.leases.leaseCovering(n); l != nil {
 		return l.since | 1<<63
 	}
 	return n.Rec.V
@@ -345,7 +346,7 @@ func (tx *Tx) ReadVersion(n *Node) uint64 { return n.kept }
 func (tx *Tx) Session() uint64 { return tx.v.began.Load() }
 
 // Opens returns the number of handles that this mount has on an inode.
-func (tx *Tx) Opens(ino lcfs.Ino) int { return tx.v.opens.handles(ino) }
+func (tx *Tx) Opens(ino lcfs.Ino) int { return tx.v.opens.handleCount(ino) }
 
 // Now returns the time for a change of n, which is later than the ctime of n.
 func (tx *Tx) Now(n *Node) int64 { return max(tx.v.master.Now().UnixNano(), n.Rec.Ctime+1) }

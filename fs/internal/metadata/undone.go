@@ -70,14 +70,14 @@ type undoneBatches struct {
 	last    uint64 // moment at which the last batch was undone
 }
 
-// add records an undone batch, which tell hands over later. add skips a change that was sent alone,
-// because its caller got the error. At the end of a session it records such a change too: its nodes
-// have the latest state of inodes that other batches touch.
+// add records an undone batch, which deliverIfSettled hands over later. add skips a change that was
+// sent alone, because its caller got the error. At the end of a session it records such a change
+// too: its nodes have the latest state of inodes that other batches touch.
 func (u *undoneBatches) add(b *batch, why error) {
 	if u.keep == nil || b.undone || b.alone && lcfs.KindOf(why) != lcfs.Fenced {
 		return
 	}
-	b.undone, u.last = true, u.cache.tick()
+	b.undone, u.last = true, u.cache.advanceClock()
 	if b.sent == 0 { // the batch was still unsent, so it comes last
 		b.sent = u.last
 	}
@@ -94,9 +94,9 @@ func (u *undoneBatches) add(b *batch, why error) {
 	u.keep.AddUnmadeFiles(unmade)
 }
 
-// tell hands over the undone changes once no batch that may build on them is in flight. The masters
-// will refuse such a batch, too.
-func (u *undoneBatches) tell(inFlight map[*batch]struct{}) {
+// deliverIfSettled hands over the undone changes once no batch that may build on them is in flight.
+// The masters will refuse such a batch, too.
+func (u *undoneBatches) deliverIfSettled(inFlight map[*batch]struct{}) {
 	if len(u.batches) == 0 {
 		return
 	}
@@ -105,15 +105,15 @@ func (u *undoneBatches) tell(inFlight map[*batch]struct{}) {
 			return
 		}
 	}
-	u.keep.AddUndone(u.snapshot())
+	u.keep.AddUndone(u.describeAndClear())
 }
 
-// tellAll hands over everything at the end of a session.
-func (u *undoneBatches) tellAll() {
+// deliverAll hands over everything at the end of a session.
+func (u *undoneBatches) deliverAll() {
 	if u.keep == nil {
 		return
 	}
-	all := u.snapshot()
+	all := u.describeAndClear()
 	all.Ended = true
 	u.keep.AddUndone(all)
 }
@@ -127,7 +127,7 @@ func (v *DB) Describe() bool {
 	if len(u.batches) > 0 {
 		return false
 	}
-	u.keep.AddUndone(u.snapshot())
+	u.keep.AddUndone(u.describeAndClear())
 	return true
 }
 
@@ -135,61 +135,61 @@ func (v *DB) Describe() bool {
 // undone.
 type undoneTree struct {
 	cache   *cache
-	touched map[lcfs.Ino]*Node   // inodes that undone batches touched; the cache has the others
-	wanted  map[lcfs.Ino]want    // inodes to describe
-	places  map[lcfs.Ino][]Place // names of directories and wanted inodes; Path is not set
-	changes map[nameKey]ends     // names that undone batches changed
-	got     map[lcfs.Ino]int     // names that the batches gave an inode, minus names removed
-	old     map[lcfs.Ino]Place   // former names of directories
+	touched map[lcfs.Ino]*Node          // inodes that undone batches touched; the cache has the others
+	wanted  map[lcfs.Ino]describeReason // inodes to describe
+	places  map[lcfs.Ino][]Place        // names of directories and wanted inodes; Path is not set
+	changes map[nameKey]nameChange      // names that undone batches changed
+	got     map[lcfs.Ino]int            // names that the batches gave an inode, minus names removed
+	old     map[lcfs.Ino]Place          // former names of directories
 	dirs    map[string]meta.Inode
 	paths   map[lcfs.Ino]string
 }
 
-// ends holds a name's entry before and after all undone changes. Ino 0 means that the name did not
-// exist.
-type ends struct{ before, after meta.Dentry }
+// nameChange holds a name's entry before and after all undone changes. Ino 0 means that the name
+// did not exist.
+type nameChange struct{ before, after meta.Dentry }
 
-// want says why an inode is described: its data was lost or copied, its extended attributes were
-// set, or neither.
-type want struct{ data, xattrs bool }
+// describeReason says why an inode is described: its data was lost or copied, its extended
+// attributes were set, or neither.
+type describeReason struct{ data, xattrs bool }
 
-// snapshot describes the result of the batches and the files that the UndoneHandler asks for, and
-// drops the batches.
-func (u *undoneBatches) snapshot() *Undone {
+// describeAndClear describes the result of the batches and the files that the UndoneHandler asks
+// for, and drops the batches.
+func (u *undoneBatches) describeAndClear() *Undone {
 	batches := u.batches
 	u.batches = nil
 	slices.SortStableFunc(batches, func(a, b *batch) int { return cmp.Compare(a.sent, b.sent) })
-	p := &undoneTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]want{},
-		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]ends{}, got: map[lcfs.Ino]int{}, old: map[lcfs.Ino]Place{},
-		dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{lcfs.RootIno: ""}}
+	p := &undoneTree{cache: u.cache, touched: map[lcfs.Ino]*Node{}, wanted: map[lcfs.Ino]describeReason{},
+		places: map[lcfs.Ino][]Place{}, changes: map[nameKey]nameChange{}, got: map[lcfs.Ino]int{},
+		old: map[lcfs.Ino]Place{}, dirs: map[string]meta.Inode{}, paths: map[lcfs.Ino]string{lcfs.RootIno: ""}}
 	for _, b := range batches {
 		for _, n := range b.touched {
 			p.touched[n.Rec.Ino] = n
 			if !b.alone {
-				p.wanted[n.Rec.Ino] = want{}
+				p.wanted[n.Rec.Ino] = describeReason{}
 			}
 		}
 	}
 	batches = slices.DeleteFunc(batches, func(b *batch) bool { return b.alone })
 	for _, b := range batches {
 		for k := range b.xattrs {
-			p.wanted[k.ino] = want{p.wanted[k.ino].data, true}
+			p.wanted[k.ino] = describeReason{p.wanted[k.ino].data, true}
 		}
 		for k, c := range b.extents {
 			if c.has && c.after.Origin != (lcfs.FID{}) { // a copy: nothing was written, so Files does not list it
-				p.wanted[k.Ino] = want{true, p.wanted[k.Ino].xattrs}
+				p.wanted[k.Ino] = describeReason{true, p.wanted[k.Ino].xattrs}
 			}
 		}
-		p.change(b)
+		p.mergeNameChanges(b)
 	}
 	for _, ino := range u.keep.LostFiles() {
-		p.wanted[ino] = want{true, p.wanted[ino].xattrs}
+		p.wanted[ino] = describeReason{true, p.wanted[ino].xattrs}
 	}
-	p.index()
-	all := &Undone{Names: p.renamed(), Dirs: p.dirs}
+	p.indexNames()
+	all := &Undone{Names: p.listRenamed(), Dirs: p.dirs}
 	for _, ino := range slices.Sorted(maps.Keys(p.wanted)) {
 		// inode numbers grow, so the inodes come in order of creation
-		all.Inodes = append(all.Inodes, p.seen(ino))
+		all.Inodes = append(all.Inodes, p.describeInode(ino))
 	}
 	return all
 }
@@ -205,8 +205,8 @@ func (p *undoneTree) node(ino lcfs.Ino) *Node {
 	return n
 }
 
-// change merges the changed names of a batch into the changes of earlier batches.
-func (p *undoneTree) change(b *batch) {
+// mergeNameChanges merges the changed names of a batch into the changes of earlier batches.
+func (p *undoneTree) mergeNameChanges(b *batch) {
 	for k, c := range b.names {
 		e, again := p.changes[k]
 		if !again && c.had {
@@ -222,9 +222,10 @@ func (p *undoneTree) change(b *batch) {
 	}
 }
 
-// index finds the names of all directories and wanted inodes. The undone changes take precedence
-// over the cache: a directory that was fetched again after a refusal lacks the refused change.
-func (p *undoneTree) index() {
+// indexNames finds the names of all directories and wanted inodes. The undone changes take
+// precedence over the cache: a directory that was fetched again after a refusal lacks the refused
+// change.
+func (p *undoneTree) indexNames() {
 	note := func(k nameKey, e *meta.Dentry) {
 		_, wanted := p.wanted[e.Ino]
 		if e.Ino != 0 && (wanted || e.Type == meta.TypeDir>>12) {
@@ -254,9 +255,9 @@ func (p *undoneTree) index() {
 	}
 }
 
-// path returns the path of a directory, even of a removed one. ok is false if the path is not
+// dirPath returns the path of a directory, even of a removed one. ok is false if the path is not
 // cached.
-func (p *undoneTree) path(dir lcfs.Ino) (path string, ok bool) {
+func (p *undoneTree) dirPath(dir lcfs.Ino) (path string, ok bool) {
 	const unknown = "\x00" // also marks a search in progress
 	if path, ok = p.paths[dir]; ok {
 		return path, path != unknown
@@ -269,7 +270,7 @@ func (p *undoneTree) path(dir lcfs.Ino) (path string, ok bool) {
 	if !known {
 		return "", false
 	}
-	if at = p.place(at); at.Path == "" {
+	if at = p.withPath(at); at.Path == "" {
 		return "", false
 	}
 	p.paths[dir] = at.Path
@@ -279,9 +280,9 @@ func (p *undoneTree) path(dir lcfs.Ino) (path string, ok bool) {
 	return at.Path, true
 }
 
-// place fills in the path.
-func (p *undoneTree) place(at Place) Place {
-	if above, ok := p.path(at.Dir); !ok {
+// withPath fills in the path.
+func (p *undoneTree) withPath(at Place) Place {
+	if above, ok := p.dirPath(at.Dir); !ok {
 		return at
 	} else if at.Path = at.Name; above != "" {
 		at.Path = above + "/" + at.Name
@@ -289,13 +290,14 @@ func (p *undoneTree) place(at Place) Place {
 	return at
 }
 
-// renamed returns the inodes that lost or gained names, except inodes that the masters never had.
-func (p *undoneTree) renamed() (list []Renamed) {
+// listRenamed returns the inodes that lost or gained names, except inodes that the masters never
+// had.
+func (p *undoneTree) listRenamed() (list []Renamed) {
 	order := slices.SortedFunc(maps.Keys(p.changes),
 		func(a, b nameKey) int { return cmp.Or(cmp.Compare(a.dir, b.dir), cmp.Compare(a.name, b.name)) })
 	at := map[lcfs.Ino]int{}
 	entry := func(ino lcfs.Ino) *Renamed {
-		if n := p.node(ino); ino == 0 || n == nil || p.told(n) == 0 {
+		if n := p.node(ino); ino == 0 || n == nil || p.lastAppliedVersion(n) == 0 {
 			return &Renamed{} // a dummy outside the list
 		}
 		if _, ok := at[ino]; !ok {
@@ -306,7 +308,7 @@ func (p *undoneTree) renamed() (list []Renamed) {
 	}
 	for _, k := range order {
 		if c := p.changes[k]; c.before.Ino != c.after.Ino {
-			place := p.place(Place{Dir: k.dir, Name: k.name})
+			place := p.withPath(Place{Dir: k.dir, Name: k.name})
 			r := entry(c.before.Ino)
 			r.Old = append(r.Old, place)
 			r = entry(c.after.Ino)
@@ -316,25 +318,25 @@ func (p *undoneTree) renamed() (list []Renamed) {
 	return list
 }
 
-// told computes Seen.Told.
-func (p *undoneTree) told(n *Node) uint64 {
+// lastAppliedVersion computes Seen.Told.
+func (p *undoneTree) lastAppliedVersion(n *Node) uint64 {
 	if !n.Rec.IsDir() && n.Rec.Nlink > 0 && p.got[n.Rec.Ino] == int(n.Rec.Nlink) {
 		return 0
 	}
 	return n.told
 }
 
-func (p *undoneTree) seen(ino lcfs.Ino) Seen {
+func (p *undoneTree) describeInode(ino lcfs.Ino) Seen {
 	s := Seen{Rec: meta.Inode{Ino: ino}}
 	for _, at := range p.places[ino] {
-		s.Names = append(s.Names, p.place(at))
+		s.Names = append(s.Names, p.withPath(at))
 	}
 	slices.SortFunc(s.Names, func(a, b Place) int { return cmp.Compare(a.Path, b.Path) })
 	n := p.node(ino)
 	if n == nil {
 		return s
 	}
-	s.Rec, s.Told, s.Listed = n.Rec, p.told(n), n.listed
+	s.Rec, s.Told, s.Listed = n.Rec, p.lastAppliedVersion(n), n.listed
 	if n.xattrs != nil {
 		s.Xattrs = map[string][]byte{}
 		for name, x := range n.xattrs {
@@ -355,8 +357,8 @@ func (p *undoneTree) seen(ino lcfs.Ino) Seen {
 	return s
 }
 
-// heard updates n.told after the masters have answered a batch.
-func (n *Node) heard(b *batch, err error, now uint64) {
+// noteBatchAnswer updates n.told after the masters have answered a batch.
+func (n *Node) noteBatchAnswer(b *batch, err error, now uint64) {
 	if err != nil || n.gone {
 		return
 	}

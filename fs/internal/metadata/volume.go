@@ -69,11 +69,11 @@ type Config struct {
 
 // DB is the metadata of one volume as a mount sees it. It is safe for concurrent use.
 type DB struct {
-	master   Master
-	readOnly bool
-	fault    *fault.Set
-	rooms    *quota.Rooms
-	renewed  chan struct{} // signals that a session has ended
+	master       Master
+	readOnly     bool
+	fault        *fault.Set
+	rooms        *quota.Rooms
+	sessionEnded chan struct{} // signals that a session has ended
 
 	kernelHolds *shares.Pool
 
@@ -98,8 +98,8 @@ func New(cfg Config, m Master) *DB {
 	j := &journal{cache: c, master: m, losses: cfg.Losses, log: cfg.Log, fault: cfg.Fault, shared: cfg.Shared,
 		wake: make(chan struct{}, 1), inFlight: map[*batch]struct{}{}, undone: undoneBatches{cache: c, keep: cfg.Keep}}
 	f := &fetcher{cache: c, master: m, journal: j, chunks: chunkCache{rows: map[lcfs.ChunkID]*wire.ChunkRow{}},
-		soon: make(chan lcfs.Ino, 1)}
-	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, renewed: make(chan struct{}, 1), cache: c,
+		dirsToPrefetch: make(chan lcfs.Ino, 1)}
+	return &DB{master: m, readOnly: cfg.ReadOnly, fault: cfg.Fault, sessionEnded: make(chan struct{}, 1), cache: c,
 		journal: j, fetch: f, rooms: cfg.Rooms, kernelHolds: shares.NewPool(MaxKernelHolds)}
 }
 
@@ -108,8 +108,8 @@ func New(cfg Config, m Master) *DB {
 func (v *DB) Run(ctx context.Context) error {
 	var looking sync.WaitGroup
 	defer looking.Wait()
-	looking.Go(func() { v.recheckOpensOn(ctx) })
-	looking.Go(func() { v.fetch.follow(ctx) })
+	looking.Go(func() { v.runOpenRechecks(ctx) })
+	looking.Go(func() { v.fetch.runInodePrefetch(ctx) })
 	return v.journal.run(ctx)
 }
 
@@ -122,30 +122,30 @@ var errReadOnly = lcfs.Errorf("change the volume", lcfs.NotPermitted, "this moun
 
 // View runs fn, which only reads. It returns the error of fn, or of a fetch from the masters.
 func (v *DB) View(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v}, fn)
+	return v.runTx(ctx, &Tx{v: v}, fn)
 }
 
 // Peek is like View, but trusts cached inode records even in through mode. It is for calls that
 // closely follow a call that has fetched the records.
 func (v *DB) Peek(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v, peek: true, bytes: true}, fn)
+	return v.runTx(ctx, &Tx{v: v, peek: true, bytes: true}, fn)
 }
 
 // ViewBytes is like View, but does not wait for promises. Code that moves file data uses it,
 // because a promise may be waiting for that code.
 func (v *DB) ViewBytes(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v, bytes: true}, fn)
+	return v.runTx(ctx, &Tx{v: v, bytes: true}, fn)
 }
 
 // Change runs fn, which may write. Under write leases it returns as soon as the change is in the
 // journal; otherwise it waits for the masters.
 func (v *DB) Change(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v, writes: true}, fn)
+	return v.runTx(ctx, &Tx{v: v, writes: true}, fn)
 }
 
 // ChangeAndWait is like Change, but always waits until the masters have applied the change.
 func (v *DB) ChangeAndWait(ctx context.Context, fn func(*Tx) error) error {
-	return v.run(ctx, &Tx{v: v, writes: true, alone: true}, fn)
+	return v.runTx(ctx, &Tx{v: v, writes: true, alone: true}, fn)
 }
 
 // StartChange is like ChangeAndWait, but does not wait. The goroutine that receives the masters'
@@ -154,8 +154,8 @@ func (v *DB) ChangeAndWait(ctx context.Context, fn func(*Tx) error) error {
 // chunkio.Starter.
 func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(error)) (send func(attend bool)) {
 	tx := &Tx{v: v, writes: true, alone: true, bytes: true}
-	goOn := func() { done(v.run(ctx, tx, fn)) }
-	sent := v.submit(tx, fn, func(err error) {
+	goOn := func() { done(v.runTx(ctx, tx, fn)) }
+	sent := v.tryQueueChange(tx, fn, func(err error) {
 		if lcfs.KindOf(err) == lcfs.Conflict {
 			go goOn()
 		} else {
@@ -174,71 +174,71 @@ func (v *DB) StartChange(ctx context.Context, fn func(*Tx) error, done func(erro
 	}
 }
 
-// submit runs fn for the first time, and reports whether its change is queued. If not, nothing has
-// changed.
-func (v *DB) submit(tx *Tx, fn func(*Tx) error, answered func(error)) bool {
+// tryQueueChange runs fn for the first time, and reports whether its change is queued. If not,
+// nothing has changed.
+func (v *DB) tryQueueChange(tx *Tx, fn func(*Tx) error, answered func(error)) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	tx.begin = v.tick()
-	if v.readOnly || v.mustWait(tx) || try(tx, fn) != nil || !tx.wrote {
+	tx.begin = v.advanceClock()
+	if v.readOnly || v.mustWait(tx) || runTxOnce(tx, fn) != nil || !tx.wrote {
 		return false
 	}
 	tx.b.answered = answered
-	v.journal.startAlone(tx.b)
+	v.journal.queueAlone(tx.b)
 	return true
 }
 
-// run repeats fn until fn has all the rows that it needs and the masters accept its change.
-func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
+// runTx repeats fn until fn has all the rows that it needs and the masters accept its change.
+func (v *DB) runTx(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	if v.readOnly && tx.writes {
 		return errReadOnly
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	defer tx.projects.claim.End()
-	v.trim()
+	v.evictToMemoryLimit()
 	if tx.begin == 0 {
 		// a change may be built from old rows, because it names their versions
-		tx.begin, tx.strict = v.tick(), !tx.writes && !tx.peek && v.fault.At("names.current") == nil
+		tx.begin, tx.strict = v.advanceClock(), !tx.writes && !tx.peek && v.fault.At("names.current") == nil
 	} else if tx.b != nil && tx.b.err != nil { // the masters refused the try of StartChange
-		if err := v.refused(ctx, tx); err != nil {
+		if err := v.prepareRetry(ctx, tx); err != nil {
 			return err
 		}
 	}
 	for range maxTries {
-		if err := v.mayWork(ctx, tx); err != nil {
+		if err := v.waitUntilRunnable(ctx, tx); err != nil {
 			return err
 		}
-		err := try(tx, fn)
+		err := runTxOnce(tx, fn)
 		switch {
 		case tx.miss != nil:
-			if err := v.reading(func() error { return tx.miss(ctx) }); err != nil {
+			if err := v.readUnlocked(func() error { return tx.miss(ctx) }); err != nil {
 				return err
 			}
 		case err != nil:
 			if tx.strict || tx.journaled {
 				return err
 			}
-			tx.begin, tx.strict = v.tick(), true
+			tx.begin, tx.strict = v.advanceClock(), true
 		case !tx.wrote:
 			if tx.strict || tx.journaled || !tx.writes {
 				return nil
 			}
 			// the cached rows may be old: check on current rows that there is nothing to change
-			tx.begin, tx.strict = v.tick(), true
+			tx.begin, tx.strict = v.advanceClock(), true
 		case tx.journaled:
 			v.journal.recordChange()
-			v.journal.grew()
+			v.journal.scheduleNextBatch()
 			return nil
 		default:
 			err := v.journal.sendAlone(ctx, tx.b)
 			if err != nil && tx.held != 0 {
-				v.close(tx.held)
+				v.closeHandle(tx.held)
 			}
 			if lcfs.KindOf(err) != lcfs.Conflict {
 				return err
 			}
-			if err := v.refused(ctx, tx); err != nil {
+			if err := v.prepareRetry(ctx, tx); err != nil {
 				return err
 			}
 		}
@@ -248,9 +248,9 @@ func (v *DB) run(ctx context.Context, tx *Tx, fn func(*Tx) error) error {
 	return err
 }
 
-// refused prepares tx for another try after the masters have refused its change, because of old
-// rows or another mount's lease. mu is held, but not while waiting.
-func (v *DB) refused(ctx context.Context, tx *Tx) (err error) {
+// prepareRetry prepares tx for another try after the masters have refused its change, because of
+// old rows or another mount's lease. mu is held, but not while waiting.
+func (v *DB) prepareRetry(ctx context.Context, tx *Tx) (err error) {
 	tx.begin, tx.strict = tx.b.sent, true // the refusal carried the current records
 	if !tx.b.leased {
 		tx.chunksDone = true // chunk lengths take effect despite the conflict
@@ -258,15 +258,15 @@ func (v *DB) refused(ctx context.Context, tx *Tx) (err error) {
 			return nil
 		}
 	}
-	tx.begin, err = v.fetch.awaitTurn(ctx, tx.b, tx.late > 1)
+	tx.begin, err = v.fetch.awaitTurnAndRefetch(ctx, tx.b, tx.late > 1)
 	return err
 }
 
-// mayWork waits while leases cannot be trusted or too many changes are in flight. mu is held, but
-// not while waiting.
-func (v *DB) mayWork(ctx context.Context, tx *Tx) error {
+// waitUntilRunnable waits while leases cannot be trusted or too many changes are in flight. mu is
+// held, but not while waiting.
+func (v *DB) waitUntilRunnable(ctx context.Context, tx *Tx) error {
 	for v.mustWait(tx) {
-		err := v.unlocked(func() error { return pause(ctx, turnPause) })
+		err := v.runUnlocked(func() error { return sleepOrInterrupt(ctx, turnPause) })
 		if err != nil {
 			return err
 		}
@@ -275,10 +275,10 @@ func (v *DB) mayWork(ctx context.Context, tx *Tx) error {
 }
 
 func (v *DB) mustWait(tx *Tx) bool {
-	return len(v.leases.held) > 0 && v.master.Trust() <= 0 || tx.writes && v.journal.busy()
+	return len(v.leases.held) > 0 && v.master.Trust() <= 0 || tx.writes && v.journal.mustDelayChanges()
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleepOrInterrupt(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -289,8 +289,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// await waits for ch without the lock.
-func await(ctx context.Context, ch <-chan struct{}) error {
+// awaitChannel waits for ch without the lock.
+func awaitChannel(ctx context.Context, ch <-chan struct{}) error {
 	select {
 	case <-ch:
 		return nil

@@ -38,14 +38,14 @@ type Entry struct {
 	Name   string
 	Ino    lcfs.Ino
 	Type   uint8  // mode >> 12
-	Plain  bool   // the program seems to want only the name, no attributes; see fetcher.next
+	Plain  bool   // the program seems to want only the name, no attributes; see fetchNextPage
 	Cookie uint64 // orders the listing; at least 1<<32, and fixed while the name exists
 	Off    uint64 // offset after this entry, for programs; set by package fusefs
 }
 
-// cookie returns the first 63 bits of a sealed name. Changes to other names do not affect this
+// cookieOf returns the first 63 bits of a sealed name. Changes to other names do not affect this
 // position.
-func cookie(sealed []byte) uint64 {
+func cookieOf(sealed []byte) uint64 {
 	var c uint64
 	for _, b := range sealed[:8] {
 		c = c<<8 | uint64(b)
@@ -53,16 +53,16 @@ func cookie(sealed []byte) uint64 {
 	return max(c>>1, 1<<32)
 }
 
-// sealedBehind returns the lower bound with which a request gets the names after a cookie. The
-// bound sorts before all these names.
-func sealedBehind(at uint64) []byte {
+// lowerBoundAfterCookie returns the lower bound with which a request gets the names after a cookie.
+// The bound sorts before all these names.
+func lowerBoundAfterCookie(at uint64) []byte {
 	if at < 3 {
 		return nil
 	}
 	return binary.BigEndian.AppendUint64(nil, (at+1)<<1)
 }
 
-func (w *DirCursor) at() uint64 {
+func (w *DirCursor) currentCookie() uint64 {
 	if len(w.Page) == 0 {
 		return w.From
 	}
@@ -70,7 +70,7 @@ func (w *DirCursor) at() uint64 {
 }
 
 // Has reports whether a listing can continue from cookie at with w.
-func (w *DirCursor) Has(at uint64) bool { return w.From <= at && (at <= w.at() || w.End) }
+func (w *DirCursor) Has(at uint64) bool { return w.From <= at && (at <= w.currentCookie() || w.End) }
 
 // Verifies reports whether w has the digest of a vast directory's names so far. A listing that goes
 // on without w cannot be verified.
@@ -86,23 +86,23 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	read := false
 	return v.View(ctx, func(tx *Tx) error {
 		n, err := tx.Dir(dir)
-		p := v.promises.in(dir, tx.begin)
+		p := v.promises.lastInDir(dir, tx.begin)
 		switch {
 		case err != nil:
 			return err
 		case p != nil:
-			return p.awaited(tx)
+			return p.restartTxWhenOver(tx)
 		case read:
-		case w.at() == math.MaxInt64: // the last possible position
+		case w.currentCookie() == math.MaxInt64: // the last possible position
 			w.From, w.Page, w.End = math.MaxInt64, nil, true
 		case n.complete:
-			at := w.at()
-			w.From, w.Page, w.End = at, entries(n.names, at), true
+			at := w.currentCookie()
+			w.From, w.Page, w.End = at, entriesAfterCookie(n.names, at), true
 		case !n.vast:
-			return tx.fetch(func(ctx context.Context) error { return v.fetch.list(ctx, dir) })
+			return tx.requestFetch(func(ctx context.Context) error { return v.fetch.fetchListing(ctx, dir) })
 		default:
-			return tx.fetch(func(ctx context.Context) (err error) {
-				read, err = v.fetch.next(ctx, dir, w)
+			return tx.requestFetch(func(ctx context.Context) (err error) {
+				read, err = v.fetch.fetchNextPage(ctx, dir, w)
 				return err
 			})
 		}
@@ -111,11 +111,11 @@ func (v *DB) Next(ctx context.Context, dir lcfs.Ino, w *DirCursor) error {
 	})
 }
 
-// entries returns the existing names after a cookie, sorted by cookie.
-func entries(names map[string]entry, at uint64) []Entry {
+// entriesAfterCookie returns the existing names after a cookie, sorted by cookie.
+func entriesAfterCookie(names map[string]entry, at uint64) []Entry {
 	list := make([]Entry, 0, len(names))
 	for name, e := range names {
-		if c := cookie(e.Name); e.Ino != 0 && c > at {
+		if c := cookieOf(e.Name); e.Ino != 0 && c > at {
 			list = append(list, Entry{Name: name, Ino: e.Ino, Type: e.Type, Cookie: c})
 		}
 	}
@@ -123,39 +123,40 @@ func entries(names map[string]entry, at uint64) []Entry {
 	return list
 }
 
-// next reads a page of a vast directory. It returns false if the operation must start again.
+// fetchNextPage reads a page of a vast directory. It returns false if the operation must start
+// again.
 //
 // The page includes the inode records if programs have looked up names since the last page, as ls
 // -l does. A listing with attributes makes these lookups unnecessary, and would hide that the
 // program still wants attributes. So the last entry of a page is always Plain, and such a program
 // has to look it up.
-func (f *fetcher) next(ctx context.Context, ino lcfs.Ino, w *DirCursor) (read bool, err error) {
-	err = f.quiesce(ctx, ino, func(n *Node) error {
+func (f *fetcher) fetchNextPage(ctx context.Context, ino lcfs.Ino, w *DirCursor) (read bool, err error) {
+	err = f.readWhenIdle(ctx, ino, func(n *Node) error {
 		f.cache.mu.Lock()
 		found := n.ahead.found
 		f.cache.mu.Unlock()
-		inodes := w.at() > 0 && found != w.found
-		after, limit := sealedBehind(w.at()), uint32(max(1, f.cache.maxNames/pagePart))
-		rows, ok, err := f.listing(ctx, n, ino, &wire.List{After: after, Limit: limit, Inodes: inodes})
+		inodes := w.currentCookie() > 0 && found != w.found
+		after, limit := lowerBoundAfterCookie(w.currentCookie()), uint32(max(1, f.cache.maxNames/pagePart))
+		rows, ok, err := f.fetchListingPage(ctx, n, ino, &wire.List{After: after, Limit: limit, Inodes: inodes})
 		if err != nil || !ok {
 			return err
 		}
 		page := map[string]entry{}
 		sum := w.sum
-		if _, err := f.openPage(n, ino, rows, after, page, &sum); err != nil {
+		if _, err := f.decryptPage(n, ino, rows, after, page, &sum); err != nil {
 			return err
 		}
-		at, version, end := w.at(), w.version, !rows.More || len(page) == 0
+		at, version, end := w.currentCookie(), w.version, !rows.More || len(page) == 0
 		if at == 0 {
 			version = n.Rec.V
 		} else if version != n.Rec.V {
 			version = 0
 		}
 		if end && version != 0 && sum != n.sums.Rows {
-			return unlike(ino)
+			return digestMismatchError(ino)
 		}
-		f.remember(n, page, at == 0 && end)
-		*w = DirCursor{From: at, Page: entries(page, at), End: end, version: version, sum: sum, found: found}
+		f.cachePage(n, page, at == 0 && end)
+		*w = DirCursor{From: at, Page: entriesAfterCookie(page, at), End: end, version: version, sum: sum, found: found}
 		for i := range w.Page {
 			w.Page[i].Plain = !inodes || i == len(w.Page)-1
 		}
@@ -165,20 +166,20 @@ func (f *fetcher) next(ctx context.Context, ino lcfs.Ino, w *DirCursor) (read bo
 	return read, err
 }
 
-// remember caches names of a vast directory, which the caller keeps busy.
-func (f *fetcher) remember(n *Node, page map[string]entry, all bool) {
+// cachePage caches names of a vast directory, which the caller keeps busy.
+func (f *fetcher) cachePage(n *Node, page map[string]entry, all bool) {
 	f.cache.mu.Lock()
 	defer f.cache.mu.Unlock()
 	if all {
 		n.names, n.entries, n.complete, n.vast, n.sieve = page, len(page), true, false, nil
 		return
 	}
-	if !f.cache.leases.keeps(n) {
+	if !f.cache.leases.hasAnyLease(n) {
 		return
 	}
 	f.journal.evictNames(n)
 	n.inOrder.listed = true
 	for name, e := range page {
-		n.learn(name, e)
+		n.cacheNameIfNew(name, e)
 	}
 }

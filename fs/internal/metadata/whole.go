@@ -11,20 +11,20 @@ import "errors"
 // the mount trusts single names until a program lists the directory.
 const maxWhole = 64
 
-func (q *lookup) openWhole(rows [][]byte) error {
-	q.beside = make(map[string]entry, len(rows))
-	if _, err := openNames(q.k, q.dir, q.fid, rows, nil, q.beside, &q.sum); err != nil {
+func (q *lookup) decryptWholeDir(rows [][]byte) error {
+	q.prefetched = make(map[string]entry, len(rows))
+	if _, err := decryptNames(q.k, q.dir, q.fid, rows, nil, q.prefetched, &q.sum); err != nil {
 		return err
 	}
 	if q.more && len(rows) < maxWhole { // otherwise any directory could pass for a large one
-		return unfit(q.dir, errors.New("a list that ends too early"))
+		return badAnswerError(q.dir, errors.New("a list that ends too early"))
 	}
 	return nil
 }
 
-// takeWhole marks a directory as complete or as too large. It returns false if the names do not
+// cacheWholeDir marks a directory as complete or as too large. It returns false if the names do not
 // match the digest.
-func (n *Node) takeWhole(q *lookup) bool {
+func (n *Node) cacheWholeDir(q *lookup) bool {
 	switch {
 	case n.complete:
 	case q.more:
@@ -32,23 +32,23 @@ func (n *Node) takeWhole(q *lookup) bool {
 	case q.sum != n.sums.Rows:
 		return false
 	default:
-		n.names, n.entries, n.complete = q.beside, len(q.beside), true
+		n.names, n.entries, n.complete = q.prefetched, len(q.prefetched), true
 	}
 	return true
 }
 
-// agrees reports whether the answer to q matches a complete directory.
-func (n *Node) agrees(q *lookup) bool {
+// agreesWithLookup reports whether the answer to q matches a complete directory.
+func (n *Node) agreesWithLookup(q *lookup) bool {
 	for i, name := range q.names {
-		if e, now := n.names[name], q.k.found(q.asked, i); e.Ino != now.Ino || e.FID != now.FID {
+		if e, now := n.names[name], q.k.answerForName(q.asked, i); e.Ino != now.Ino || e.FID != now.FID {
 			return false
 		}
 	}
 	return true
 }
 
-// large reports whether a directory had more than maxWhole names when this mount last saw it.
-func (n *Node) large() bool {
+// isLargeDir reports whether a directory had more than maxWhole names when this mount last saw it.
+func (n *Node) isLargeDir() bool {
 	if n.complete {
 		return n.entries > maxWhole
 	}

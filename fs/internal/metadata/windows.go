@@ -11,10 +11,10 @@ import (
 	"lcfs/pkg/wire"
 )
 
-// known holds the windows of a file as of one version of its record, except the windows that a
-// refused change touched. rows is always the digest of exactly these windows. So if an update makes
-// rows match a record, the windows are the ones that were written.
-type known struct {
+// knownWindows holds the windows of a file as of one version of its record, except the windows that
+// a refused change touched. rows is always the digest of exactly these windows. So if an update
+// makes rows match a record, the windows are the ones that were written.
+type knownWindows struct {
 	fid     lcfs.FID
 	windows windows
 	rows    seal.Digest
@@ -22,24 +22,25 @@ type known struct {
 	part    bool // some windows were dropped
 }
 
-// knows returns the cached windows of a file, as of the current version or an earlier one. It
-// returns nil if there are none.
-func (n *Node) knows() *known {
+// cachedWindows returns the cached windows of a file, as of the current version or an earlier one.
+// It returns nil if there are none.
+func (n *Node) cachedWindows() *knownWindows {
 	if n.gone || !n.listed || !n.Rec.IsFile() {
 		return n.known
 	}
-	return &known{fid: n.Rec.FID, windows: n.windows, rows: n.sums.Rows, v: n.Rec.V}
+	return &knownWindows{fid: n.Rec.FID, windows: n.windows, rows: n.sums.Rows, v: n.Rec.V}
 }
 
-// keep saves the windows of a node that is about to be dropped because another mount has changed
-// the inode. The next node of the inode inherits the windows that the refused batch did not touch.
-func (c *cache) keep(n *Node, b *batch) {
-	k := n.knows()
+// saveWindows saves the windows of a node that is about to be dropped because another mount has
+// changed the inode. The next node of the inode inherits the windows that the refused batch did not
+// touch.
+func (c *cache) saveWindows(n *Node, b *batch) {
+	k := n.cachedWindows()
 	if k == nil || len(k.windows.of) <= 1 || n.batch != b || len(n.resealed) > 0 {
 		return
 	}
-	if len(c.kept) >= maxKept {
-		clear(c.kept)
+	if len(c.savedWindows) >= maxKept {
+		clear(c.savedWindows)
 	}
 	if n.listed {
 		// older than the batch's base version: the dropped windows are missing even if the file is
@@ -48,48 +49,47 @@ func (c *cache) keep(n *Node, b *batch) {
 	}
 	for e := range b.extents {
 		if e.Ino == n.Rec.Ino {
-			k.drop(windowAt(e.Off))
+			k.dropWindow(windowIndexAt(e.Off))
 		}
 	}
-	c.kept[n.Rec.Ino] = k
+	c.savedWindows[n.Rec.Ino] = k
 }
 
 const maxKept = 64 // files whose windows wait for a new record
 
-// drop takes a window out.
-func (k *known) drop(i uint32) {
+func (k *knownWindows) dropWindow(i uint32) {
 	w := k.windows.of[i]
 	switch {
 	case w == nil:
 		return
 	case i == 0:
-		k.rows.Sub(w.sum(k.fid))
+		k.rows.Sub(w.sumExtentDigests(k.fid))
 	case w.v != 0:
-		k.rows.Sub(w.record(k.fid, i))
+		k.rows.Sub(w.recordDigest(k.fid, i))
 	}
-	k.windows.taken -= w.taken()
+	k.windows.taken -= w.storedBytes()
 	k.windows.order = nil
 	delete(k.windows.of, i)
 	k.part = true
 }
 
-// remember passes the earlier windows to a file that has a new record. If the digest is unchanged,
-// the windows are still current.
-func (n *Node) remember(k *known) {
+// inheritWindows passes the earlier windows to a file that has a new record. If the digest is
+// unchanged, the windows are still current.
+func (n *Node) inheritWindows(k *knownWindows) {
 	if n.listed || k == nil || k.fid != n.Rec.FID {
 		return
 	}
 	if k.rows == n.sums.Rows {
-		n.take(k.windows)
+		n.installWindows(k.windows)
 	} else {
 		n.known = k
 	}
 }
 
-// take gives a file windows that match the digest in its record. The record may have a newer key
-// than the windows. Window 0 shares that key, and must then be empty, or the digest would not
-// match.
-func (n *Node) take(ws windows) {
+// installWindows gives a file windows that match the digest in its record. The record may have a
+// newer key than the windows. Window 0 shares that key, and must then be empty, or the digest would
+// not match.
+func (n *Node) installWindows(ws windows) {
 	if w := ws.of[0]; w != nil {
 		w.key = n.key
 	}
@@ -118,22 +118,22 @@ type windowFetch struct {
 	fid     lcfs.FID
 	want    uint32
 	ask     int
-	all     int    // number of requests for everything
-	known   known  // not changed before install
-	since   uint64 // changes after this version may be missing
+	all     int          // number of requests for everything
+	known   knownWindows // not changed before installIfVerified
+	since   uint64       // changes after this version may be missing
 	changed map[uint32]*window
 	rows    seal.Digest   // digest of known, updated with changed
 	extents []meta.Extent // of the wanted window, unless that is window 0
 	read    uint64        // version of the file when extents was read
 }
 
-// window reads the extents of one window, and the list of all windows unless it is cached.
-func (f *fetcher) window(ctx context.Context, ino lcfs.Ino, i uint32) error {
-	return f.quiesce(ctx, ino, func(n *Node) error {
+// fetchWindow reads the extents of one window, and the list of all windows unless it is cached.
+func (f *fetcher) fetchWindow(ctx context.Context, ino lcfs.Ino, i uint32) error {
+	return f.readWhenIdle(ctx, ino, func(n *Node) error {
 		l := &windowFetch{f: f, n: n, ino: ino, want: i, ask: askAll}
 		f.cache.mu.Lock()
 		l.fid = n.Rec.FID
-		if k := n.knows(); k != nil {
+		if k := n.cachedWindows(); k != nil {
 			l.begin(*k)
 			l.ask = askChanged
 		}
@@ -142,70 +142,71 @@ func (f *fetcher) window(ctx context.Context, ino lcfs.Ino, i uint32) error {
 		}
 		f.cache.mu.Unlock()
 		for range maxTries {
-			if done, err := l.once(ctx); done || err != nil {
+			if done, err := l.tryFetch(ctx); done || err != nil {
 				return err
 			}
 		}
-		return l.wrong("no two answers fit together")
+		return l.corruptError("no two answers fit together")
 	})
 }
 
-func (l *windowFetch) begin(k known) {
+func (l *windowFetch) begin(k knownWindows) {
 	l.known, l.since, l.rows, l.changed = k, k.v, k.rows, map[uint32]*window{}
 }
 
-func (l *windowFetch) wrong(why string) error {
+func (l *windowFetch) corruptError(why string) error {
 	return &lcfs.Error{Op: "read extents", Kind: lcfs.Corrupt, Ino: l.ino, Err: errors.New(why)}
 }
 
-// once makes one attempt. done is true if the attempt succeeded, or if the operation must start
+// tryFetch makes one attempt. done is true if the attempt succeeded, or if the operation must start
 // again anyway.
-func (l *windowFetch) once(ctx context.Context) (done bool, err error) {
+func (l *windowFetch) tryFetch(ctx context.Context) (done bool, err error) {
 	if l.ask == askAll {
 		if l.all++; l.all > maxAll {
-			return false, l.wrong("windows are not those that were written")
+			return false, l.corruptError("windows are not those that were written")
 		}
-		l.begin(known{fid: l.fid, windows: newWindows()})
+		l.begin(knownWindows{fid: l.fid, windows: newWindows()})
 	}
-	windows := l.question()
-	rows, at, err := l.get(ctx, windows)
+	windows := l.windowsToRequest()
+	rows, at, err := l.requestWindows(ctx, windows)
 	if err != nil || rows == nil {
 		return err == nil, err
 	}
-	began := versionIn(rows, l.ino)
-	keys, err := l.refresh(rows, at)
+	began := recordVersionIn(rows, l.ino)
+	keys, err := l.refreshRecord(rows, at)
 	if err != nil || keys == nil {
 		return err == nil, err
 	}
 	for _, w := range windows {
-		if err := l.takeExtents(w.Index, rows.Extents, keys.own(), began); err != nil {
+		if err := l.collectExtents(w.Index, rows.Extents, keys.recordKey(), began); err != nil {
 			return false, err
 		}
 	}
 	for from := uint32(1); ; {
-		next, err := l.takeWindows(keys, rows.Windows)
+		next, err := l.collectWindowRecords(keys, rows.Windows)
 		if err != nil {
 			return false, err
 		}
 		if len(rows.Windows) < lcfs.MaxCommandRows || next == 0 {
-			return l.install(began)
+			return l.installIfVerified(began)
 		}
 		if next <= from {
-			return false, l.wrong("windows out of order")
+			return false, l.corruptError("windows out of order")
 		}
 		from = next
-		rows, at, err = l.f.get(ctx, &wire.Get{Inodes: []uint64{uint64(l.ino)}, WindowLists: l.list(from)})
+		rows, at, err = l.f.getRows(ctx, &wire.Get{Inodes: []uint64{uint64(l.ino)},
+			WindowLists: l.changedWindowsQuery(from)})
 		if err != nil {
 			return false, err
 		}
-		if keys, err = l.refresh(rows, at); err != nil || keys == nil {
+		if keys, err = l.refreshRecord(rows, at); err != nil || keys == nil {
 			return err == nil, err
 		}
 	}
 }
 
-// question returns the windows whose extents are requested at level l.ask.
-func (l *windowFetch) question() (windows []*wire.WindowRef) {
+// windowsToRequest returns the windows whose extents are requested at level l.ask.
+func (l *windowFetch) windowsToRequest() (windows []*wire.WindowRef) {
 	if l.ask < askAll {
 		windows = append(windows, &wire.WindowRef{Ino: uint64(l.ino), Index: l.want})
 	}
@@ -215,41 +216,43 @@ func (l *windowFetch) question() (windows []*wire.WindowRef) {
 	return windows
 }
 
-// get requests the extents of windows, and the list of windows if l.ask needs it. It may prefetch
-// the extents of small files in the same directory. rows is nil if the operation must start again.
-func (l *windowFetch) get(ctx context.Context, windows []*wire.WindowRef) (rows *wire.Rows, at uint64, err error) {
+// requestWindows requests the extents of windows, and the list of windows if l.ask needs it. It may
+// prefetch the extents of small files in the same directory. rows is nil if the operation must
+// start again.
+func (l *windowFetch) requestWindows(ctx context.Context, windows []*wire.WindowRef) (
+	rows *wire.Rows, at uint64, err error) {
 	g := &wire.Get{Inodes: []uint64{uint64(l.ino)}, Windows: slices.Clone(windows)}
 	if l.ask > askOne {
-		g.WindowLists = l.list(1)
+		g.WindowLists = l.changedWindowsQuery(1)
 	}
 	var beside []lcfs.Ino
 	if l.want == 0 {
 		l.f.cache.mu.Lock()
-		beside = l.f.filesBeside(l.n)
+		beside = l.f.siblingsToPrefetch(l.n)
 		l.f.cache.mu.Unlock()
 	}
 	for _, other := range beside {
 		g.Inodes = append(g.Inodes, uint64(other))
 		g.Windows = append(g.Windows, &wire.WindowRef{Ino: uint64(other)})
 	}
-	if rows, at, err = l.f.get(ctx, g); err != nil {
+	if rows, at, err = l.f.getRows(ctx, g); err != nil {
 		return nil, 0, err
 	}
-	if same, err := l.moreExtents(ctx, windows, rows); err != nil || !same {
+	if same, err := l.fetchRemainingExtents(ctx, windows, rows); err != nil || !same {
 		return nil, 0, err
 	}
 	extents := map[lcfs.Ino][]*wire.FileRow{}
 	for _, r := range rows.Extents {
 		extents[lcfs.Ino(r.Ino)] = append(extents[lcfs.Ino(r.Ino)], r)
 	}
-	l.f.filesAhead(beside, rows, extents)
+	l.f.cachePrefetchedExtents(beside, rows, extents)
 	rows.Extents = extents[l.ino]
 	return rows, at, nil
 }
 
-// moreExtents reads the remaining extents if they did not fit into one answer. It reports whether
-// the file stayed unchanged meanwhile.
-func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef,
+// fetchRemainingExtents reads the remaining extents if they did not fit into one answer. It reports
+// whether the file stayed unchanged meanwhile.
+func (l *windowFetch) fetchRemainingExtents(ctx context.Context, windows []*wire.WindowRef,
 	rows *wire.Rows) (same bool, err error) {
 	for rows.More && len(rows.Extents) > 0 {
 		end := rows.Extents[len(rows.Extents)-1]
@@ -260,14 +263,14 @@ func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef
 		if err != nil {
 			return false, err
 		}
-		for len(windows) > 1 && windows[0].Index != windowAt(last.Off) {
+		for len(windows) > 1 && windows[0].Index != windowIndexAt(last.Off) {
 			windows = windows[1:]
 		}
 		g := &wire.Get{Inodes: []uint64{uint64(l.ino)},
 			Windows: []*wire.WindowRef{{Ino: uint64(l.ino), Index: windows[0].Index, From: last.Off + 1}}}
 		g.Windows = append(g.Windows, windows[1:]...)
 		next, err := l.f.master.Get(ctx, g)
-		if err != nil || versionIn(next, l.ino) != versionIn(rows, l.ino) {
+		if err != nil || recordVersionIn(next, l.ino) != recordVersionIn(rows, l.ino) {
 			return false, err
 		}
 		rows.Extents, rows.Chunks = append(rows.Extents, next.Extents...), append(rows.Chunks, next.Chunks...)
@@ -276,46 +279,46 @@ func (l *windowFetch) moreExtents(ctx context.Context, windows []*wire.WindowRef
 	return true, nil
 }
 
-// list requests the windows from number from on that changed after l.since; all of them if l.since
-// is 0.
-func (l *windowFetch) list(from uint32) []*wire.WindowRef {
+// changedWindowsQuery requests the windows from number from on that changed after l.since; all of
+// them if l.since is 0.
+func (l *windowFetch) changedWindowsQuery(from uint32) []*wire.WindowRef {
 	return []*wire.WindowRef{{Ino: uint64(l.ino), Index: from, From: int64(l.since)}}
 }
 
-// refresh installs the record of the file and returns the keys for its rows. It returns nil if the
-// operation must start again.
-func (l *windowFetch) refresh(rows *wire.Rows, at uint64) (rowKeys, error) {
+// refreshRecord installs the record of the file and returns the keys for its rows. It returns nil
+// if the operation must start again.
+func (l *windowFetch) refreshRecord(rows *wire.Rows, at uint64) (rowKeys, error) {
 	c := l.f.cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if ok, err := c.refresh(l.n, l.ino, rows, at); err != nil || !ok {
+	if ok, err := c.refreshNode(l.n, l.ino, rows, at); err != nil || !ok {
 		return nil, err
 	}
 	l.f.chunks.put(rows.Chunks)
-	return c.keys(&l.n.Rec)
+	return c.rowKeysOf(&l.n.Rec)
 }
 
-// at returns the latest known state of window i.
-func (l *windowFetch) at(i uint32) *window {
+// latestWindow returns the latest known state of window i.
+func (l *windowFetch) latestWindow(i uint32) *window {
 	if w := l.changed[i]; w != nil {
 		return w
 	}
 	return l.known.windows.of[i]
 }
 
-// takeExtents collects the extents of window i from rows.
-func (l *windowFetch) takeExtents(i uint32, rows []*wire.FileRow, key *seal.Keys, v uint64) error {
+// collectExtents collects the extents of window i from rows.
+func (l *windowFetch) collectExtents(i uint32, rows []*wire.FileRow, key *seal.Keys, v uint64) error {
 	var list []meta.Extent
 	for _, r := range rows {
 		e, err := meta.ParseExtent(r.Row)
 		if err != nil {
 			return err
 		}
-		if windowAt(e.Off) != i {
+		if windowIndexAt(e.Off) != i {
 			continue
 		}
 		if len(list) > 0 && e.Off < list[len(list)-1].Range().End() {
-			return l.wrong("extents out of order")
+			return l.corruptError("extents out of order")
 		}
 		list = append(list, e)
 	}
@@ -324,51 +327,51 @@ func (l *windowFetch) takeExtents(i uint32, rows []*wire.FileRow, key *seal.Keys
 		return nil
 	}
 	w := &window{rows: list, loaded: true, key: key}
-	w.stored = bytesOf(list)
-	if old := l.at(0); old != nil {
-		l.rows.Sub(old.sum(l.fid))
+	w.stored = sumExtentBytes(list)
+	if old := l.latestWindow(0); old != nil {
+		l.rows.Sub(old.sumExtentDigests(l.fid))
 	}
-	l.rows.Add(w.sum(l.fid))
+	l.rows.Add(w.sumExtentDigests(l.fid))
 	l.changed[0] = w
 	return nil
 }
 
-// takeWindows verifies the records of windows from 1 on, and substitutes them in the digest. It
-// returns the number after the last window, or 0 if rows is empty.
-func (l *windowFetch) takeWindows(keys rowKeys, rows [][]byte) (next uint32, err error) {
+// collectWindowRecords verifies the records of windows from 1 on, and substitutes them in the
+// digest. It returns the number after the last window, or 0 if rows is empty.
+func (l *windowFetch) collectWindowRecords(keys rowKeys, rows [][]byte) (next uint32, err error) {
 	for _, b := range rows {
 		row, err := meta.ParseWindow(b)
 		if err != nil {
 			return 0, err
 		}
 		if row.Index == 0 {
-			return 0, l.wrong("window 0 has a record")
+			return 0, l.corruptError("window 0 has a record")
 		}
 		next = row.Index + 1
-		old := l.at(row.Index)
+		old := l.latestWindow(row.Index)
 		if old != nil && old.v == row.V {
 			continue
 		}
-		w, err := openWindow(keys, l.fid, &row)
+		w, err := verifyWindowRecord(keys, l.fid, &row)
 		if err != nil {
 			return 0, err
 		}
 		if old != nil && old.v != 0 {
-			l.rows.Sub(old.record(l.fid, row.Index))
+			l.rows.Sub(old.recordDigest(l.fid, row.Index))
 		}
-		l.rows.Add(w.record(l.fid, row.Index))
+		l.rows.Add(w.recordDigest(l.fid, row.Index))
 		l.changed[row.Index] = w
 	}
 	return next, nil
 }
 
-// install caches the fetched windows if they match the digest of the latest record. Otherwise it
-// prepares the next request.
-func (l *windowFetch) install(began uint64) (done bool, err error) {
-	w, whole := l.at(l.want), false
+// installIfVerified caches the fetched windows if they match the digest of the latest record.
+// Otherwise it prepares the next request.
+func (l *windowFetch) installIfVerified(began uint64) (done bool, err error) {
+	w, whole := l.latestWindow(l.want), false
 	if w != nil && !w.loaded {
 		read := window{rows: l.extents, key: w.key}
-		whole = read.sum(l.fid) == w.digest
+		whole = read.sumExtentDigests(l.fid) == w.digest
 	}
 	c, n := l.f.cache, l.n
 	c.mu.Lock()
@@ -384,21 +387,21 @@ func (l *windowFetch) install(began uint64) (done bool, err error) {
 		l.ask++
 		return false, nil
 	default:
-		return false, l.wrong("extents are not those that were written")
+		return false, l.corruptError("extents are not those that were written")
 	}
 	for i, w := range l.changed {
 		l.known.windows.put(i, w)
 	}
-	n.take(l.known.windows)
+	n.installWindows(l.known.windows)
 	if whole {
-		n.windows.load(l.want, l.extents)
+		n.windows.loadExtents(l.want, l.extents)
 	} else if w != nil && !w.loaded && l.read == n.Rec.V {
-		return false, l.wrong("extents of a window are not those that were written")
+		return false, l.corruptError("extents of a window are not those that were written")
 	}
 	return true, nil
 }
 
-func bytesOf(extents []meta.Extent) (sum int64) {
+func sumExtentBytes(extents []meta.Extent) (sum int64) {
 	for _, e := range extents {
 		sum += int64(e.Len)
 	}

@@ -24,7 +24,7 @@ const chunkCost = 512
 // compute Nlink themselves, with the same result.
 func (tx *Tx) Edit(n *Node) *meta.Inode {
 	tx.wrote = true
-	tx.v.journal.draft.edit(n)
+	tx.v.journal.draft.addNode(n)
 	if n.batch != tx.b {
 		n.batch = tx.b
 		tx.b.touched = append(tx.b.touched, n)
@@ -38,7 +38,7 @@ func (tx *Tx) Reserve() error {
 	if v.inos.next < v.inos.end {
 		return nil
 	}
-	return tx.fetch(v.refill)
+	return tx.requestFetch(v.reserveInodeNumbers)
 }
 
 // ReserveSome is like Reserve, for n inodes. n is a few thousand at most.
@@ -47,17 +47,17 @@ func (tx *Tx) ReserveSome(n uint64) error {
 	if v.inos.next+n <= v.inos.end {
 		return nil
 	}
-	return tx.fetch(func(ctx context.Context) error {
+	return tx.requestFetch(func(ctx context.Context) error {
 		v.mu.Lock()
 		v.inos.next = v.inos.end // too few numbers are left
 		v.mu.Unlock()
-		return v.refill(ctx)
+		return v.reserveInodeNumbers(ctx)
 	})
 }
 
-func (v *DB) refill(ctx context.Context) error {
+func (v *DB) reserveInodeNumbers(ctx context.Context) error {
 	v.mu.Lock()
-	at := v.tick()
+	at := v.advanceClock()
 	count := min(max(2*v.inos.count, firstRange), maxRange)
 	v.mu.Unlock()
 	r, err := v.master.Do(ctx, &wire.Command{Body: &wire.Command_NewRange{NewRange: &wire.NewRange{Inodes: count}}})
@@ -79,7 +79,7 @@ func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 	v := tx.v
 	rec.Ino, rec.FID, rec.Quota = lcfs.Ino(v.inos.next), lcfs.NewFID(), dir.Rec.Quota
 	v.inos.next++
-	tx.add(dir.Rec.Ino, dir.Rec.FID, &rec)
+	tx.addInode(dir.Rec.Ino, dir.Rec.FID, &rec)
 	return v.nodes[rec.Ino]
 }
 
@@ -87,7 +87,7 @@ func (tx *Tx) New(dir *Node, rec meta.Inode) *Node {
 // the inode survives without a name. The Tx must not fail after Hold. DB.Close releases the handle.
 func (tx *Tx) Hold(n *Node) {
 	tx.held = n.Rec.Ino
-	o := tx.v.opens.hold(tx.held, n)
+	o := tx.v.opens.addHandle(tx.held, n)
 	o.dir, o.firm = n.Rec.Home(), true
 }
 
@@ -95,39 +95,39 @@ func (tx *Tx) Hold(n *Node) {
 func (tx *Tx) NewRoot(rec meta.Inode) {
 	rec.Ino, rec.FID = lcfs.RootIno, tx.v.root
 	rec.Nlink = 2
-	tx.add(lcfs.RootIno, tx.v.root, &rec)
+	tx.addInode(lcfs.RootIno, tx.v.root, &rec)
 }
 
-func (tx *Tx) add(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {
+func (tx *Tx) addInode(parent lcfs.Ino, fid lcfs.FID, rec *meta.Inode) {
 	v := tx.v
 	rec.E = v.ring.Write(0)
 	rec.Parent, rec.ParentFID = parent, fid
-	v.sweep()
+	v.evictIdleNodes()
 	k, err := v.ring.Keys(rec.D, rec.E)
 	if err != nil {
 		panic("metadata: there is no key to write with: " + err.Error())
 	}
 	n := &Node{key: k, checked: v.clock, complete: true, listed: true, xattrs: map[string]xattr{}, used: true}
-	n.hold(*rec)
+	n.setRecord(*rec)
 	v.nodes[rec.Ino] = n
 	if up := v.leases.held[parent]; rec.IsDir() && tx.journaled && up != nil {
 		// no other mount can know the new directory yet
 		v.leases.held[rec.Ino] = &lease{write: true, since: v.clock, began: up.began}
-		v.leases.record(rec.Ino)
+		v.leases.updateHandoverRecord(rec.Ino)
 	}
-	tx.use(n)
+	tx.noteKernelTrust(n)
 	tx.Edit(n)
 }
 
 // Link gives an inode a name, which must be free, and raises the link count.
 func (tx *Tx) Link(dir *Node, name string, n *Node) error {
-	e, err := tx.entry(dir, name, n)
+	e, err := tx.sealEntry(dir, name, n)
 	if err != nil {
 		return err
 	}
 	rec := tx.Edit(dir)
-	dir.sums.Rows.Add(e.item(dir.Rec.FID))
-	tx.name(dir, name, dir.names[name].Dentry, e.Dentry)
+	dir.sums.Rows.Add(e.digestTerm(dir.Rec.FID))
+	tx.putNameChange(dir, name, dir.names[name].Dentry, e.Dentry)
 	dir.names[name] = e
 	dir.entries++
 	if dir.sieve != nil {
@@ -142,10 +142,10 @@ func (tx *Tx) Link(dir *Node, name string, n *Node) error {
 	return nil
 }
 
-// entry seals a name for n.
-func (tx *Tx) entry(dir *Node, name string, n *Node) (e entry, err error) {
+// sealEntry seals a name for n.
+func (tx *Tx) sealEntry(dir *Node, name string, n *Node) (e entry, err error) {
 	e = entry{meta.Dentry{Parent: dir.Rec.Ino, Ino: n.Rec.Ino, FID: n.Rec.FID, Type: uint8(n.Rec.Mode >> 12)},
-		tx.v.sealer(dir)}
+		tx.v.sealingKey(dir)}
 	if old, ok := dir.names[name]; ok && sameEpoch(old.key, e.key) {
 		e.Name = old.Name
 	} else if e.Name, err = e.key.SealName(dir.Rec.FID, name); err != nil {
@@ -159,10 +159,10 @@ func (tx *Tx) entry(dir *Node, name string, n *Node) (e entry, err error) {
 func (tx *Tx) Unlink(dir *Node, name string, n *Node) error {
 	old := dir.names[name]
 	rec := tx.Edit(dir)
-	dir.sums.Rows.Sub(old.item(dir.Rec.FID))
-	tx.name(dir, name, old.Dentry, meta.Dentry{Name: old.Name})
+	dir.sums.Rows.Sub(old.digestTerm(dir.Rec.FID))
+	tx.putNameChange(dir, name, old.Dentry, meta.Dentry{Name: old.Name})
 	dir.entries--
-	dir.absent(name, old)
+	dir.noteNameAbsent(name, old)
 	tx.Edit(n).Nlink--
 	if o := tx.v.opens[n.Rec.Ino]; o != nil && o.handles > 0 {
 		o.firm = true
@@ -177,7 +177,7 @@ func (tx *Tx) Unlink(dir *Node, name string, n *Node) error {
 // SetXattr sets an extended attribute, or removes it if value is nil. kind is seal.ValueXattr or
 // seal.ValueSymlink. This Tx must have read the attributes of n.
 func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err error) {
-	k := tx.v.sealer(n)
+	k := tx.v.sealingKey(n)
 	old, existed := n.xattrs[name]
 	row := meta.Xattr{Ino: n.Rec.Ino, Name: old.name}
 	// the name has to be sealed
@@ -193,7 +193,7 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	}
 	if existed && (anew || value == nil) {
 		delete(n.xattrs, name)
-		tx.xattr(meta.Xattr{Ino: n.Rec.Ino, Name: old.name}, true)
+		tx.putXattrChange(meta.Xattr{Ino: n.Rec.Ino, Name: old.name}, true)
 	}
 	if value == nil {
 		return nil
@@ -202,7 +202,7 @@ func (tx *Tx) SetXattr(n *Node, name string, kind uint8, value []byte) (err erro
 	item := k.Item(seal.ItemXattr, n.Rec.FID, row.Fields(nil))
 	n.sums.Xattrs.Add(item)
 	n.xattrs[name] = xattr{value: value, name: row.Name, item: item, key: k}
-	tx.xattr(row, existed && !anew)
+	tx.putXattrChange(row, existed && !anew)
 	return nil
 }
 

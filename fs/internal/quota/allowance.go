@@ -66,8 +66,8 @@ func (a *allowance) spend(c Cost) {
 	a.unseen[c.Of] += c.Bytes
 }
 
-// spendLeft spends a cost that may exceed the credit, and reports whether it fits.
-func (a *allowance) spendLeft(c Cost) (fits bool) {
+// spendBeyondCredit spends a cost that may exceed the credit, and reports whether it fits.
+func (a *allowance) spendBeyondCredit(c Cost) (fits bool) {
 	if fits = c.fitsInto(a.left); fits {
 		a.spend(c)
 	}
@@ -80,24 +80,24 @@ func (rs *Rooms) Spend(ctx context.Context, id lcfs.ProjectID, c Cost) (ok bool,
 	if rs.TrySpend(id, c) {
 		return true, nil
 	}
-	r, leave := rs.use(id)
+	r, leave := rs.pinRoom(id)
 	defer leave()
-	expected, _ := rs.expectations(r)
+	expected, _ := rs.expectedAndReleasedCounts(r)
 	freed, waited := false, time.Duration(0)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
-		if _, ok, err = rs.request(ctx, r, request{cost: c}); ok || err != nil {
+		if _, ok, err = rs.requestRoom(ctx, r, request{cost: c}); ok || err != nil {
 			return ok, err
 		}
 		switch began := rs.master.Clock(); {
 		case !rs.IsExhausted(id, c): // only estimates are in the way
-			err = rs.flushUnseen(ctx, r)
+			err = rs.flushUnseenWrites(ctx, r)
 		case freed || waited >= patience:
 			return false, nil
 		default:
-			_, released := rs.expectations(r)
+			_, released := rs.expectedAndReleasedCounts(r)
 			var again bool
 			if again, err = rs.master.MakeRoom(ctx, id, waited); err == nil {
-				err = sleep(ctx, pause)
+				err = sleepOrInterrupt(ctx, pause)
 			}
 			waited += min(rs.master.Clock()-began, longestRound)
 			freed = !again && released >= expected
@@ -116,15 +116,15 @@ func (rs *Rooms) IsExhausted(id lcfs.ProjectID, c Cost) bool {
 	return r != nil && !c.fitsInto(r.allowance.answered)
 }
 
-func (rs *Rooms) copyUnseen(r *room) map[lcfs.Ino]int64 {
+func (rs *Rooms) copyUnseenCosts(r *room) map[lcfs.Ino]int64 {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return maps.Clone(r.allowance.unseen)
 }
 
-// flushUnseen commits the writes whose costs the masters may not have seen.
-func (rs *Rooms) flushUnseen(ctx context.Context, r *room) error {
-	costs := rs.copyUnseen(r)
+// flushUnseenWrites commits the writes whose costs the masters may not have seen.
+func (rs *Rooms) flushUnseenWrites(ctx context.Context, r *room) error {
+	costs := rs.copyUnseenCosts(r)
 	if delete(costs, 0); len(costs) == 0 {
 		return nil
 	}
@@ -133,12 +133,12 @@ func (rs *Rooms) flushUnseen(ctx context.Context, r *room) error {
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r.allowance.unseen[0] += r.allowance.forget(costs) // the next answer includes them
+	r.allowance.unseen[0] += r.allowance.dropUnseenCosts(costs) // the next answer includes them
 	return nil
 }
 
-// forget takes costs out of unseen, as far as they are still there, and returns their sum.
-func (a *allowance) forget(costs map[lcfs.Ino]int64) (sum int64) {
+// dropUnseenCosts takes costs out of unseen, as far as they are still there, and returns their sum.
+func (a *allowance) dropUnseenCosts(costs map[lcfs.Ino]int64) (sum int64) {
 	for ino, cost := range costs {
 		cost = min(cost, a.unseen[ino])
 		if a.unseen[ino] -= cost; a.unseen[ino] == 0 {
@@ -152,18 +152,18 @@ func (a *allowance) forget(costs map[lcfs.Ino]int64) (sum int64) {
 // settledCosts returns the costs that the answer to the next request includes. Call it before the
 // journal is sent.
 func (rs *Rooms) settledCosts(r *room) map[lcfs.Ino]int64 {
-	costs := rs.copyUnseen(r)
+	costs := rs.copyUnseenCosts(r)
 	maps.DeleteFunc(costs, func(ino lcfs.Ino, _ int64) bool { return ino != 0 && rs.data.PendingBytes(ino) > 0 })
 	return costs
 }
 
-// renew takes the answer to a request that was sent behind the settled costs.
-func (a *allowance) renew(answer *wire.Reservation, settled map[lcfs.Ino]int64) {
+// applyAnswer takes the answer to a request that was sent behind the settled costs.
+func (a *allowance) applyAnswer(answer *wire.Reservation, settled map[lcfs.Ino]int64) {
 	a.answered = lcfs.MaxQuota
 	if answer != nil && answer.MetadataLeft != nil { // older masters count no metadata
 		a.answered = min(max(*answer.MetadataLeft, -lcfs.MaxQuota), a.answered)
 	}
-	a.forget(settled)
+	a.dropUnseenCosts(settled)
 	a.left = a.answered
 	for _, cost := range a.unseen {
 		a.left -= cost

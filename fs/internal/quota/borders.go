@@ -12,10 +12,10 @@ import (
 func (rs *Rooms) AreJoined(a, b lcfs.ProjectID) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return rs.ruling(a) == rs.ruling(b)
+	return rs.rulingProject(a) == rs.rulingProject(b)
 }
 
-func (rs *Rooms) ruling(id lcfs.ProjectID) lcfs.ProjectID {
+func (rs *Rooms) rulingProject(id lcfs.ProjectID) lcfs.ProjectID {
 	if ruling, known := rs.rulings[id]; known {
 		return ruling
 	}
@@ -30,13 +30,13 @@ func (rs *Rooms) AskJoined(ctx context.Context, a, b lcfs.ProjectID) (bool, erro
 	}
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	rs.remember(a, rulings[0])
-	rs.remember(b, rulings[1])
+	rs.setRulingProject(a, rulings[0])
+	rs.setRulingProject(b, rulings[1])
 	return rulings[0] == rulings[1], nil
 }
 
-// remember records whose rules hold for the inodes of a project. mu is held.
-func (rs *Rooms) remember(id, ruling lcfs.ProjectID) {
+// setRulingProject records whose rules hold for the inodes of a project. mu is held.
+func (rs *Rooms) setRulingProject(id, ruling lcfs.ProjectID) {
 	if id == ruling || id == 0 {
 		return
 	}
@@ -54,9 +54,9 @@ func (rs *Rooms) MoveInto(ctx context.Context, ids []lcfs.ProjectID, try func() 
 	var expected []int
 	for _, id := range ids {
 		if id != 0 {
-			r, leave := rs.use(id)
+			r, leave := rs.pinRoom(id)
 			defer leave()
-			n, _ := rs.expectations(r)
+			n, _ := rs.expectedAndReleasedCounts(r)
 			targets, expected = append(targets, r), append(expected, n)
 		}
 	}
@@ -73,14 +73,14 @@ func (rs *Rooms) MoveInto(ctx context.Context, ids []lcfs.ProjectID, try func() 
 		began := rs.master.Clock()
 		freed = true
 		for i, r := range targets {
-			_, released := rs.expectations(r)
+			_, released := rs.expectedAndReleasedCounts(r)
 			again, err := rs.master.MakeRoom(ctx, r.id, waited)
 			if err != nil {
 				return err
 			}
 			freed = freed && !again && released >= expected[i]
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := sleepOrInterrupt(ctx, pause); err != nil {
 			return err
 		}
 		waited += min(rs.master.Clock()-began, longestRound)

@@ -26,7 +26,7 @@ func (c *Claim) EndWrite(ino lcfs.Ino) {
 		c.rooms.mu.Lock()
 		defer c.rooms.mu.Unlock()
 		if r.claimed = r.claimed.Sub(c.Amount); ino != 0 {
-			r.wrote(ino, c.Bytes)
+			r.noteWritten(ino, c.Bytes)
 		}
 	}
 	*c = Claim{}
@@ -36,11 +36,11 @@ func (c *Claim) EndWrite(ino lcfs.Ino) {
 func (rs *Rooms) TryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	return rs.try(id, need)
+	return rs.tryClaim(id, need)
 }
 
-// try is Try with mu held.
-func (rs *Rooms) try(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
+// tryClaim is Try with mu held.
+func (rs *Rooms) tryClaim(id lcfs.ProjectID, need lcfs.Amount) (Claim, bool) {
 	if ruling, known := rs.rulings[id]; known && ruling == 0 || need == (lcfs.Amount{}) {
 		return Claim{Amount: need, Project: id}, true
 	}
@@ -74,9 +74,9 @@ func (rs *Rooms) ClaimFreeRoom(ctx context.Context, id lcfs.ProjectID, need Need
 	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, true, nil
 	}
-	r, leave := rs.use(id)
+	r, leave := rs.pinRoom(id)
 	defer leave()
-	return rs.request(ctx, r, request{need: need.Amount, overdraw: need.Overdraw})
+	return rs.requestRoom(ctx, r, request{need: need.Amount, overdraw: need.Overdraw})
 }
 
 // ClaimAfterFlush claims room after Ask has failed. It flushes the mount's changes in the project,
@@ -86,23 +86,23 @@ func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Ne
 	if c, ok := rs.TryClaim(id, need.Amount); ok {
 		return c, nil
 	}
-	r, leave := rs.use(id)
+	r, leave := rs.pinRoom(id)
 	defer leave()
 	q, waited := request{need: need.Amount, overdraw: need.Overdraw, exact: true}, time.Duration(0)
-	expected, _ := rs.expectations(r)
+	expected, _ := rs.expectedAndReleasedCounts(r)
 	for pause := time.Duration(0); ; pause = min(max(2*pause, firstPause), lastPause) {
-		if err := rs.flush(ctx, r); err != nil {
+		if err := rs.flushProject(ctx, r); err != nil {
 			return Claim{}, err
 		}
-		c, ok, err := rs.request(ctx, r, q)
+		c, ok, err := rs.requestRoom(ctx, r, q)
 		if ok || err != nil {
 			return c, err
 		}
-		_, released := rs.expectations(r)
+		_, released := rs.expectedAndReleasedCounts(r)
 		began := rs.master.Clock()
 		again, err := rs.master.MakeRoom(ctx, id, waited)
 		if err == nil {
-			err = sleep(ctx, pause)
+			err = sleepOrInterrupt(ctx, pause)
 		}
 		if err != nil {
 			return Claim{}, err
@@ -116,7 +116,7 @@ func (rs *Rooms) ClaimAfterFlush(ctx context.Context, id lcfs.ProjectID, need Ne
 // ExpectRoom says that the mount holds a removed file of a project for a moment longer, although no
 // program has the file open. Until the call of released, Take does not find the project full.
 func (rs *Rooms) ExpectRoom(id lcfs.ProjectID) (released func()) {
-	r, leave := rs.use(id)
+	r, leave := rs.pinRoom(id)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	r.expected++
@@ -128,17 +128,17 @@ func (rs *Rooms) ExpectRoom(id lcfs.ProjectID) (released func()) {
 	}
 }
 
-func (rs *Rooms) expectations(r *room) (expected, released int) {
+func (rs *Rooms) expectedAndReleasedCounts(r *room) (expected, released int) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	return r.expected, r.released
 }
 
-// use returns the room of a project, which stays in rs.of until leave.
-func (rs *Rooms) use(id lcfs.ProjectID) (r *room, leave func()) {
+// pinRoom returns the room of a project, which stays in rs.of until leave.
+func (rs *Rooms) pinRoom(id lcfs.ProjectID) (r *room, leave func()) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	r = rs.find(id)
+	r = rs.findOrCreate(id)
 	r.users, r.used = r.users+1, rs.master.Clock()
 	return r, func() {
 		rs.mu.Lock()
@@ -147,7 +147,7 @@ func (rs *Rooms) use(id lcfs.ProjectID) (r *room, leave func()) {
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) error {
+func sleepOrInterrupt(ctx context.Context, d time.Duration) error {
 	if d == 0 {
 		return nil
 	}
@@ -157,10 +157,10 @@ func sleep(ctx context.Context, d time.Duration) error {
 	case <-t.C:
 		return nil
 	case <-ctx.Done():
-		return interrupted(ctx)
+		return interruptedError(ctx)
 	}
 }
 
-func interrupted(ctx context.Context) error {
+func interruptedError(ctx context.Context) error {
 	return lcfs.E("reserve room", lcfs.Interrupted, ctx.Err())
 }

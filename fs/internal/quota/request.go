@@ -24,12 +24,12 @@ type request struct {
 	cost     Cost        // if not zero, the operation waits for this instead of need
 }
 
-// request replaces the reservation, and claims room for q. ok says that the claim is final.
-func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok bool, err error) {
+// requestRoom replaces the reservation, and claims room for q. ok says that the claim is final.
+func (rs *Rooms) requestRoom(ctx context.Context, r *room, q request) (c Claim, ok bool, err error) {
 	select {
 	case r.turn <- struct{}{}:
 	case <-ctx.Done():
-		return c, false, interrupted(ctx)
+		return c, false, interruptedError(ctx)
 	}
 	defer func() { <-r.turn }()
 	if q.need != (lcfs.Amount{}) {
@@ -41,34 +41,35 @@ func (rs *Rooms) request(ctx context.Context, r *room, q request) (c Claim, ok b
 		return c, true, nil
 	}
 	for tries := 1; ; tries++ {
-		c, ok, err = rs.reserve(ctx, r, q)
+		c, ok, err = rs.sendReservation(ctx, r, q)
 		if lcfs.KindOf(err) != lcfs.Fenced || tries == sessionTries {
 			return c, ok, err
 		}
-		if err := sleep(ctx, sessionPause); err != nil {
+		if err := sleepOrInterrupt(ctx, sessionPause); err != nil {
 			return c, false, err
 		}
 	}
 }
 
-// reserve sends the command. The caller has the turn.
-func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, error) {
+// sendReservation sends the command. The caller has the turn.
+func (rs *Rooms) sendReservation(ctx context.Context, r *room, q request) (Claim, bool, error) {
 	sent := rs.master.Clock()
 	rs.mu.Lock()
 	if q.exact || q.overdraw || sent >= r.trusted {
 		r.spare = lcfs.Amount{}
 	}
-	session, pending, spare, taken, step := rs.session, r.claimed, r.spare, r.taken, r.nextStep(q)
+	session, pending, spare, taken, step := rs.session, r.claimed, r.spare, r.taken, r.spareToRequest(q)
 	r.holds = true
 	rs.mu.Unlock()
-	pending.Bytes += rs.uncommitted(r)
+	pending.Bytes += rs.uncommittedBytes(r)
 	settled := rs.settledCosts(r)
 	rs.sendJournal()
 	keep := pending.Add(spare)
 	need := keep.Add(q.need)
 	want := need.Max(pending.Add(q.need).Add(step))
 	result, err := rs.master.Do(ctx, &wire.Command{Body: &wire.Command_ReserveRoom{ReserveRoom: &wire.ReserveRoom{
-		Project: uint64(r.id), Keep: onWire(keep), Need: onWire(need), Want: onWire(want), Overdraw: q.overdraw}}})
+		Project: uint64(r.id), Keep: toWireAmount(keep), Need: toWireAmount(need), Want: toWireAmount(want),
+		Overdraw: q.overdraw}}})
 	answer := result.GetReservation()
 	if lcfs.KindOf(err) == lcfs.Unsupported { // older masters store any number, and have no projects
 		answer = &wire.Reservation{Unlimited: true}
@@ -84,7 +85,7 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	}
 	r.replicas = uint8(min(answer.GetReplicas(), lcfs.MaxReplicas))
 	if answer.GetUnlimited() {
-		rs.remember(r.id, 0)
+		rs.setRulingProject(r.id, 0)
 	}
 	held = held.Max(lcfs.Amount{}).Min(want)
 	r.spare = held.Sub(pending).Sub(r.taken.Sub(taken)).Max(lcfs.Amount{})
@@ -92,10 +93,10 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	if q.need.Bytes > 0 {
 		r.scarce = held.Bytes < want.Bytes || q.exact
 	}
-	if r.allowance.renew(answer, settled); q.cost.Bytes > 0 {
-		return Claim{}, r.allowance.spendLeft(q.cost), nil
+	if r.allowance.applyAnswer(answer, settled); q.cost.Bytes > 0 {
+		return Claim{}, r.allowance.spendBeyondCredit(q.cost), nil
 	}
-	if c, ok := rs.try(r.id, q.need); ok {
+	if c, ok := rs.tryClaim(r.id, q.need); ok {
 		return c, true, nil
 	}
 	if rs.master.Clock() >= r.trusted { // the answer is too old to say anything
@@ -104,16 +105,16 @@ func (rs *Rooms) reserve(ctx context.Context, r *room, q request) (Claim, bool, 
 	// The masters give a part only if the whole can never fit. Without any part, the project is
 	// full unless room may still come back.
 	part := q.need.Min(r.spare)
-	full := !answer.GetOthers() && !overlap(pending, q.need)
+	full := !answer.GetOthers() && !shareResource(pending, q.need)
 	if q.last || q.freed && (full || answer.GetOthers() && part != lcfs.Amount{}) {
-		c, _ := rs.try(r.id, part)
+		c, _ := rs.tryClaim(r.id, part)
 		return c, true, nil
 	}
 	return Claim{}, false, nil
 }
 
-// nextStep returns how much spare room a request asks for. mu is held.
-func (r *room) nextStep(q request) lcfs.Amount {
+// spareToRequest returns how much spare room a request asks for. mu is held.
+func (r *room) spareToRequest(q request) lcfs.Amount {
 	if q.exact || q.cost.Bytes > 0 {
 		return lcfs.Amount{}
 	}
@@ -127,7 +128,7 @@ func (r *room) nextStep(q request) lcfs.Amount {
 	return step
 }
 
-// overlap reports whether a and b both have bytes, or both have files.
-func overlap(a, b lcfs.Amount) bool { return a.Min(b) != lcfs.Amount{} }
+// shareResource reports whether a and b both have bytes, or both have files.
+func shareResource(a, b lcfs.Amount) bool { return a.Min(b) != lcfs.Amount{} }
 
-func onWire(a lcfs.Amount) *wire.Amount { return &wire.Amount{Bytes: a.Bytes, Files: a.Files} }
+func toWireAmount(a lcfs.Amount) *wire.Amount { return &wire.Amount{Bytes: a.Bytes, Files: a.Files} }

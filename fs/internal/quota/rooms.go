@@ -109,8 +109,8 @@ func (rs *Rooms) Reset() {
 	}
 }
 
-// find returns the room of a project, and creates it if there is none. mu is held.
-func (rs *Rooms) find(id lcfs.ProjectID) *room {
+// findOrCreate returns the room of a project, and creates it if there is none. mu is held.
+func (rs *Rooms) findOrCreate(id lcfs.ProjectID) *room {
 	r := rs.of[id]
 	if r == nil {
 		r = &room{id: id, turn: make(chan struct{}, 1), step: firstStep, written: map[lcfs.Ino]*growth{},
@@ -128,7 +128,7 @@ func (rs *Rooms) Recall(id lcfs.ProjectID) {
 	if rs.of[id] == nil && len(rs.of) >= lcfs.MaxProjects {
 		return
 	}
-	r := rs.find(id) // the reservation may be that of the previous process
+	r := rs.findOrCreate(id) // the reservation may be that of the previous process
 	r.recalled, r.holds, r.step = true, true, lcfs.Amount{}
 	rs.wake()
 }
@@ -153,14 +153,14 @@ func (rs *Rooms) Run(ctx context.Context) error {
 		case <-tick.C:
 		case <-rs.recalled:
 		}
-		for _, r := range rs.due() {
-			returning.Go(func() { rs.giveBack(ctx, r) })
+		for _, r := range rs.roomsDueForReturn() {
+			returning.Go(func() { rs.returnRoom(ctx, r) })
 		}
 	}
 }
 
-// due returns the rooms to give back now, and forgets the rooms that are over.
-func (rs *Rooms) due() (list []*room) {
+// roomsDueForReturn returns the rooms to give back now, and forgets the rooms that are over.
+func (rs *Rooms) roomsDueForReturn() (list []*room) {
 	now := rs.master.Clock()
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -178,15 +178,15 @@ func (rs *Rooms) due() (list []*room) {
 	return list
 }
 
-// giveBack returns the spare room at once, and the rest after a flush.
-func (rs *Rooms) giveBack(ctx context.Context, r *room) {
-	_, _, err := rs.request(ctx, r, request{exact: true})
+// returnRoom returns the spare room at once, and the rest after a flush.
+func (rs *Rooms) returnRoom(ctx context.Context, r *room) {
+	_, _, err := rs.requestRoom(ctx, r, request{exact: true})
 	rs.mu.Lock()
 	holds := r.holds
 	rs.mu.Unlock()
 	if err == nil && holds {
-		if err = rs.flush(ctx, r); err == nil {
-			_, _, err = rs.request(ctx, r, request{exact: true})
+		if err = rs.flushProject(ctx, r); err == nil {
+			_, _, err = rs.requestRoom(ctx, r, request{exact: true})
 		}
 	}
 	rs.mu.Lock()

@@ -12,33 +12,34 @@ import (
 // to be committed, or lost. At most the others are uncommitted growth.
 type growth struct{ total, settled int64 }
 
-// mark is the growth of a file at one moment.
-type mark struct {
+// growthMark is the growth of a file at one moment.
+type growthMark struct {
 	ino lcfs.Ino
 	of  *growth
 	growth
 }
 
-// wrote records the bytes of an ended claim. mu is held.
-func (r *room) wrote(ino lcfs.Ino, n int64) {
+// noteWritten records the bytes of an ended claim. mu is held.
+func (r *room) noteWritten(ino lcfs.Ino, n int64) {
 	if r.written[ino] == nil {
 		r.written[ino] = &growth{}
 	}
 	r.written[ino].total += n
 }
 
-// marks returns the present growth of all files, and whether inherited data may be uncommitted.
-func (rs *Rooms) marks(r *room) (list []mark, inherited bool) {
+// growthMarks returns the present growth of all files, and whether inherited data may be
+// uncommitted.
+func (rs *Rooms) growthMarks(r *room) (list []growthMark, inherited bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for ino, g := range r.written {
-		list = append(list, mark{ino, g, *g})
+		list = append(list, growthMark{ino, g, *g})
 	}
 	return list, rs.inherited
 }
 
-// settle records that the files have settled as far as the marks say.
-func (rs *Rooms) settle(r *room, marks []mark) {
+// settleGrowth records that the files have settled as far as the marks say.
+func (rs *Rooms) settleGrowth(r *room, marks []growthMark) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	for _, m := range marks {
@@ -48,9 +49,9 @@ func (rs *Rooms) settle(r *room, marks []mark) {
 	}
 }
 
-// uncommitted returns an upper bound for the growth in the dirty data of a project.
-func (rs *Rooms) uncommitted(r *room) (bytes int64) {
-	marks, inherited := rs.marks(r)
+// uncommittedBytes returns an upper bound for the growth in the dirty data of a project.
+func (rs *Rooms) uncommittedBytes(r *room) (bytes int64) {
+	marks, inherited := rs.growthMarks(r)
 	if inherited {
 		bytes, _, _ = rs.data.Memory()
 	}
@@ -59,13 +60,13 @@ func (rs *Rooms) uncommitted(r *room) (bytes int64) {
 		dirty := min(m.total-m.settled, rs.data.PendingBytes(m.ino))
 		bytes, m.settled = bytes+dirty, m.total-dirty
 	}
-	rs.settle(r, marks)
+	rs.settleGrowth(r, marks)
 	return bytes
 }
 
-// flush commits the growth in the dirty data of a project.
-func (rs *Rooms) flush(ctx context.Context, r *room) error {
-	marks, inherited := rs.marks(r)
+// flushProject commits the growth in the dirty data of a project.
+func (rs *Rooms) flushProject(ctx context.Context, r *room) error {
+	marks, inherited := rs.growthMarks(r)
 	if !inherited && len(marks) == 0 {
 		return nil
 	}
@@ -78,7 +79,7 @@ func (rs *Rooms) flush(ctx context.Context, r *room) error {
 	if err := rs.data.WriteOut(ctx, files...); err != nil {
 		return err
 	}
-	rs.settle(r, marks)
+	rs.settleGrowth(r, marks)
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
 	rs.inherited = false

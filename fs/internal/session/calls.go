@@ -138,7 +138,7 @@ func (cs *calls) Do(ctx context.Context, cmd *wire.Command) (*wire.Result, error
 	}
 }
 
-func (cs *calls) ask(ctx context.Context, up *wire.Up) (*wire.Down, error) {
+func (cs *calls) roundTrip(ctx context.Context, up *wire.Up) (*wire.Down, error) {
 	type reply struct {
 		d   *wire.Down
 		err error
@@ -167,16 +167,16 @@ func (cs *calls) ask(ctx context.Context, up *wire.Up) (*wire.Down, error) {
 	}
 }
 
-// send queues a call and starts a goroutine to send it, because the caller holds locks or must not
-// wait. mu is held.
-func (cs *calls) send(c *call) {
+// sendInBackground queues a call and starts a goroutine to send it, because the caller holds locks
+// or must not wait. mu is held.
+func (cs *calls) sendInBackground(c *call) {
 	cs.queue = append(cs.queue, c)
 	go cs.flush()
 }
 
-// acked returns the number up to which the masters may forget results: they have all arrived, and
-// no open command follows one of them. mu is held.
-func (cs *calls) acked() uint64 {
+// ackedSeq returns the number up to which the masters may forget results: they have all arrived,
+// and no open command follows one of them. mu is held.
+func (cs *calls) ackedSeq() uint64 {
 	low := cs.seq + 1
 	for _, c := range cs.open {
 		low = min(low, c.needs)
@@ -184,9 +184,9 @@ func (cs *calls) acked() uint64 {
 	return low - 1
 }
 
-// drain removes and returns the calls that which selects. mu is held.
-func (cs *calls) drain(which func(*call) bool) (out []*call) {
-	cs.unsend()
+// removeMatching removes and returns the calls that which selects. mu is held.
+func (cs *calls) removeMatching(which func(*call) bool) (out []*call) {
+	cs.requeueUnanswered()
 	var rest []*call
 	for _, c := range cs.queue {
 		if which(c) {
@@ -200,8 +200,8 @@ func (cs *calls) drain(which func(*call) bool) (out []*call) {
 	return out
 }
 
-// put sends a call, or fails it if the session is closed.
-func (cs *calls) put(c *call) {
+// sendOrFail sends a call, or fails it if the session is closed.
+func (cs *calls) sendOrFail(c *call) {
 	defer cs.flush()
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -212,9 +212,9 @@ func (cs *calls) put(c *call) {
 	}
 }
 
-// next takes a message from the queue; nil if there is none that may be sent. mu is held.
-func (cs *calls) next() *wire.Up {
-	for acked := cs.acked(); len(cs.queue) > 0; {
+// dequeue takes a message from the queue; nil if there is none that may be sent. mu is held.
+func (cs *calls) dequeue() *wire.Up {
+	for acked := cs.ackedSeq(); len(cs.queue) > 0; {
 		c := cs.queue[0]
 		if cs.full = c.seq > acked+lcfs.MaxOutstanding; cs.full { // the masters would refuse it
 			return nil
@@ -241,10 +241,10 @@ func (cs *calls) newID() uint64 {
 	return cs.lastID
 }
 
-// deliver passes an answer to its call. mu is held, and deliver releases it. A command stays open
-// until its callback has returned: if this process dies before, the next one sends the command
-// again, and the masters must still have the result.
-func (cs *calls) deliver(c *call, d *wire.Down, err error) {
+// deliverAnswer passes an answer to its call. mu is held, and deliverAnswer releases it. A command
+// stays open until its callback has returned: if this process dies before, the next one sends the
+// command again, and the masters must still have the result.
+func (cs *calls) deliverAnswer(c *call, d *wire.Down, err error) {
 	delete(cs.asked, c.up.Id)
 	sid := cs.sid
 	cs.mu.Unlock()
@@ -261,8 +261,8 @@ func (cs *calls) deliver(c *call, d *wire.Down, err error) {
 	}
 }
 
-// unsend moves the unanswered calls back to the front of the queue. mu is held.
-func (cs *calls) unsend() {
+// requeueUnanswered moves the unanswered calls back to the front of the queue. mu is held.
+func (cs *calls) requeueUnanswered() {
 	again := slices.SortedFunc(maps.Values(cs.asked), func(a, b *call) int { return cmp.Compare(a.up.Id, b.up.Id) })
 	for _, c := range again {
 		c.up = proto.CloneOf(c.up) // the copy gets a new id; a master in this process may still read the original
@@ -271,23 +271,23 @@ func (cs *calls) unsend() {
 	clear(cs.asked)
 }
 
-// resend prepares the queue for a new stream: unanswered calls come first. It drops returns and
-// releases, because the hello supersedes them. mu is held.
-func (cs *calls) resend() {
-	cs.unsend()
+// requeueForNewStream prepares the queue for a new stream: unanswered calls come first. It drops
+// returns and releases, because the hello supersedes them. mu is held.
+func (cs *calls) requeueForNewStream() {
+	cs.requeueUnanswered()
 	cs.queue = slices.DeleteFunc(cs.queue, func(c *call) bool { return c.done == nil })
 }
 
-// pending returns how many commands have no result, and for how long the oldest has had none. mu is
-// held.
-func (cs *calls) pending() (commands int, oldest time.Duration) {
+// pendingCommandStats returns how many commands have no result, and for how long the oldest has had
+// none. mu is held.
+func (cs *calls) pendingCommandStats() (commands int, oldest time.Duration) {
 	for _, c := range cs.open {
 		oldest = max(oldest, cs.clock()-c.made)
 	}
 	return len(cs.open), oldest
 }
 
-func fail(calls []*call, err error) {
+func failCalls(calls []*call, err error) {
 	for _, c := range calls {
 		if c.done != nil {
 			c.done(nil, err)

@@ -32,15 +32,15 @@ func (c *bootClock) at(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	passed := now.Sub(c.read)
-	if c.began.IsZero() || doubtful(passed, time.Duration(now.UnixNano()-c.read.UnixNano())) {
-		c.ask()
+	if c.began.IsZero() || needsNewOffset(passed, time.Duration(now.UnixNano()-c.read.UnixNano())) {
+		c.measureOffset()
 	}
 	return now.Sub(c.began) + c.ahead
 }
 
-// ask measures the offset between the clocks. The measurement may be interrupted too, so ask keeps
-// the old offset if it is consistent with the measurement.
-func (c *bootClock) ask() {
+// measureOffset measures the offset between the clocks. The measurement may be interrupted too, so
+// it keeps the old offset if it is consistent with the measurement.
+func (c *bootClock) measureOffset() {
 	before := time.Now()
 	at := bootTime()
 	after := time.Now()
@@ -51,9 +51,9 @@ func (c *bootClock) ask() {
 	c.ahead = min(max(c.ahead, at-after.Sub(c.began)), at-before.Sub(c.began))
 }
 
-// doubtful reports whether to ask the kernel again, given the time passed on the monotonic clock
-// and on the wall clock.
-func doubtful(passed, wall time.Duration) bool {
+// needsNewOffset reports whether to ask the kernel again, given the time passed on the monotonic
+// clock and on the wall clock.
+func needsNewOffset(passed, wall time.Duration) bool {
 	return passed > clockAge || (wall-passed).Abs() > clockSlip
 }
 
@@ -76,15 +76,15 @@ type masterClock struct {
 
 const clockLeap = 10 * time.Second
 
-// heard adjusts the clock to a time in a master's answer. The master read that time between sent
-// and now, so heard keeps the old offset if it is consistent with that.
-func (c *masterClock) heard(told int64, sent, now time.Duration) {
+// adjustToAnswer adjusts the clock to a time in a master's answer. The master read that time
+// between sent and now, so adjustToAnswer keeps the old offset if it is consistent with that.
+func (c *masterClock) adjustToAnswer(told int64, sent, now time.Duration) {
 	c.zero = min(max(c.zero, told-int64(now)), told-int64(sent))
 }
 
-// saw records the time of another mount's change. Later changes on this mount get later times, even
-// if the other mount's estimate of the masters' time is ahead.
-func (c *masterClock) saw(change int64, now time.Duration) {
+// observeChangeTime records the time of another mount's change. Later changes on this mount get
+// later times, even if the other mount's estimate of the masters' time is ahead.
+func (c *masterClock) observeChangeTime(change int64, now time.Duration) {
 	if change-c.zero-int64(now) < int64(clockLeap) {
 		c.last = max(c.last, change)
 	}

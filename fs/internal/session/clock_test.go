@@ -34,7 +34,7 @@ func TestBootClock(t *testing.T) {
 		{time.Millisecond, -time.Minute, true},
 		{2 * time.Second, 2 * time.Second, true},
 	} {
-		if got := doubtful(tt.passed, tt.wall); got != tt.want {
+		if got := needsNewOffset(tt.passed, tt.wall); got != tt.want {
 			t.Errorf("doubtful(%v, %v) = %v", tt.passed, tt.wall, got)
 		}
 	}
@@ -54,7 +54,7 @@ func TestMasterClock(t *testing.T) {
 			sent := now
 			answered := sent + upTo(500*time.Millisecond)
 			now = answered + upTo(500*time.Millisecond)
-			c.heard(masters+int64(answered), sent, now)
+			c.adjustToAnswer(masters+int64(answered), sent, now)
 		} else if last.IsZero() {
 			continue
 		}
@@ -67,11 +67,11 @@ func TestMasterClock(t *testing.T) {
 		}
 		last = got
 	}
-	c.saw(last.UnixNano()+int64(time.Second), 2*time.Hour)
+	c.observeChangeTime(last.UnixNano()+int64(time.Second), 2*time.Hour)
 	if got := c.at(2 * time.Hour); got.Sub(last) <= time.Second {
 		t.Errorf("%v, though another mount has changed something a second after %v", got, last)
 	}
-	c.heard(masters-year, 0, 0)
+	c.adjustToAnswer(masters-year, 0, 0)
 	if got := c.at(0).UnixNano(); got != masters-year {
 		t.Errorf("the masters' clock was put right by a year, this one is %v off", time.Duration(got-masters+year))
 	}

@@ -22,9 +22,9 @@ const (
 	recordMembers        // Welcome.Members
 )
 
-// remember replaces the record of the session. The record's log position may be one keep-alive
-// behind. mu is held.
-func (s *Session) remember() {
+// recordForHandover replaces the record of the session. The record's log position may be one
+// keep-alive behind. mu is held.
+func (s *Session) recordForHandover() {
 	if s.cfg.Shared == nil {
 		return
 	}

@@ -24,11 +24,11 @@ func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(er
 	}
 	number := cs.number.Add(1)
 	ch := make(chan error, 1)
-	c := &call{up: setLock(what, l, number), done: func(_ *wire.Down, err error) {
+	c := &call{up: newLockRequest(what, l, number), done: func(_ *wire.Down, err error) {
 		took(err)
 		ch <- err
 	}}
-	cs.put(c)
+	cs.sendOrFail(c)
 	select {
 	case err := <-ch:
 		return err
@@ -37,7 +37,7 @@ func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(er
 	cs.mu.Lock()
 	c.over = true // do not resend: the next leader could grant the lock before it sees the cancellation
 	cs.mu.Unlock()
-	cs.put(&call{up: &wire.Up{Body: &wire.Up_CancelLock{CancelLock: &wire.CancelLock{Number: number}}},
+	cs.sendOrFail(&call{up: &wire.Up{Body: &wire.Up_CancelLock{CancelLock: &wire.CancelLock{Number: number}}},
 		done: func(*wire.Down, error) {}})
 	select {
 	case err := <-ch:
@@ -51,7 +51,8 @@ func (cs *calls) Lock(ctx context.Context, l locks.Lock, wait bool, took func(er
 // if Unlock returns an error.
 func (cs *calls) Unlock(ctx context.Context, l locks.Lock) error {
 	ch := make(chan error, 1)
-	cs.put(&call{up: setLock(wire.SetLock_UNLOCK, l, 0), done: func(_ *wire.Down, err error) { ch <- err }})
+	cs.sendOrFail(&call{up: newLockRequest(wire.SetLock_UNLOCK, l, 0),
+		done: func(_ *wire.Down, err error) { ch <- err }})
 	select {
 	case err := <-ch:
 		return err
@@ -62,7 +63,7 @@ func (cs *calls) Unlock(ctx context.Context, l locks.Lock) error {
 
 // TestLock returns a lock that conflicts with l, or nil if there is none.
 func (cs *calls) TestLock(ctx context.Context, l locks.Lock) (*locks.Lock, error) {
-	d, err := cs.ask(ctx, setLock(wire.SetLock_TEST, l, 0))
+	d, err := cs.roundTrip(ctx, newLockRequest(wire.SetLock_TEST, l, 0))
 	if err != nil || d.GetLock() == nil {
 		return nil, err
 	}
@@ -79,7 +80,7 @@ func (cs *calls) LeaseLocks(file locks.File, answered func(granted bool)) {
 		go answered(false)
 		return
 	}
-	cs.send(&call{up: &wire.Up{Body: &wire.Up_LeaseLocks{LeaseLocks: wire.NewLockLease(file, nil)}},
+	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_LeaseLocks{LeaseLocks: wire.NewLockLease(file, nil)}},
 		done: func(_ *wire.Down, err error) { answered(err == nil) }})
 }
 
@@ -88,9 +89,9 @@ func (cs *calls) LeaseLocks(file locks.File, answered func(granted bool)) {
 func (cs *calls) ReturnLocks(file locks.File, held []locks.Lock) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.send(&call{up: &wire.Up{Body: &wire.Up_ReturnLocks{ReturnLocks: wire.NewLockLease(file, held)}}})
+	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_ReturnLocks{ReturnLocks: wire.NewLockLease(file, held)}}})
 }
 
-func setLock(what wire.SetLock_What, l locks.Lock, number uint64) *wire.Up {
+func newLockRequest(what wire.SetLock_What, l locks.Lock, number uint64) *wire.Up {
 	return &wire.Up{Body: &wire.Up_SetLock{SetLock: &wire.SetLock{What: what, Lock: wire.NewLock(l), Number: number}}}
 }

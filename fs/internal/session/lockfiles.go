@@ -42,12 +42,12 @@ func (r *lockFiles) inherit(sid lcfs.SessionID) {
 	r.sid, r.own = sid, f
 }
 
-// report creates the file of sid if needed, and lists the dead sessions.
-func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
+// registerAndListDead creates the file of sid if needed, and lists the dead sessions.
+func (r *lockFiles) registerAndListDead(sid lcfs.SessionID) (dead [][]byte) {
 	if r.sid != sid {
 		r.close(true) // first, as it removes an empty directory
 	}
-	if r.dir == "" || os.MkdirAll(r.dir, 0o700) != nil || !private(r.dir) {
+	if r.dir == "" || os.MkdirAll(r.dir, 0o700) != nil || !isPrivateDir(r.dir) {
 		return nil
 	}
 	if r.own == nil {
@@ -56,7 +56,7 @@ func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
 			_ = r.holder.Keep(handover.Session, int(r.own.Fd()))
 		}
 	}
-	r.release()
+	r.closeDeadFiles()
 	names, _ := filepath.Glob(filepath.Join(r.dir, "*")) // the pattern is well-formed
 	for _, name := range names {
 		id, err := hex.DecodeString(filepath.Base(name))
@@ -72,8 +72,8 @@ func (r *lockFiles) report(sid lcfs.SessionID) (dead [][]byte) {
 	return dead
 }
 
-// private reports whether only this user and root can change the entries of dir.
-func private(dir string) bool {
+// isPrivateDir reports whether only this user and root can change the entries of dir.
+func isPrivateDir(dir string) bool {
 	var st unix.Stat_t
 	return unix.Lstat(dir, &st) == nil && int(st.Uid) == os.Geteuid() && st.Mode&unix.S_IFMT == unix.S_IFDIR &&
 		st.Mode&0o022 == 0
@@ -85,7 +85,7 @@ func IsAlive(dir string, sid lcfs.SessionID) bool {
 	// the pattern is well-formed
 	files, _ := filepath.Glob(filepath.Join(dir, "*", hex.EncodeToString(sid[:])))
 	for _, name := range files {
-		if !private(filepath.Dir(name)) {
+		if !isPrivateDir(filepath.Dir(name)) {
 			continue
 		}
 		f, err := os.Open(name)
@@ -119,15 +119,16 @@ func (r *lockFiles) path(sid lcfs.SessionID) string {
 	return filepath.Join(r.dir, hex.EncodeToString(sid[:]))
 }
 
-// forgetDead removes the files of the sessions that were reported: the masters have ended them.
-func (r *lockFiles) forgetDead() {
+// removeDeadFiles removes the files of the sessions that were reported: the masters have ended
+// them.
+func (r *lockFiles) removeDeadFiles() {
 	for _, f := range r.dead {
 		os.Remove(f.Name())
 	}
-	r.release()
+	r.closeDeadFiles()
 }
 
-func (r *lockFiles) release() {
+func (r *lockFiles) closeDeadFiles() {
 	for _, f := range r.dead {
 		_ = disk.Unlock(f)
 	}

@@ -57,11 +57,11 @@ func TestLockFiles(t *testing.T) {
 func TestLockFileOfNextSession(t *testing.T) {
 	dir, next := filepath.Join(t.TempDir(), "sessions"), lcfs.NewSessionID()
 	dying, later := lockFiles{dir: dir}, lockFiles{dir: dir}
-	dying.report(lcfs.NewSessionID())
-	dying.report(next)
+	dying.registerAndListDead(lcfs.NewSessionID())
+	dying.registerAndListDead(next)
 	dying.close(false)
-	dead := later.report(lcfs.NewSessionID())
-	later.release()
+	dead := later.registerAndListDead(lcfs.NewSessionID())
+	later.closeDeadFiles()
 	later.close(true)
 	if len(dead) != 1 || !bytes.Equal(dead[0], next[:]) {
 		t.Errorf("reported as dead: %x, want %s", dead, next)

@@ -15,7 +15,8 @@ func (cs *calls) Projects(ctx context.Context) ([]status.Project, error) {
 	const op = "list projects"
 	all := []status.Project{}
 	for after, pages := uint64(0), 0; ; pages++ {
-		d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_ListProjects{ListProjects: &wire.ListProjects{After: after}}})
+		d, err := cs.roundTrip(ctx,
+			&wire.Up{Body: &wire.Up_ListProjects{ListProjects: &wire.ListProjects{After: after}}})
 		if err != nil {
 			return nil, err
 		}

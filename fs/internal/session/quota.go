@@ -16,7 +16,7 @@ func (cs *calls) Clock() time.Duration { return cs.clock() }
 // finished.
 func (cs *calls) MakeRoom(ctx context.Context, id lcfs.ProjectID, waited time.Duration) (again bool, err error) {
 	request := &wire.MakeRoom{Project: uint64(id), Waited: uint32(waited.Milliseconds())}
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_MakeRoom{MakeRoom: request}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_MakeRoom{MakeRoom: request}})
 	return d.GetRoomMade().GetAgain(), err
 }
 
@@ -26,7 +26,7 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 	for _, id := range ids {
 		find.Projects = append(find.Projects, uint64(id))
 	}
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
 	rulings := make([]lcfs.ProjectID, len(ids))
 	switch found := d.GetRuling().GetProjects(); {
 	case lcfs.KindOf(err) == lcfs.Unsupported: // an older master has no projects
@@ -46,7 +46,7 @@ func (cs *calls) FindRuling(ctx context.Context, ids ...lcfs.ProjectID) ([]lcfs.
 // setting holds.
 func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, error) {
 	find := &wire.FindRuling{Projects: []uint64{uint64(id)}}
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_FindRuling{FindRuling: find}})
 	if found := d.GetRuling().GetReplicas(); len(found) > 0 {
 		return uint8(min(found[0], lcfs.MaxReplicas)), err
 	} else if lcfs.KindOf(err) == lcfs.Unsupported {
@@ -57,6 +57,6 @@ func (cs *calls) FindReplicas(ctx context.Context, id lcfs.ProjectID) (uint8, er
 
 // StatProject is like StatFS, within the quotas of a project.
 func (cs *calls) StatProject(ctx context.Context, id lcfs.ProjectID) (*wire.StatFSReply, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: uint64(id)}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{Project: uint64(id)}}})
 	return d.GetStatFs(), err
 }

@@ -9,7 +9,7 @@ import (
 
 // Get reads rows as the masters have them.
 func (cs *calls) Get(ctx context.Context, get *wire.Get) (*wire.Rows, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Get{Get: get}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_Get{Get: get}})
 	if d.GetRows() == nil && err == nil {
 		err = lcfs.Errorf("read rows", lcfs.Corrupt, "answer without rows")
 	}
@@ -18,7 +18,7 @@ func (cs *calls) Get(ctx context.Context, get *wire.Get) (*wire.Rows, error) {
 
 // StatFS returns the cluster's capacity and free space.
 func (cs *calls) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_StatFs{StatFs: &wire.StatFS{}}})
 	return d.GetStatFs(), err
 }
 
@@ -27,47 +27,48 @@ func (cs *calls) StatFS(ctx context.Context) (*wire.StatFSReply, error) {
 func (cs *calls) InodesBeforeEpoch(ctx context.Context, epoch uint32, after lcfs.Ino,
 	limit int) (*wire.OlderReply, error) {
 	older := &wire.Older{Epoch: epoch, After: uint64(after), Limit: uint32(limit)}
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Older{Older: older}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_Older{Older: older}})
 	return d.GetOlder(), err
 }
 
 // Snapshots lists the snapshots. Kind Unsupported: the master runs an older release.
 func (cs *calls) Snapshots(ctx context.Context) (*wire.Snapshots, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_ListSnapshots{ListSnapshots: &wire.ListSnapshots{}}})
 	return d.GetSnapshots(), err
 }
 
 // TakeTemporary takes a snapshot that ends with the session, in place of the one with the same tag,
 // and returns its name. Kind Unsupported: the master runs an older release.
 func (cs *calls) TakeTemporary(ctx context.Context, tag uint64) (name string, err error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_TakeTemporary{TakeTemporary: &wire.Temporary{Tag: tag}}})
 	return d.GetTemporary(), err
 }
 
 // DropTemporary drops the session's snapshot with this tag. Kind NotFound: there is none, perhaps
 // because the request was repeated on a new stream.
 func (cs *calls) DropTemporary(ctx context.Context, tag uint64) error {
-	_, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_DropTemporary{DropTemporary: &wire.Temporary{Tag: tag}}})
+	_, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_DropTemporary{DropTemporary: &wire.Temporary{Tag: tag}}})
 	return err
 }
 
 // Members returns where the members of the volume have mounted it.
 func (cs *calls) Members(ctx context.Context) (*wire.MembersReply, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_Members{Members: &wire.Members{}}})
 	return d.GetMembers(), err
 }
 
 // Changes returns one page of the inodes that differ between the snapshots from and to (0 = the
 // present). See wire.Changes.
 func (cs *calls) Changes(ctx context.Context, from, to uint64, after []byte) (*wire.ChangesReply, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_Changes{Changes: &wire.Changes{From: from, To: to, After: after}}})
+	d, err := cs.roundTrip(ctx,
+		&wire.Up{Body: &wire.Up_Changes{Changes: &wire.Changes{From: from, To: to, After: after}}})
 	return d.GetChanges(), err
 }
 
 // ReadRedo reads committed bytes of a chunk that its replicas may not have yet.
 func (cs *calls) ReadRedo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32) ([]byte, error) {
-	d, err := cs.ask(ctx, &wire.Up{Body: &wire.Up_GetRedo{GetRedo: &wire.GetRedo{Chunk: uint64(chunk), Offset: off,
-		Length: n}}})
+	d, err := cs.roundTrip(ctx, &wire.Up{Body: &wire.Up_GetRedo{GetRedo: &wire.GetRedo{Chunk: uint64(chunk),
+		Offset: off, Length: n}}})
 	return d.GetRedo().GetData(), err
 }
 
@@ -76,7 +77,7 @@ func (cs *calls) ReadRedo(ctx context.Context, chunk lcfs.ChunkID, off, n uint32
 func (cs *calls) Release(inos ...lcfs.Ino) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	cs.send(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: InosOnWire(inos)}}}})
+	cs.sendInBackground(&call{up: &wire.Up{Body: &wire.Up_Release{Release: &wire.Release{Inodes: InosOnWire(inos)}}}})
 }
 
 // InosOnWire turns inode numbers into their form on the wire.

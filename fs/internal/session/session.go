@@ -226,9 +226,9 @@ func (s *Session) abandon() {
 	<-s.ended
 	s.mu.Lock()
 	s.closed = true
-	calls := s.drain(func(*call) bool { return true })
+	calls := s.removeMatching(func(*call) bool { return true })
 	s.mu.Unlock()
-	fail(calls, lcfs.E("session", lcfs.Fenced, nil))
+	failCalls(calls, lcfs.E("session", lcfs.Fenced, nil))
 	s.returns.Wait()
 }
 
@@ -253,7 +253,7 @@ func (s *Session) ObserveTime(change int64) {
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.time.saw(change, now)
+	s.time.observeChangeTime(change, now)
 }
 
 // Trust returns how much longer the mount may trust its leases, if it has any. The result is
