@@ -35,6 +35,17 @@ type admin struct {
 	notLocal error  // set if the chosen mount's masters are not in dataDir
 }
 
+// masterIn returns the master whose data is in dataDir, for a command that has no flags to choose
+// it.
+func masterIn(cmd *cobra.Command, dataDir string) *admin { return &admin{cmd: cmd, dataDir: dataDir} }
+
+// declareClientFlags adds the flags of a command that also works on machines without a master.
+func (a *admin) declareClientFlags(cmd *cobra.Command) {
+	a.flags(cmd)
+	stateDirFlag(cmd, &a.stateDir)
+	mastersFlag(cmd, &a.masters)
+}
+
 func (a *admin) flags(cmd *cobra.Command) {
 	a.cmd = cmd
 	cmd.Flags().StringVar(&a.dataDir, "data-dir", defaultDataDir(),

@@ -18,9 +18,9 @@ import (
 const generatorName = "lcfs-fstab-generator"
 
 // generate writes a drop-in into dir for the mount unit of each line of lcfs.
-func generate(dir string, lines []systemd.Line) (err error) {
-	for _, line := range lines {
-		m := systemd.Mount{Point: line.Point, Dirs: dirsOf(line), Network: line.Network()}
+func generate(newRoot func() *cobra.Command, dir string) (err error) {
+	for _, line := range fstabLines() {
+		m := systemd.Mount{Point: line.Point, Dirs: dirsOf(newRoot(), line), Network: line.Network()}
 		dropIns := filepath.Join(dir, m.Unit()+".d")
 		err = errors.Join(err, os.MkdirAll(dropIns, 0o755), os.WriteFile(filepath.Join(dropIns, "lcfs.conf"),
 			[]byte("# Made by "+generatorName+" from /etc/fstab\n"+m.DropIn()), 0o644))
@@ -33,9 +33,10 @@ func fstabLines() []systemd.Line {
 	return systemd.ParseFstab(string(text))
 }
 
-// dirsOf returns the directories that the mount of a line will use, with the present settings.
-func dirsOf(line systemd.Line) []string {
-	cmd, _, _ := root().Find([]string{"mount"})
+// dirsOf returns the directories that the mount of a line will use, with the present settings. It
+// changes the flags of root, which must be a new tree of commands.
+func dirsOf(root *cobra.Command, line systemd.Line) []string {
+	cmd, _, _ := root.Find([]string{"mount"})
 	// The mount itself reports wrong options and settings; until then the defaults are good enough.
 	_ = cmd.ParseFlags([]string{"--sloppy", "--options=" + line.Options})
 	_ = configure(cmd)
@@ -86,9 +87,9 @@ func (o *mountOptions) orderShutdown(cmd *cobra.Command) (scope []string, mounte
 }
 
 // runGenerator is the program under generatorName. Its first argument is the directory for units.
-func runGenerator(args []string) error {
+func runGenerator(newRoot func() *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return fmt.Errorf("%s: expected a directory; systemd calls this program, see mount.lcfs(8)", generatorName)
 	}
-	return generate(args[0], fstabLines())
+	return generate(newRoot, args[0])
 }

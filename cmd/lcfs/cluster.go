@@ -23,16 +23,16 @@ import (
 
 const defaultUses = 10 // machines for one token
 
-func clusterCommand() *cobra.Command {
+func clusterCommand(newRoot func() *cobra.Command) *cobra.Command {
 	cmd := group("cluster", "Make this machine a part of a cluster")
 	// These commands read the settings of the services, and have none of their own.
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return resolvePaths(cmd, nil) }
-	cmd.AddCommand(clusterCreate(), clusterJoin())
+	cmd.AddCommand(clusterCreate(newRoot), clusterJoin())
 	return cmd
 }
 
-func clusterCreate() *cobra.Command {
-	p := &machinePlan{}
+func clusterCreate(newRoot func() *cobra.Command) *cobra.Command {
+	p := &machinePlan{newRoot: newRoot}
 	var uses uint32
 	var ttl time.Duration
 	cmd := &cobra.Command{
@@ -211,7 +211,7 @@ func (p *machinePlan) sayMount(t pki.Token) {
 	mount := "sudo lcfs mount /mnt/team"
 	setting, _ := serviceSettings(p.cmd, "mount") // begin has read the file
 	if clusterOfMachine(p.cmd, p.stateDir) != t.CID || setting("data-dir") != defaultDataDir() {
-		mount = "sudo lcfs mount " + (&mountOptions{stateDir: p.stateDir}).remote(m.masters) + " /mnt/team"
+		mount = "sudo lcfs mount " + formatMountFlags(p.stateDir, m.masters) + " /mnt/team"
 	}
 	p.say("\nTo use the files here: %s", mount)
 	if m.keys.HasRoot() {

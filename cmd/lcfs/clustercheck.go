@@ -68,13 +68,13 @@ func (p *machinePlan) checkOwnVolume(ctx context.Context) error {
 		return fmt.Errorf("this machine has a volume of its own in %s; "+
 			"add --keep-volume to make it the cluster's volume, or --master-dir DIR to leave it alone", data)
 	}
-	if _, done, err := (&admin{cmd: p.cmd, dataDir: p.master.Dir}).local(); err == nil {
+	if _, done, err := masterIn(p.cmd, p.master.Dir).local(); err == nil {
 		if done(); !systemd.Running(ctx, unitOf(lcfs.RoleMaster)) {
 			return fmt.Errorf("the volume in %s is mounted; unmount it with 'lcfs umount' first", data)
 		}
 	}
 	for _, line := range fstabLines() {
-		if slices.Contains(dirsOf(line), data) && (!line.Network() || data != defaultDataDir()) {
+		if slices.Contains(dirsOf(p.newRoot(), line), data) && (!line.Network() || data != defaultDataDir()) {
 			return fmt.Errorf("the line for %s in /etc/fstab would break the next boot; give it the option _netdev "+
 				"and no data-dir, then run this again", line.Point)
 		}

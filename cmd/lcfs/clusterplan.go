@@ -31,8 +31,9 @@ var allRoles = []lcfs.Role{lcfs.RoleMaster, lcfs.RoleChunkserver, lcfs.RoleClien
 
 // machinePlan says what 'lcfs cluster' makes of this machine.
 type machinePlan struct {
-	cmd   *cobra.Command
-	given struct { // flags
+	newRoot func() *cobra.Command // makes the commands with which lines of /etc/fstab are read
+	cmd     *cobra.Command
+	given   struct { // flags
 		roles, disks             []string
 		masterDir, address, zone string
 	}

@@ -143,7 +143,7 @@ func (p *machinePlan) startServer(ctx context.Context, role lcfs.Role) error {
 
 // makeToken gets a token for machines from this machine's master, which may just have started.
 func (p *machinePlan) makeToken(ctx context.Context, ttl time.Duration, uses uint32) (pki.Token, error) {
-	text, err := (&admin{cmd: p.cmd, dataDir: p.master.Dir}).createToken(ctx, lcfs.RoleMachine, ttl, uses)
+	text, err := masterIn(p.cmd, p.master.Dir).createToken(ctx, lcfs.RoleMachine, ttl, uses)
 	if err != nil {
 		return pki.Token{}, err
 	}

@@ -35,7 +35,7 @@ func TestAwaitServersWithNewClient(t *testing.T) {
 	must(master.Init(ctx, m))
 	running.Go(func() { started <- master.Run(ctx, m, func(*master.Master) { started <- nil }) })
 	must(<-started)
-	operator := &admin{dataDir: m.Dir}
+	operator := masterIn(nil, m.Dir)
 	newToken := func() pki.Token {
 		text, err := operator.createToken(ctx, lcfs.RoleMachine, time.Hour, 1)
 		must(err)

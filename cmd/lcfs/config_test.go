@@ -69,9 +69,11 @@ func TestMasterElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("LCFS_CONFIG", path)
-	a, cmd, all := &admin{}, &cobra.Command{Use: "look"}, root()
+	a, cmd, all := &admin{}, &cobra.Command{Use: "look"}, &cobra.Command{Use: "lcfs"}
 	a.flags(cmd)
-	all.AddCommand(cmd)
+	service := &cobra.Command{Use: "master"}
+	service.Flags().String("data-dir", "", "")
+	all.AddCommand(cmd, service)
 	if got, own := a.places(), defaultDataDir(); !slices.Equal(got, []string{own, own + "/master", "/srv/m"}) {
 		t.Errorf("it looks in %q", got)
 	}

@@ -54,7 +54,7 @@ which cover a month or more. Times are in this machine's time zone.`,
 			if asJSON {
 				show = func(w io.Writer, e event) error { return json.NewEncoder(w).Encode(e) }
 			}
-			return a.events(cmd, q, follow, show)
+			return printEvents(cmd, a, q, follow, show)
 		},
 	}
 	snapshotFlags(cmd, a, &asJSON)
@@ -63,13 +63,13 @@ which cover a month or more. Times are in this machine's time zone.`,
 	return cmd
 }
 
-// events prints the events that q selects. With follow it keeps polling, also while no master
+// printEvents prints the events that q selects. With follow it keeps polling, also while no master
 // answers.
-func (a *admin) events(cmd *cobra.Command, q *wire.EventsRequest, follow bool,
+func printEvents(cmd *cobra.Command, a *admin, q *wire.EventsRequest, follow bool,
 	show func(io.Writer, event) error) error {
 	silent, shown := false, false
 	for {
-		r, err := a.someEvents(cmd.Context(), q)
+		r, err := fetchEvents(cmd.Context(), a, q)
 		switch {
 		case cmd.Context().Err() != nil && follow:
 			return nil
@@ -102,7 +102,7 @@ func (a *admin) events(cmd *cobra.Command, q *wire.EventsRequest, follow bool,
 	}
 }
 
-func (a *admin) someEvents(ctx context.Context, q *wire.EventsRequest) (r *wire.EventsReply, err error) {
+func fetchEvents(ctx context.Context, a *admin, q *wire.EventsRequest) (r *wire.EventsReply, err error) {
 	ctx, cancel := patient(ctx)
 	defer cancel()
 	err = a.anywhere(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {

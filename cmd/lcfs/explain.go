@@ -70,7 +70,7 @@ func (o *mountOptions) explainOpen(ctx context.Context, m *membership, f daemon.
 	case errors.Is(f.Err, fs.ErrNoSlot):
 		again := "mount again"
 		if !o.embedded() && o.memberDir == "" {
-			again = "mount here with " + o.remote(f.Masters)
+			again = "mount here with " + formatMountFlags(o.stateDir, f.Masters)
 		}
 		return fail(what, errors.New("this machine has no key for it"),
 			fmt.Sprintf("on the machine that made the volume run 'lcfs key add %s %s', or here 'lcfs key restore' "+

@@ -120,7 +120,7 @@ func (o *mountOptions) runWorker(cmd *cobra.Command, point string) error {
 // then on, because the manager listens only to the process that it has started.
 func (o *mountOptions) connectHolder() (err error) {
 	if o.link, err = holder.Connect(o.holderFD); err == nil && o.link.Greeting.Service {
-		managerOf = func() *serviceManager { return &serviceManager{o.link} }
+		reachManagerThrough(o.link)
 	}
 	return err
 }

@@ -12,11 +12,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// version is set by scripts/build.
+var version string
+
 func main() {
+	stamp = version
 	withoutCoreDumps()
 	limitMemory()
 	if filepath.Base(os.Args[0]) == generatorName {
-		os.Exit(report(os.Stderr, runGenerator(os.Args[1:])))
+		os.Exit(report(os.Stderr, runGenerator(root, os.Args[1:])))
 	}
 	exit := asHelper()
 	ends := []os.Signal{os.Interrupt, syscall.SIGTERM}
@@ -66,13 +70,10 @@ or in the environment as LCFS_KEY, with _ for -. An option on the command line o
 	c.PersistentFlags().BoolP("verbose", "v", false, "log more details")
 	c.SetFlagErrorFunc(badFlag)
 	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return configure(cmd) }
-	c.AddCommand(mountCommand(), umountCommand(), syncCommand(), formatCommand(), keyCommand(), infoCommand(),
-		verifyCommand(), dashboardCommand(),
-		clusterCommand(), masterCommand(), chunkserverCommand(), tokenCommand(), statusCommand(), scrubCommand(),
-		setCommand(), eventsCommand(),
-		drainCommand(), serverCommand(), snapshotCommand(), projectCommand(), csiCommand(),
-		authorityCommand(), backupCommand(), restoreCommand(), cloneCommand(), restoreFilesCommand(),
-		beforeSleepCommand(), manualCommand(), versionCommand())
+	c.AddCommand(slices.Concat(mountCommands(), serverCommands(root), adminCommands(), projectCommands(),
+		fileCommands(),
+		keyCommands())...)
+	c.AddCommand(manualCommand(), versionCommand())
 	arrange(c)
 	return c
 }
@@ -106,4 +107,37 @@ func group(name, short string) *cobra.Command {
 	}
 	cmd.Flags().SetInterspersed(false) // the options behind an unknown command are not the group's
 	return cmd
+}
+
+// mountCommands returns the commands that mount and unmount.
+func mountCommands() []*cobra.Command {
+	return []*cobra.Command{mountCommand(), umountCommand(), beforeSleepCommand()}
+}
+
+// serverCommands returns the commands that set up, run, back up and restore servers. newRoot makes
+// another tree of all commands.
+func serverCommands(newRoot func() *cobra.Command) []*cobra.Command {
+	return []*cobra.Command{clusterCommand(newRoot), masterCommand(), chunkserverCommand(), backupCommand(),
+		restoreCommand()}
+}
+
+// adminCommands returns the commands that ask a master.
+func adminCommands() []*cobra.Command {
+	return []*cobra.Command{statusCommand(), eventsCommand(), dashboardCommand(), setCommand(), scrubCommand(),
+		drainCommand(), serverCommand(), snapshotCommand(), tokenCommand(), authorityCommand()}
+}
+
+// projectCommands returns the commands for projects.
+func projectCommands() []*cobra.Command {
+	return []*cobra.Command{projectCommand(), csiCommand()}
+}
+
+// fileCommands returns the commands for files in a mount.
+func fileCommands() []*cobra.Command {
+	return []*cobra.Command{cloneCommand(), restoreFilesCommand(), infoCommand(), verifyCommand(), syncCommand()}
+}
+
+// keyCommands returns the commands for the volume's keys.
+func keyCommands() []*cobra.Command {
+	return []*cobra.Command{keyCommand(), formatCommand()}
 }

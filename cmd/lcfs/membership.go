@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lcfs/pkg/client"
 	"lcfs/pkg/disk"
@@ -60,6 +61,8 @@ func mastersFlag(cmd *cobra.Command, to *[]string) {
 
 // addresses is a flag value that lists masters.
 type addresses struct{ to *[]string }
+
+func newAddressList(to *[]string) pflag.Value { return addresses{to} }
 
 func (a addresses) String() string {
 	if a.to == nil || len(*a.to) == 0 {

@@ -232,7 +232,7 @@ func (o *mountOptions) check(cmd *cobra.Command) (err error) {
 func (o *mountOptions) meant(cmd *cobra.Command) error {
 	var remedies []string
 	for _, masters := range joinedElsewhere(o.stateDir) {
-		remedies = append(remedies, quoteCommand("lcfs mount "+o.remote(masters), o.point))
+		remedies = append(remedies, quoteCommand("lcfs mount "+formatMountFlags(o.stateDir, masters), o.point))
 	}
 	_, err := os.Stat(filepath.Join(o.dataDir, "master"))
 	if err != nil {
@@ -362,11 +362,11 @@ func memoryLimit(s string) (int64, error) {
 	return n, err
 }
 
-// remote returns the flags with which this machine mounts a cluster that it has joined.
-func (o *mountOptions) remote(masters []string) string {
+// formatMountFlags returns the flags with which this machine mounts a cluster that it has joined.
+func formatMountFlags(stateDir string, masters []string) string {
 	flags := "--master " + strings.Join(masters, ",")
-	if o.stateDir != defaultStateDir() {
-		flags += " --state-dir " + forShell(o.stateDir)
+	if stateDir != defaultStateDir() {
+		flags += " --state-dir " + forShell(stateDir)
 	}
 	return flags
 }

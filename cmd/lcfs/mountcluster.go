@@ -117,7 +117,7 @@ func (o *mountOptions) useMachineCluster(cmd *cobra.Command) error {
 // joinOwnMaster enrols this machine as a client, through the control socket of its master. The
 // error has kind NotFound if no master runs in dir.
 func (o *mountOptions) joinOwnMaster(cmd *cobra.Command, dir string) (*membership, error) {
-	text, err := (&admin{cmd: cmd, dataDir: dir}).createToken(cmd.Context(), lcfs.RoleMachine, time.Minute, 1)
+	text, err := masterIn(cmd, dir).createToken(cmd.Context(), lcfs.RoleMachine, time.Minute, 1)
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"os"
 	"strings"
 	"testing"
 
@@ -23,11 +25,13 @@ func TestSnapshotsSetting(t *testing.T) {
 		cmd := &cobra.Command{}
 		cmd.SetErr(&said)
 		cmd.Flags().StringVar(&o.snapshots, "snapshots", "on", "")
-		err := cmd.Flags().Set("snapshots", c.value)
-		if !c.typed {
-			err = set(cmd, cmd.Flags().Lookup("snapshots"), c.value, "lcfs.toml")
+		var args []string
+		if c.typed {
+			args = []string{"--snapshots", c.value}
 		}
-		if err != nil {
+		t.Setenv("LCFS_CONFIG", os.DevNull)
+		t.Setenv("LCFS_SNAPSHOTS", c.value)
+		if err := cmp.Or(cmd.ParseFlags(args), configure(cmd)); err != nil {
 			t.Fatal(err)
 		}
 		got := "on"

@@ -25,7 +25,7 @@ type serviceManager struct{ conn io.Writer }
 
 // managerOf returns the service manager that started this process. It removes the address from the
 // environment, because child processes are not the service. The worker of a mount reaches the
-// manager through its holder instead (connectHolder).
+// manager through its holder instead (reachManagerThrough).
 var managerOf = sync.OnceValue(func() *serviceManager {
 	const variable = "NOTIFY_SOCKET"
 	addr := os.Getenv(variable)
@@ -40,6 +40,11 @@ var managerOf = sync.OnceValue(func() *serviceManager {
 	}
 	return &serviceManager{conn}
 })
+
+// reachManagerThrough makes managerOf return a manager whose messages go to w.
+func reachManagerThrough(w io.Writer) {
+	managerOf = func() *serviceManager { return &serviceManager{w} }
+}
 
 // tell sends a status line for people, and further assignments.
 func (m *serviceManager) tell(status string, more ...string) {

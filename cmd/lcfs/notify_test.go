@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func TestReadySoon(t *testing.T) {
 		go ready("serving at once")
 		hears("READY=1\nSTATUS=serving at once")
 		time.Sleep(2 * bootLimit)
-		go m.failed(misused(masterCommand(), "two\nlines"))
+		go m.failed(errors.New("two\nlines"))
 		b := make([]byte, 100)
 		if n, err := there.Read(b); err != nil || strings.Contains(string(b[:n]), "\n") {
 			t.Errorf("after that the manager hears %q, %v", b[:n], err)

@@ -151,7 +151,7 @@ func (o *mountOptions) startServer(ctx context.Context, log *slog.Logger, say fu
 	}
 	if o.join != "" {
 		say("This machine has joined the cluster. From now on mount it with:\n  lcfs mount %s %s",
-			o.remote(m.masters), forShell(o.point))
+			formatMountFlags(o.stateDir, m.masters), forShell(o.point))
 	}
 	return s, nil
 }

@@ -228,7 +228,7 @@ docs/BROKEN.md. To replace any other disk, mount an empty disk at the same place
 	f.StringVar(&c.Gossip, "gossip", c.Gossip, "address of gossip; empty for none")
 	f.StringVar(&c.HTTP, "http", c.HTTP, "address of /metrics; empty for none")
 	f.StringVar(&c.Zone, "zone", c.Zone, "failure domain, such as a rack or site: the replicas of a chunk go to different zones")
-	f.Var(addresses{&c.Masters}, "master", "HOST:PORT of the masters, if they have moved")
+	f.Var(newAddressList(&c.Masters), "master", "HOST:PORT of the masters, if they have moved")
 	return cmd
 }
 

@@ -28,9 +28,7 @@ hour, and delete old ones. A snapshot that you take stays until you delete it.`
 
 // snapshotFlags declares the flags of the commands that also work on clients.
 func snapshotFlags(cmd *cobra.Command, a *admin, asJSON *bool) {
-	a.flags(cmd)
-	stateDirFlag(cmd, &a.stateDir)
-	mastersFlag(cmd, &a.masters)
+	a.declareClientFlags(cmd)
 	cmd.Flags().BoolVar(asJSON, "json", false, "print JSON")
 }
 
@@ -99,8 +97,8 @@ func snapshotOf(s *wire.Snapshot) snapshot {
 	return snapshot{Name: s.Name, Taken: time.Unix(0, s.Taken), Scheduled: s.Scheduled, Bytes: s.Bytes}
 }
 
-// snapshots asks a master for the list of snapshots and their schedule.
-func (a *admin) snapshots(ctx context.Context) (r *wire.ListSnapshotsReply, err error) {
+// fetchSnapshots asks a master for the list of snapshots and their schedule.
+func fetchSnapshots(ctx context.Context, a *admin) (r *wire.ListSnapshotsReply, err error) {
 	err = a.anywhere(ctx, func(ctx context.Context, c wire.AdminClient) (err error) {
 		r, err = c.ListSnapshots(ctx, &wire.ListSnapshotsRequest{})
 		return err
@@ -121,7 +119,7 @@ when those snapshots are deleted, too. The table ends with the temporary snapsho
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := patient(cmd.Context())
 			defer cancel()
-			r, err := a.snapshots(ctx)
+			r, err := fetchSnapshots(ctx, a)
 			if places := daemon.Places(); !isRoot() && lcfs.KindOf(err) == lcfs.NotFound && len(places) > 0 {
 				return &failure{what: "list the snapshots", why: "this user can reach no master", status: exitFailure,
 					remedy: quoteCommand("ls", places[0]+"/.snapshots") + " has their names, and root can see what each costs"}
@@ -243,7 +241,7 @@ the schedule, run this on a master.`,
 				}
 				return nil
 			}
-			r, err := a.snapshots(ctx)
+			r, err := fetchSnapshots(ctx, a)
 			if err != nil {
 				return fail("ask for the schedule", err, "")
 			}

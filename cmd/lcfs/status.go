@@ -114,9 +114,7 @@ mounts. Exit status 0: healthy; 3: the cluster has a problem; 4: data is damaged
 			return errors.Join(err, s.verdict())
 		},
 	}
-	a.flags(cmd)
-	stateDirFlag(cmd, &a.stateDir)
-	mastersFlag(cmd, &a.masters)
+	a.declareClientFlags(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

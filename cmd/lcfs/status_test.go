@@ -19,6 +19,10 @@ func TestPlain(t *testing.T) {
 			t.Errorf("%q becomes %q, want %q", text, got, want)
 		}
 	}
+}
+
+// TestStatusEscapesText does so for the texts in the status.
+func TestStatusEscapesText(t *testing.T) {
 	const evil = `"a\u001b[2J\n\tb"`
 	var s statusReport
 	if err := json.Unmarshal([]byte(strings.ReplaceAll(`{"sessions": [{"mount": X, "host": X, "takeover": {"why": X}}],

@@ -42,7 +42,7 @@ func TestTypedPathsInRemedies(t *testing.T) {
 		t.Errorf("a missing mount point gives %v", err)
 	}
 	const want = "lcfs mount --master a --state-dir '/my state' /mnt"
-	if got := quoteCommand("lcfs mount "+(&mountOptions{stateDir: "/my state"}).remote([]string{"a"}), "/mnt"); got != want {
+	if got := quoteCommand("lcfs mount "+formatMountFlags("/my state", []string{"a"}), "/mnt"); got != want {
 		t.Errorf("the command is %s, want %s", got, want)
 	}
 }

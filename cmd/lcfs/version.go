@@ -8,14 +8,15 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// version is set by scripts/build. Use buildVersion, which works for every kind of build.
-var version string
+// stamp is the version that scripts/build has given to package main. Use buildVersion, which works
+// for every kind of build.
+var stamp string
 
 // buildVersion returns the version that scripts/build has stamped. Failing that, it returns the
 // module version or the commit that Go has recorded, or at least the version of Go.
 func buildVersion() string {
 	info, _ := debug.ReadBuildInfo() // nil without modules
-	return versionOf(version, info)
+	return versionOf(stamp, info)
 }
 
 func versionOf(stamped string, info *debug.BuildInfo) string {
